@@ -7,6 +7,7 @@ mod drain;
 mod ownership_events;
 mod peek;
 mod relays;
+mod renditions;
 mod samples;
 #[cfg(test)]
 mod shutdown_test;
@@ -80,6 +81,7 @@ impl Fabric {
     pub fn start(config: FabricConfig) -> Self {
         let directory = Arc::new(Directory {
             video_demands: Default::default(),
+            seats: Default::default(),
             ownership: config.claimant,
             relays: OnceLock::new(),
             clock: config.clock,
@@ -304,19 +306,13 @@ impl Fabric {
         videos: VideoSet,
     ) -> Result<ReaderHandle, SubscribeError> {
         // While draining, still serve relays to other nodes and the internal readers that feed existing viewers.
-        if self.is_draining() && matches!(role, ReaderRole::Viewer | ReaderRole::Asking) {
+        if self.is_draining() && (role.is_viewer() || role == ReaderRole::Asking) {
             return Err(SubscribeError::Draining);
         }
-        let open = |path, info, role, videos| ReaderHandle::open(self.inner.registry.clone(), path, info, role, videos);
-        // The reader of a transcoded output learns at once if it cannot start.
-        let mut _original = None;
-        if let Some((original, _)) = path.split_transcoded().filter(|_| role != ReaderRole::Internal)
-            && !self.is_available(&path)
-        {
-            _original = Some(open(original, info.clone(), ReaderRole::Asking, VideoSet::NONE).await?);
-            self.transcoder_vacancy(&path)?;
+        if path.is_transcoded() && role != ReaderRole::Internal && !self.is_available(&path) {
+            return Box::pin(self.start_output(path, info, role, videos)).await;
         }
-        open(path, info, role, videos).await
+        ReaderHandle::open(self.inner.registry.clone(), path, info, role, videos).await
     }
 
     /// Checks that a transcoded output is running or has a node to run on.

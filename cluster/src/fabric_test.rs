@@ -2,7 +2,7 @@ use std::time::Duration;
 
 use super::*;
 use crate::path::testing::UniformPolicy;
-use crate::path::{Identity, PathSettings, PublisherEvent};
+use crate::path::{Identity, OutputFailure, PathSettings, PublisherEvent};
 use crate::publication::RelayPublication;
 use crate::stream::testing::{tracks, unit};
 use crate::stream::{Delivery, Start, Times};
@@ -377,4 +377,34 @@ async fn opaque_video_cannot_stand_by() {
     let refused = with(opaque(Kind::Video)).await.err();
     assert_eq!(refused, Some(PublishError::NoRandomAccess("M-JPEG")));
     assert!(with(opaque(Kind::Data)).await.is_ok(), "opaque data tracks are allowed");
+}
+
+#[actix::test]
+async fn viewer_counts_for_requested_path() {
+    let fabric = fabric(PathSettings { max_readers: 1, ..PathSettings::default() });
+    let _publication = publish(&fabric, "p").await;
+    let door = PathName::new("door").unwrap();
+    let view = |id| fabric.register_viewer(&door, cam(), info(id), VideoSet::ALL);
+    let first = view("a").await.unwrap();
+    let switched = view("a").await.unwrap();
+    assert_eq!(fabric.viewers(), 1);
+    drop(first);
+    assert_eq!(view("b").await.unwrap_err(), SubscribeError::TooManyReaders);
+    let readers: Vec<_> = fabric.samples().into_iter().map(|(path, sample)| (path, sample.readers)).collect();
+    assert_eq!(readers, [(cam(), vec![]), (door.clone(), vec![("test", 1)])]);
+    fabric.evict();
+    assert_eq!(switched.ended(), Some(EndReason::Drained));
+    drop(switched);
+    assert_eq!(fabric.names(), [cam()]);
+}
+
+#[actix::test]
+async fn failed_output_names_the_cause() {
+    tokio::time::pause();
+    let fabric = fabric(PathSettings::default());
+    let mut publication = publish(&fabric, "p").await;
+    push(&mut publication, 0..5);
+    assert_eq!(fabric.output_failure(publication.stream()), OutputFailure::Transcoder);
+    tokio::time::sleep(Duration::from_secs(6)).await;
+    assert_eq!(fabric.output_failure(publication.stream()), OutputFailure::NoVideo);
 }

@@ -15,7 +15,7 @@ use weft_proto::media::{TrackId, Tracks, VideoSet};
 use crate::metrics::{LatencySample, METRICS, SAMPLE_EVERY};
 use crate::path::{
     CountedViewer, EndReason, PathShared, ReaderRole, ReaderSlot, RegistryHandle, SessionInfo, SubscribeError,
-    SubscribeRequest, VideoNeed,
+    SubscribeRequest, VideoNeed, ViewerSeat,
 };
 use crate::stream::{
     Bookmark, Cursor, Delivery, Entry, Join, ReadState, Start, StartLimits, Stream, StreamKey, Times, WorkerWaker,
@@ -32,6 +32,7 @@ pub struct ReaderHandle {
     /// The span in which it was opened, if that was recorded.
     span_key: Option<SpanKey>,
     viewer: Option<CountedViewer>,
+    pub(crate) seat: Option<ViewerSeat>,
     need: Mutex<VideoNeed>,
 }
 
@@ -55,7 +56,8 @@ impl ReaderHandle {
         let viewer = (role == ReaderRole::Viewer).then(|| registry.viewers.add());
         let need = Mutex::new(registry.need(&path, videos));
         let request = SubscribeRequest { path, info, role };
-        let handle = move |registry, (shared, slot)| Self { registry, shared, slot, span_key, viewer, need };
+        let handle =
+            move |registry, (shared, slot)| Self { registry, shared, slot, span_key, viewer, seat: None, need };
         let opened = registry.open(request, handle).await.unwrap_or(Err(SubscribeError::Unavailable));
         span.outcome(&opened);
         opened
@@ -93,6 +95,9 @@ impl ReaderHandle {
         self.slot.is_counted_elsewhere.store(is_elsewhere, Ordering::Relaxed);
         if let Some(viewer) = &self.viewer {
             viewer.set_counted(!is_elsewhere);
+        }
+        if let Some(seat) = &self.seat {
+            seat.set_counted(!is_elsewhere);
         }
     }
 

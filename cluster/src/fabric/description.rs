@@ -86,9 +86,13 @@ impl Fabric {
         self.inner.directory.find(path).map(|shared| shared.stream.clone())
     }
 
-    /// The names of all live paths but companions, in order.
+    /// The names of all paths that are live or have viewers, in order and without companions.
     pub fn names(&self) -> Vec<PathName> {
-        self.inner.directory.paths.read().keys().filter(|path| !path.is_companion()).cloned().collect()
+        let mut names = self.inner.directory.seats.paths();
+        names.extend(self.inner.directory.paths.read().keys().filter(|path| !path.is_companion()).cloned());
+        names.sort();
+        names.dedup();
+        names
     }
 
     /// Describes all live paths but companions, sorted by name.
@@ -154,7 +158,7 @@ impl Fabric {
             publisher: publisher.as_ref().map(|slot| describe(&slot.info)).or_else(|| self.source_of(stream.path())),
             standbys,
             takeovers: counters.takeovers.load(Ordering::Relaxed),
-            readers: viewers.map(|slot| describe(&slot.info)).collect(),
+            readers: viewers.map(|slot| describe(&slot.info)).chain(self.seated_viewers(stream.path())).collect(),
             relays,
             tracks: stream.tracks(),
             inbound_bytes: counters.inbound_bytes.load(Ordering::Relaxed),

@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering;
 use weft_proto::id::PathName;
 
 use super::Fabric;
-use crate::path::{EndReason, PulledSource, ReaderRole};
+use crate::path::{EndReason, PulledSource};
 
 /// Counts the sessions that a drain is still waiting for. Relays to other nodes are not included.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -52,7 +52,7 @@ impl Fabric {
         for shared in self.inner.directory.paths.read().values() {
             all.publishers += usize::from(shared.active().is_some());
             all.publishers += shared.standbys.lock().len();
-            all.readers += shared.readers.lock().values().filter(|slot| slot.role == ReaderRole::Viewer).count();
+            all.readers += shared.readers.lock().values().filter(|slot| slot.role.is_viewer()).count();
         }
         all
     }
@@ -65,7 +65,7 @@ impl Fabric {
             if let Some(slot) = shared.active() {
                 slot.end(EndReason::Drained);
             }
-            for slot in shared.readers.lock().values().filter(|slot| slot.role == ReaderRole::Viewer) {
+            for slot in shared.readers.lock().values().filter(|slot| slot.role.is_viewer()) {
                 // If the reader has already ended, keep the original reason.
                 let _ = slot.ended.set(EndReason::Drained);
             }

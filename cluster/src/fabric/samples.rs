@@ -37,8 +37,22 @@ pub struct PathSample {
 }
 
 impl Fabric {
-    /// Returns the metrics of all live paths, sorted by name.
+    /// Returns the metrics of all paths that are live or have viewers, sorted by name.
     pub fn samples(&self) -> Vec<(PathName, PathSample)> {
+        let directory = &self.inner.directory;
+        let mut samples = self.live_samples();
+        for path in directory.seats.paths() {
+            if let Err(at) = samples.binary_search_by(|(name, _)| name.cmp(&path)) {
+                // Its viewers here read only renditions.
+                let is_ready = directory.is_elsewhere(&path);
+                let sample = PathSample { is_ready, readers: seated(&path, directory), ..PathSample::default() };
+                samples.insert(at, (path, sample));
+            }
+        }
+        samples
+    }
+
+    fn live_samples(&self) -> Vec<(PathName, PathSample)> {
         let mut samples: Vec<(PathName, PathSample)> = Vec::new();
         loop {
             let rest = (samples.last().map_or(Unbounded, |(name, _)| Excluded(name)), Unbounded);
@@ -60,15 +74,11 @@ impl Fabric {
 }
 
 fn sample(path: &PathShared, directory: &Directory) -> PathSample {
-    let (mut readers, mut relays) = (Vec::new(), 0);
+    let mut readers = seated(path.stream.path(), directory);
+    let mut relays = 0;
     for slot in path.readers.lock().values() {
         match slot.role {
-            ReaderRole::Viewer if slot.is_counted() => {
-                match readers.iter_mut().find(|(kind, _)| *kind == slot.info.kind) {
-                    Some((_, count)) => *count += 1,
-                    None => readers.push((slot.info.kind, 1)),
-                }
-            }
+            ReaderRole::Viewer if slot.is_counted() => count_reader(&mut readers, slot.info.kind),
             ReaderRole::Relay => relays += 1,
             _ => {}
         }
@@ -86,5 +96,18 @@ fn sample(path: &PathShared, directory: &Directory) -> PathSample {
         inbound_bytes: counters.inbound_bytes.load(Ordering::Relaxed),
         outbound_bytes: counters.outbound_bytes.load(Ordering::Relaxed),
         inbound_units_in_error: counters.inbound_units_in_error.load(Ordering::Relaxed),
+    }
+}
+
+fn seated(path: &PathName, directory: &Directory) -> Vec<(&'static str, u64)> {
+    let mut readers = Vec::new();
+    directory.seats.for_each(path, |kind, _| count_reader(&mut readers, kind));
+    readers
+}
+
+fn count_reader(readers: &mut Vec<(&'static str, u64)>, kind: &'static str) {
+    match readers.iter_mut().find(|(known, _)| *known == kind) {
+        Some((_, count)) => *count += 1,
+        None => readers.push((kind, 1)),
     }
 }

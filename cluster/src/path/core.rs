@@ -69,6 +69,8 @@ pub struct Identity {
 pub enum ReaderRole {
     /// A client that plays the stream. It counts towards `maxReaders`, is listed, and creates demand.
     Viewer,
+    /// A viewer of a path with renditions. It creates demand here, but counts for the path that it requested.
+    Seated,
     /// Another node that relays the path to its own readers. It creates demand, does not count towards `maxReaders`,
     /// and is listed separately.
     Relay,
@@ -77,6 +79,13 @@ pub enum ReaderRole {
     /// A reader inside the node, such as a shared muxer or a recorder. It is not counted and creates no demand, but is
     /// held with the other readers when the publisher leaves.
     Internal,
+}
+
+impl ReaderRole {
+    /// Whether the reader is a client that plays the stream.
+    pub(crate) const fn is_viewer(self) -> bool {
+        matches!(self, Self::Viewer | Self::Seated)
+    }
 }
 
 /// An input to the state machine.
@@ -218,7 +227,7 @@ pub struct Core {
     /// The publisher is a relay from another node.
     pub(super) relayed: bool,
     viewers: Vec<SessionId>,
-    /// Relays to other nodes, and readers with [`ReaderRole::Asking`].
+    /// Relays to other nodes, and readers with [`ReaderRole::Asking`] or [`ReaderRole::Seated`].
     relays: Vec<SessionId>,
     internal: Vec<SessionId>,
     /// Viewers and relays that wait for a publisher.
@@ -428,7 +437,7 @@ impl Core {
     fn attach(&mut self, id: SessionId, role: ReaderRole) {
         match role {
             ReaderRole::Viewer => self.viewers.push(id),
-            ReaderRole::Relay | ReaderRole::Asking => self.relays.push(id),
+            ReaderRole::Relay | ReaderRole::Asking | ReaderRole::Seated => self.relays.push(id),
             ReaderRole::Internal => self.internal.push(id),
         }
     }
@@ -447,7 +456,7 @@ impl Core {
     fn room(&self, role: ReaderRole) -> usize {
         let (taken, most) = match role {
             ReaderRole::Viewer => (self.viewers.len() + self.waiting.len(), self.settings.max_readers),
-            ReaderRole::Relay | ReaderRole::Asking => (self.relays.len(), 0),
+            ReaderRole::Relay | ReaderRole::Asking | ReaderRole::Seated => (self.relays.len(), 0),
             ReaderRole::Internal => (self.internal.len(), 0),
         };
         let most = NonZeroUsize::new(most).map_or(READERS_PER_PATH_MAX, NonZeroUsize::get);

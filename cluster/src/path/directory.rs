@@ -117,6 +117,7 @@ pub(crate) trait RelayControl: Send + Sync {
 /// The live paths by name. Only the registry writes to it.
 pub(crate) struct Directory {
     pub(crate) video_demands: super::VideoDemands,
+    pub(crate) seats: super::ViewerSeats,
     /// Claims and releases paths for this node.
     pub(crate) ownership: Arc<dyn OwnershipClient>,
     /// Controls relays; unset on a standalone node.

@@ -11,6 +11,7 @@ mod pulling;
 mod refusal;
 mod registry;
 mod registry_handle;
+mod seats;
 mod shared;
 mod stall_detector;
 mod standby_switch;
@@ -26,7 +27,7 @@ pub use self::core::{Command, Core, Event, Identity, OnDemand, PathSettings, Rea
 pub(crate) use self::video_demand::{VideoDemands, VideoNeed};
 pub use assignments::Assignment;
 pub use directory::{PathPolicy, Policy, PublisherObserver, PulledSource};
-pub use refusal::{PublishError, SubscribeError};
+pub use refusal::{OutputFailure, PublishError, SubscribeError};
 pub use registry::STANDBY_RANK;
 pub use shared::{EndReason, LocalFeed, PublisherEvent, SessionInfo};
 pub use watchers::Watchers;
@@ -40,6 +41,7 @@ pub(crate) use failover::{Promoted, TakenOver};
 pub(crate) use pulling::{CancelTake, CompleteTake, SourceAssigned, SourceDemand, SourceUnassigned, TakeSource};
 pub(crate) use registry::{PublishRequest, PublisherOrigin, Reconfigured, RelayRequest, SubscribeRequest};
 pub(crate) use registry_handle::RegistryHandle;
+pub(crate) use seats::{ViewerSeat, ViewerSeats};
 pub(crate) use shared::{PathShared, PublisherSlot, ReaderSlot};
 #[cfg(test)]
 pub(crate) use takeover::{TakeoverAction, TakeoverState};

@@ -63,6 +63,23 @@ pub enum SubscribeError {
     /// The path is a transcoded output that cannot be started.
     #[error(transparent)]
     Transcoder(#[from] crate::ownership::NoTranscoder),
+    /// The path is a transcoded output that did not start in time, although its original is live.
+    #[error("the path is live, but its transcoded output did not start: {0}")]
+    Output(OutputFailure),
+}
+
+/// The reason that a transcoded output has no video.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum OutputFailure {
+    /// The original has no recent video.
+    #[error("the publisher is sending no video")]
+    NoVideo,
+    /// The original's log has no point at which decoding can start.
+    #[error("the publisher has sent no recent keyframe")]
+    NoKeyframe,
+    /// The transcoder had input.
+    #[error("ffmpeg has failed or is too slow; `weft inspect` shows its last error")]
+    Transcoder,
 }
 
 impl From<ClaimError> for PublishError {

@@ -27,6 +27,10 @@ impl ViewerCount {
 }
 
 impl CountedViewer {
+    pub(crate) fn is_counted(&self) -> bool {
+        self.is_counted.load(Ordering::Relaxed)
+    }
+
     pub(crate) fn set_counted(&self, is_counted: bool) {
         if self.is_counted.swap(is_counted, Ordering::Relaxed) != is_counted {
             self.count.fetch_add(if is_counted { 1 } else { -1 }, Ordering::Relaxed);
