@@ -10,6 +10,7 @@ use weft_proto::media::{Codec, TrackId, Tracks, Unit};
 use weft_proto::time::Now;
 use weft_proto::wire::FLEET_LEVEL;
 
+use crate::absent_audio::AbsentAudio;
 use crate::path::{
     AcceptedPublisher, PathShared, PublishError, PublishRequest, PublisherEvent, PublisherSlot, RegistryHandle,
     RelayRequest, SessionInfo, Watchers,
@@ -25,6 +26,8 @@ pub struct Publication {
     slot: Arc<PublisherSlot>,
     tracks: Tracks,
     staged: Vec<Unit>,
+    /// `None` for a transcoded output, whose audio is that of its original.
+    absent_audio: Option<AbsentAudio>,
     arrival_window: Option<RangeInclusive<Now>>,
     arrivals: ArrivalEstimator,
     first_frame: Option<FirstFrame>,
@@ -38,6 +41,10 @@ impl Publication {
         let PublishRequest { path, info, .. } = &request;
         let span = Trace::Path(path).span("publish").session(info.kind, &info.id).waiting_as(Waiter::Publisher, path);
         let key = span.key();
+        let mut absent_audio = (!path.is_transcoded()).then(AbsentAudio::default);
+        if let Some(absent_audio) = &mut absent_audio {
+            absent_audio.set_tracks(&tracks);
+        }
         let handle = move |registry, (shared, AcceptedPublisher { slot, events })| Self {
             registry,
             shared,
@@ -46,6 +53,7 @@ impl Publication {
             arrivals: ArrivalEstimator::new(&tracks),
             tracks,
             staged: Vec::new(),
+            absent_audio,
             first_frame: key.map(FirstFrame::after),
             events,
         };
@@ -104,6 +112,9 @@ impl Publication {
         }
         let (now, wall) = self.registry.clocks();
         self.slot.stall_detector.note_activity(self.arrival_window.as_ref().map_or(now, |window| *window.end()));
+        if let Some(absent_audio) = &mut self.absent_audio {
+            absent_audio.fill(&mut self.staged, &self.tracks, now);
+        }
         // Hold the lock so that a promotion or demotion waits until the batch is appended.
         let target = self.slot.target.lock();
         target.stream.sync_clocks(now, wall);
@@ -153,6 +164,9 @@ impl Publication {
     pub fn set_tracks(&mut self, tracks: Tracks) -> Result<(), Replaced> {
         self.flush()?;
         self.arrivals.reset_tracks(&tracks);
+        if let Some(absent_audio) = &mut self.absent_audio {
+            absent_audio.set_tracks(&tracks);
+        }
         self.tracks = tracks;
         let target = self.slot.target.lock();
         target.stream.set_tracks(target.generation, self.tracks.clone())

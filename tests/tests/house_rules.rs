@@ -234,7 +234,7 @@ fn cluster_modules_use_only_lower_layers() {
     let layers = [
         "clock congestion failpoints limits message_log metrics sys trace",
         "identity ownership stream topology",
-        "liveness mesh path placement track_watch",
+        "absent_audio liveness mesh path placement track_watch",
         "publication raft subscription",
         "query relay storage",
         "membership",

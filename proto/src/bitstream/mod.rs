@@ -25,6 +25,7 @@ pub mod nal;
 pub mod opus;
 mod props;
 pub mod samples;
+pub mod silence;
 #[cfg(test)]
 pub(crate) mod testdata;
 pub mod vp8;

@@ -1,6 +1,6 @@
 //! The unit of media that a path carries.
 
-use super::{Payload, TrackId};
+use super::{Kind, Payload, TrackId, Tracks};
 use crate::time::{ClockRate, WallClock};
 
 /// One access unit: a whole video frame as NAL units or OBUs, or one audio frame; for opaque tracks one RTP payload.
@@ -18,7 +18,8 @@ pub struct Unit {
     pub captured: Option<WallClock>,
     /// Decoding can start here (keyframe, GDR recovery point). Always set for codecs with independent units.
     pub random_access: bool,
-    /// No other unit refers to this one, so it is dropped first when a reader is slow.
+    /// No other unit refers to this one, so it is dropped first when a reader is slow. Of audio, only
+    /// [filled silence](Self::is_filled_silence) is discardable.
     pub discardable: bool,
     /// RTP marker bit, kept for opaque tracks only.
     pub marker: bool,
@@ -27,6 +28,11 @@ pub struct Unit {
 }
 
 impl Unit {
+    /// Whether the path's owner made this unit, in place of audio that the publisher did not send.
+    pub fn is_filled_silence(&self, tracks: &Tracks) -> bool {
+        self.discardable && tracks.get(self.track).is_some_and(|track| track.kind() == Kind::Audio)
+    }
+
     /// The publisher's wall clock at timestamp zero, if the unit has a capture time from 1970 to 9999. `rate` is that of
     /// its track.
     pub fn capture_origin(&self, rate: ClockRate) -> Option<WallClock> {

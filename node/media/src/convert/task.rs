@@ -168,6 +168,8 @@ impl Transform for AudioConverter {
                         warn!(%path, codec, "audio that cannot be converted is replaced with silence: {error}");
                     }
                 }
+                // Filled silence stays recognizable.
+                out.iter_mut().for_each(|unit| unit.discardable = entry.unit.discardable);
                 if let Some(warning) = self.transcoder.take_warning() {
                     warn!(path = %self.path, codec = track.codec.label(), "{warning}");
                 }

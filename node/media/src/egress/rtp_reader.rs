@@ -172,6 +172,10 @@ impl RtpReader {
         if let Some(zero) = entry.marks.and_then(|marks| marks.segment?.zero.wall()) {
             self.born = zero;
         }
+        // RTP receivers tolerate a pause, whereas late silence would lengthen their jitter buffers.
+        if entry.unit.is_filled_silence(&entry.tracks) {
+            return None;
+        }
         let id = (*self.map.get(usize::from(entry.unit.track.0))?)?;
         let track = self.tracks.get_mut(usize::from(id.0))?.as_mut()?;
         let is_alone = Arc::strong_count(&self.egress) == 1;

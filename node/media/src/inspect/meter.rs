@@ -48,6 +48,9 @@ impl StreamMeter {
                 map_tracks(&self.tracks, &entry.tracks).into_iter().map(meter).map(Option::unwrap_or_default).collect();
         }
         (self.last, self.tracks) = (Some((entry.position, entry.publication)), entry.tracks.clone());
+        if entry.unit.is_filled_silence(&entry.tracks) {
+            return;
+        }
         let meter = self.meters.get_mut(usize::from(entry.unit.track.0));
         if let Some((meter, track)) = meter.zip(entry.tracks.get(entry.unit.track)) {
             meter.add(track, &entry.unit);
