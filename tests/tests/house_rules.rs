@@ -204,7 +204,7 @@ fn node_modules_use_only_lower_layers() {
         "audit",
         "http",
         "session",
-        "pull",
+        "pull view",
         "forward",
         "ptz server snapshot",
     ];
@@ -227,6 +227,17 @@ fn node_modules_use_only_lower_layers() {
     );
     assert_layers("node/admin/src", &["limits", "problems", "acme api metrics"]);
     assert_layers("node/src", &["limits", "app", "cli"]);
+}
+
+/// Protocols get renditions and register their viewers through `weft_serve::view`.
+#[test]
+fn protocols_use_the_viewer_layer() {
+    for protocol in protocols() {
+        let files = production(&format!("node/{}/src", protocol.replace('_', "-")));
+        assert_nowhere(&files, |_, line| {
+            names(line, &["load().renditions(", "config.renditions(", "ReaderRole::Viewer", "register_viewer("])
+        });
+    }
 }
 
 #[test]

@@ -1,14 +1,18 @@
 //! Answers a request for the multivariant playlist of a path with `renditions`.
 
 use axum::http::header::{HeaderName, HeaderValue};
+use weft_cluster::SubscribeError;
 use weft_config::renditions::VideoRendition;
-use weft_proto::hls::{GroupFacts, GroupMember, Rendition, Variant, group_playlist};
+use weft_proto::hls::{GroupFacts, GroupMember, MemberFacts, Rendition, Variant, group_playlist};
 use weft_proto::id::PathName;
 use weft_proto::media::VideoSet;
+use weft_proto::mp4::frame_size;
 use weft_proto::query::parameter;
+use weft_serve::view::VideoCost;
+use weft_serve::view::choose::{self, VariantFacts};
 
 use super::head::RequestHead;
-use super::respond::{HttpError, HttpResponse, NO_CACHE, redirect};
+use super::respond::{HttpError, HttpResponse, NO_CACHE, redirect, refusal};
 use super::segments::{AudioOffer, has_stalled, member_of, open_segment, session_info};
 use super::server::HlsServer;
 use super::viewer::Viewer;
@@ -27,14 +31,14 @@ impl RequestHead {
         chooses: bool,
     ) -> Result<Option<HttpResponse>, HttpError> {
         let (path, variant) = (viewer.target.requested.clone(), server.muxers.variant());
-        let renditions = server.services.config.load().renditions(&path);
+        let renditions = server.services.renditions_of(&path);
         let last_track = viewer.session.stream().tracks().map_or(0, |it| it.video().count().saturating_sub(1) as u8);
         let only = match &viewer.target.rendition {
             Some(rendition) if rendition.path == path && rendition.track.min(last_track) > 0 => {
                 Some(GroupMember::Track(rendition.track.min(last_track)))
             }
             None if !renditions.is_empty() && chooses && variant != Variant::Mpegts => None,
-            None => return Ok(self.redirect_to_transcoded(server, viewer)),
+            None => return self.redirect_to_carried(server, viewer).await,
             Some(_) => return Ok(None),
         };
         if variant == Variant::Mpegts {
@@ -49,24 +53,27 @@ impl RequestHead {
         let is_video = |member: GroupMember| !Rendition::Member(member).is_audio();
         let facts = facts.map(|facts| offered(facts, offer, chooses, only));
         let videos = facts.iter().flat_map(|facts| &facts.members).filter(|facts| is_video(facts.member)).count();
-        let Some(facts) = facts.filter(|_| videos > 0) else {
+        let Some(mut facts) = facts.filter(|_| videos > 0) else {
             if only.is_some() {
                 return Err(HttpError::NotFound("the rendition has no video that HLS can carry"));
             }
-            let response = self.redirect_to_rendition(server, &path).await;
-            let response = response.inspect(|_| server.sessions.leave(&viewer.session.record.id));
-            return Ok(response.or_else(|| self.redirect_to_transcoded(server, viewer)));
+            let Some(response) = self.redirect_to_rendition(server, &path).await else {
+                return self.redirect_to_carried(server, viewer).await;
+            };
+            server.sessions.leave(&viewer.session.record.id);
+            return Ok(Some(response));
         };
         // A CDN's viewers share their playlists.
         if let Some(segment) = open_segment(viewer.session.stream()).filter(|_| self.by_script && !viewer.is_cdn) {
             viewer.set_joined(segment);
         }
-        let mut response = viewer.respond(&group_playlist(&facts, variant), NO_CACHE);
         // Transcoded outputs are left out on purpose.
         let is_listed = |it: &VideoRendition| {
             it.profile.is_some() || facts.members.iter().any(|one| one.member == member_of(&path, it))
         };
         let listed = if renditions.iter().all(is_listed) || only.is_some() { "all" } else { "some" };
+        retain_useful_variants(&mut facts, self.is_apple_player && !viewer.is_cdn);
+        let mut response = viewer.respond(&group_playlist(&facts, variant), NO_CACHE);
         response.headers_mut().insert(RENDITIONS, HeaderValue::from_static(listed));
         Ok(Some(response))
     }
@@ -74,7 +81,7 @@ impl RequestHead {
     /// Sends an authorized viewer of a path without a stream to the first of its other paths that has one.
     pub(super) async fn redirect_to_rendition(&self, server: &HlsServer, path: &PathName) -> Option<HttpResponse> {
         let services = &server.services;
-        let renditions = services.config.load().renditions(path);
+        let renditions = services.renditions_of(path);
         let is_free = parameter(&self.query, "rendition").is_none();
         for rendition in renditions.iter().filter(|rendition| is_free && !rendition.has_time_of(path)) {
             let handle = services.demand(&rendition.path, VideoSet::NONE, session_info()).await;
@@ -85,15 +92,28 @@ impl RequestHead {
         None
     }
 
-    /// Sends a viewer that does not choose to the transcoded output, if HLS cannot carry the path's video.
-    fn redirect_to_transcoded(&self, server: &HlsServer, viewer: &Viewer) -> Option<HttpResponse> {
-        let fallback = server.services.config.load().transcoded_fallback(&viewer.target.requested)?;
-        let tracks = viewer.session.stream().tracks()?;
-        let is_needed = !server.muxers.variant().carries(&tracks.video().next()?.1.codec);
-        (is_needed && server.services.has_encoder_for(&fallback)).then(|| {
-            server.sessions.leave(&viewer.session.record.id);
-            self.redirect_to(&fallback)
-        })
+    /// Sends a viewer that does not choose to another rendition, if HLS cannot carry the path's video.
+    async fn redirect_to_carried(
+        &self,
+        server: &HlsServer,
+        viewer: &Viewer,
+    ) -> Result<Option<HttpResponse>, HttpError> {
+        let record = &viewer.session.record;
+        let status = record.status();
+        let permit = server.services.unchecked_permit(viewer.target.requested.clone(), &status.query, &status.user);
+        let variant = server.muxers.variant();
+        match server.services.viewer(&permit, record.info()).choose(|track| variant.carries(&track.codec)).await {
+            Ok(Some(rendition)) => {
+                server.sessions.leave(&record.id);
+                Ok(Some(self.redirect_to(&rendition)))
+            }
+            Err(lack @ SubscribeError::Transcoder(_)) => {
+                server.sessions.leave(&record.id);
+                Err(refusal(lack))
+            }
+            // The last playlist is still served after the publisher has left.
+            Ok(None) | Err(_) => Ok(None),
+        }
     }
 
     fn redirect_to(&self, rendition: &VideoRendition) -> HttpResponse {
@@ -111,4 +131,21 @@ fn offered(mut facts: GroupFacts, offer: AudioOffer, chooses: bool, only: Option
         member => only.is_none_or(|only| only == member),
     });
     facts
+}
+
+/// Applies [`choose::variants`] to the videos, which are the first members.
+fn retain_useful_variants(facts: &mut GroupFacts, needs_alignment: bool) {
+    let videos: Vec<_> = facts.members.iter().map_while(variant_facts).collect();
+    let mut is_offered = choose::variants(&videos, needs_alignment).into_iter();
+    facts.members.retain(|_| is_offered.next().unwrap_or(true));
+}
+
+fn variant_facts(facts: &MemberFacts) -> Option<VariantFacts<'_>> {
+    let codec = &facts.tracks.video().next()?.1.codec;
+    let size = facts.planned.map(|planned| planned.size).or_else(|| frame_size(codec));
+    Some(VariantFacts {
+        codec: facts.planned.is_none().then_some(codec),
+        cost: VideoCost { size, bitrate: Some(facts.rates.average.into()) },
+        is_aligned: facts.planned.is_some() || facts.member == GroupMember::Track(0),
+    })
 }

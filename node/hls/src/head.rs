@@ -43,6 +43,8 @@ pub(super) struct RequestHead {
     pub(super) preflight: bool,
     /// The request comes from a JavaScript player rather than a native one.
     pub(super) by_script: bool,
+    /// The request comes from the native player of an Apple device.
+    pub(super) is_apple_player: bool,
 }
 
 impl RequestHead {
@@ -70,6 +72,7 @@ impl RequestHead {
             keeps_cookies: cookie(headers, "cookieCheck").is_some(),
             preflight: headers.contains_key(ACCESS_CONTROL_REQUEST_METHOD),
             by_script: is_by_script(headers),
+            is_apple_player: is_apple_player(headers),
             method: request.method().clone(),
         }
     }
@@ -94,6 +97,12 @@ fn is_by_script(headers: &HeaderMap) -> bool {
         Some(destination) => destination == "empty",
         None => !is_native && (headers.contains_key(ORIGIN) || headers.contains_key(REFERER)),
     }
+}
+
+/// In Safari, the player may have the browser's user agent.
+fn is_apple_player(headers: &HeaderMap) -> bool {
+    headers.contains_key("x-playback-session-id")
+        || headers.get(USER_AGENT).is_some_and(|agent| agent.as_bytes().starts_with(b"AppleCoreMedia"))
 }
 
 fn text(headers: &HeaderMap, name: &HeaderName) -> Option<Box<str>> {

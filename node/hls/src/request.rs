@@ -266,9 +266,12 @@ impl RequestHead {
         let path = viewer.target.path().clone();
         let offer = server.muxers.offer(&path, &self.query);
         // libavformat would download all variants, and show each track twice.
-        let library = ClientLibrary::from_user_agent(self.user_agent.as_deref().unwrap_or_default());
+        let agent = self.user_agent.as_deref().unwrap_or_default();
+        let library = ClientLibrary::from_user_agent(agent);
         let chooses = viewer.is_cdn || library == ClientLibrary::Other;
-        if let Some(response) = self.group_playlist(server, &mut viewer, offer, chooses).await? {
+        // VLC 3 often never starts if the variants' playlists begin at different segments, and freezes at a switch.
+        let switches = chooses && (viewer.is_cdn || !agent.contains("LibVLC"));
+        if let Some(response) = self.group_playlist(server, &mut viewer, offer, switches).await? {
             return Ok(response);
         }
         let key = MuxerKey::for_offer(&path, offer);

@@ -23,8 +23,8 @@ use weft_proto::id::PathName;
 use weft_proto::time::Now;
 use weft_serve::session::attending::Attending;
 use weft_serve::session::registry::{SessionCounters, SessionKind, SessionRecord, StopReason};
-use weft_serve::session::subscribe::ReadTarget;
 use weft_serve::session::{Services, SessionEnd};
+use weft_serve::view::ReadTarget;
 
 use crate::limits::{HLS_NEW_VIEWERS_MAX, HLS_SESSION_IDLE, HLS_SESSIONS_MAX};
 use crate::segments::member_of;
@@ -116,7 +116,7 @@ impl Session {
             Rendition::Member(member) => member_of(self.path(), it) == member,
             _ => it.path == *self.path() && it.track == 0,
         };
-        let all = services.config.load().renditions(&target.requested);
+        let all = services.renditions_of(&target.requested);
         let Some(found) = all.iter().find(is_played) else { return };
         let add = || services.renditions.add_reader(&target.requested, &found.name, self.record.id.to_string());
         reader.get_or_insert_with(add).switch_to(&found.name);

@@ -9,15 +9,14 @@ use uuid::Uuid;
 use weft_proto::credentials::ClientCredentials;
 use weft_proto::hls::{PlaylistTemplate, Rendition};
 use weft_proto::id::PathName;
-use weft_proto::media::VideoSet;
 use weft_proto::query::parameter;
 use weft_serve::auth::{Action, AuthError, Credentials, Grant, constant_time_eq};
 use weft_serve::http::Body;
 use weft_serve::session::attending::Attending;
 use weft_serve::session::permit::{Permit, PermitRequest, Role};
 use weft_serve::session::registry::SessionRecord;
-use weft_serve::session::subscribe::ReadTarget;
 use weft_serve::session::token::{TokenClaims, TokenSubject};
+use weft_serve::view::ReadTarget;
 
 use super::head::RequestHead;
 use super::respond::{HttpError, HttpResponse, ok, redirect, refusal};
@@ -222,10 +221,7 @@ impl RequestHead {
         record.grant(&permit);
         let record = Arc::new(record);
         let target = self.target(server, &permit.path)?;
-        // The muxers ask for the video that they need.
-        let is_plain = server.services.config.load().renditions(target.path()).is_empty();
-        let videos = if is_plain { VideoSet::ALL } else { VideoSet::NONE };
-        let handle = server.services.attend_to(&permit, target.path(), videos, record.info()).await.map_err(refusal)?;
+        let handle = server.services.viewer(&permit, record.info()).attend_shared(&target).await.map_err(refusal)?;
         let attending = Attending::at(handle, record.clone());
         record.attach_hooks(&server.services.hooks);
         Ok(server.sessions.add(record, attending))

@@ -10,7 +10,7 @@ use weft_proto::rtmp::{self, AdobeLogin, ClientCapabilities, Outcome, PendingReq
 use weft_serve::auth::Credentials;
 use weft_serve::session::SessionEnd;
 use weft_serve::session::permit::{Permit, PermitRequest, Refusal, Role, standby_rank};
-use weft_serve::session::subscribe::{hint_if_without_video, with_transcode_hint};
+use weft_serve::view::{hint_if_without_video, with_transcode_hint};
 
 use super::api::PLAIN;
 use super::play::{Player, choose};
@@ -47,7 +47,7 @@ impl Session {
             let permit = permit.await?;
             services.check_capacity()?;
             let accepts = |track: &Track| codec_support(&track.codec).is_some_and(|codec| capabilities.takes(codec));
-            services.subscribe(&permit, record.info(), (join, worker.gate()), accepts).await
+            services.viewer(&permit, record.info()).subscribe((join, worker.gate()), accepts).await
         };
         self.respond_later(pending, Role::Reader, path, work, Self::start_playing);
     }

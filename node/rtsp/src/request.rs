@@ -25,7 +25,7 @@ use weft_serve::session::SessionEnd;
 use weft_serve::session::attending::Attending;
 use weft_serve::session::permit::{Permit, Refusal, Role, standby_rank};
 use weft_serve::session::reading::Reading;
-use weft_serve::session::subscribe::ReadTarget;
+use weft_serve::view::ReadTarget;
 
 use super::auth::AccessRequest;
 use super::multicast::MulticastGroup;
@@ -217,7 +217,7 @@ impl Session {
                 Some(reader_slot) => reader_slot,
                 None => {
                     local.server.services.check_capacity()?;
-                    local.server.services.attend(&permit, &target, info).await?
+                    local.server.services.viewer(&permit, info).attend(&target).await?
                 }
             };
             let audio_for = |query| local.server.services.conversions.tracks(target.path(), query, &tracks);
@@ -332,13 +332,18 @@ impl Session {
     fn play(&mut self, pending: PendingRequest, reader_slot: Arc<ReaderHandle>) {
         let (status, pace) = (self.record.status(), self.uses_udp().then_some(UDP_BURST_BYTES_PER_SECOND));
         let join = ClientLibrary::from_user_agent(&status.user_agent).join(&status.query, pace);
-        let (local, session, path) = (self.local.clone(), self.record.id.to_string(), PathName::new(&status.path));
+        let local = self.local.clone();
+        let info = self.record.info();
+        let path = PathName::new(&status.path);
         let work = async move {
             let (services, start) = (&local.server.services, (join, local.worker.gate()));
             let path = path.map_err(|error| Refusal::Malformed(error.to_string()))?;
             let target = services.read_target(&path, &status.query)?;
-            let subscription = services.subscribe_at(reader_slot, &target, &status.query, start, |_| true).await?;
-            Ok(services.list_reader(subscription, &target, session))
+            // SETUP has checked the permission.
+            let permit = services.unchecked_permit(path, &status.query, &status.user);
+            let viewer = services.viewer(&permit, info);
+            let subscription = viewer.read(reader_slot, &target, start, |_| true).await?;
+            Ok(viewer.list(subscription, &target))
         };
         self.reply_later(pending, Role::Reader, status.path, work, Self::start_playing);
     }

@@ -20,3 +20,4 @@ pub mod server;
 pub mod session;
 pub mod snapshot;
 pub mod uplink;
+pub mod view;

@@ -127,15 +127,19 @@ impl NodeApi {
         self.policy.config.load().renditions(path).into_iter().map(status).collect()
     }
 
+    fn reader_refs(&self, sessions: &[SessionDescription]) -> Vec<ReaderRef> {
+        let reader = |session: &SessionDescription| ReaderRef {
+            kind: session.kind,
+            id: session.id.clone(),
+            node: self.fabric.node().to_owned(),
+        };
+        sessions.iter().map(reader).collect()
+    }
+
     fn path_info(&self, path: &PathDescription) -> PathInfo {
         let here = self.fabric.node();
         let relay = |to: &NodeId| RelayRef { from: here.to_owned(), to: self.label(*to) };
         let peer = |session: &SessionDescription| PeerRef { kind: session.kind, id: session.id.clone() };
-        let reader = |session: &SessionDescription| ReaderRef {
-            kind: session.kind,
-            id: session.id.clone(),
-            node: here.to_owned(),
-        };
         let standby = |standby: &StandbyDescription| StandbyRef {
             kind: standby.session.kind,
             id: standby.session.id.clone(),
@@ -156,7 +160,7 @@ impl NodeApi {
                 .flat_map(|tracks| tracks.iter())
                 .map(|(_, track)| track_info(&track.codec))
                 .collect(),
-            readers: path.readers.iter().map(reader).collect(),
+            readers: self.reader_refs(&path.readers),
             relays: path.relays.iter().map(relay).collect(),
             standbys: path.standbys.iter().map(standby).collect(),
             conversions: self.conversions_of(&path.name),
@@ -190,7 +194,7 @@ impl NodeApi {
         Some(PeerRef { kind: self.source_kind(path)?, id: String::new() })
     }
 
-    /// Describes a path that has no publisher, readers or owner.
+    /// Describes a path that is not live on this node. Its renditions may have viewers here.
     fn idle(&self, name: &PathName) -> PathInfo {
         PathInfo {
             name: name.to_string(),
@@ -200,7 +204,7 @@ impl NodeApi {
             online: None,
             source: self.pulled(name),
             tracks: Vec::new(),
-            readers: Vec::new(),
+            readers: self.reader_refs(&self.fabric.seated_viewers(name)),
             relays: Vec::new(),
             standbys: Vec::new(),
             conversions: Vec::new(),
@@ -282,8 +286,9 @@ impl ApiSource for NodeApi {
 
     fn path(&self, name: PathName) -> ApiFuture<'_, Option<PathInfo>> {
         let described = self.fabric.describe(&name).map(|path| self.path_info(&path));
-        let configured = || self.policy.config.load().paths.has_name(&name).then(|| self.idle(&name));
-        ready(Ok(described.or_else(configured))).boxed()
+        let is_known =
+            || self.policy.config.load().paths.has_name(&name) || !self.fabric.seated_viewers(&name).is_empty();
+        ready(Ok(described.or_else(|| is_known().then(|| self.idle(&name))))).boxed()
     }
 
     fn unused_path(&self, name: &PathName) -> Option<PathInfo> {

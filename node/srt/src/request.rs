@@ -15,7 +15,7 @@ use weft_serve::auth::{AuthError, Credentials};
 use weft_serve::session::SessionEnd;
 use weft_serve::session::permit::{Permit, PermitRequest, Refusal, Role, standby_rank};
 use weft_serve::session::reading::Reading;
-use weft_serve::session::subscribe::{hint_if_without_video, with_transcode_hint};
+use weft_serve::view::{hint_if_without_video, with_transcode_hint};
 
 use super::api::KIND;
 use super::budget::BufferShare;
@@ -103,7 +103,7 @@ impl Session {
         let (services, info, worker) = (self.flow.services.clone(), self.record.info(), self.worker.clone());
         let subscription = async move {
             services.check_capacity()?;
-            services.subscribe(&permit, info, (join, worker.gate()), |track| carries(&track.codec)).await
+            services.viewer(&permit, info).subscribe((join, worker.gate()), |track| carries(&track.codec)).await
         };
         self.accept_at = Some(self.flow.now().after(ACCEPT_ANYWAY_AFTER));
         self.flow.defer(subscription, |session, subscription| {

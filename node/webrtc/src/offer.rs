@@ -10,7 +10,6 @@ use weft_cluster::path::{PublishError, SessionInfo};
 use weft_cluster::stream::{Join, Start, Times};
 use weft_cluster::{Fabric, Publication, SubscribeError, Subscription};
 use weft_config::audio::AudioTarget;
-use weft_config::renditions::VideoRendition;
 use weft_media::convert::audio_tracks;
 use weft_media::egress::rtp_reader::RtpReader;
 use weft_proto::id::PathName;
@@ -25,11 +24,13 @@ use weft_serve::session::datagram_loop::DatagramLoop;
 use weft_serve::session::permit::{Permit, Refusal, Role, standby_rank};
 use weft_serve::session::reading::Reading;
 use weft_serve::session::registry::SessionRecord;
-use weft_serve::session::subscribe::{ReadTarget, TRANSCODE_HINT, hint_if_without_video, with_transcode_hint};
+use weft_serve::view::{
+    Catalog, CatalogEntry, ReadTarget, TRANSCODE_HINT, Viewer, choose, hint_if_without_video, with_transcode_hint,
+};
 
 use super::CNAME;
 use super::activity::{labels, tracks_of};
-use super::adaptive::{AdaptiveSession, start_order};
+use super::adaptive::AdaptiveSession;
 use super::candidate_pairs::new_credentials;
 use super::dtls::DtlsTransport;
 use super::ice_session::{IceSession, entity_tag};
@@ -105,8 +106,7 @@ pub(super) fn publish(
 struct ReadOffer<'a> {
     local_server: &'a Rc<LocalServer>,
     head: &'a RequestHead,
-    permit: &'a Permit,
-    info: SessionInfo,
+    viewer: Viewer<'a>,
     offer: &'a RemoteDescription,
 }
 
@@ -138,10 +138,9 @@ impl PlayableStream {
 
 impl ReadOffer<'_> {
     async fn negotiate(&self, target: &ReadTarget) -> Result<PlayableStream, HttpError> {
-        let (services, start) = (&self.local_server.server.services, (JOIN, self.local_server.worker.gate()));
-        let handle = services.attend(self.permit, target, self.info.clone()).await.map_err(Refusal::from)?;
+        let handle = self.viewer.attend(target).await.map_err(Refusal::from)?;
         let accepts = |track: &_| negotiate::is_receivable(self.offer, track);
-        let subscribed = services.subscribe_at(handle, target, &self.permit.query, start, accepts).await;
+        let subscribed = self.viewer.read(handle, target, (JOIN, self.local_server.worker.gate()), accepts).await;
         let subscription = subscribed.map_err(Refusal::from)?;
         let agreed = negotiate::reading(self.offer, subscription.tracks());
         if agreed.negotiated.is_empty() && agreed.data.is_empty() {
@@ -157,31 +156,33 @@ impl ReadOffer<'_> {
         Ok(PlayableStream { subscription, agreed, reordered })
     }
 
-    /// Returns the first rendition in `order` whose video the client can play, or else the first result.
+    /// Returns the first rendition whose video the client can play, or else the first result.
     async fn first_playable(
         &self,
-        renditions: &[VideoRendition],
-        order: Vec<usize>,
+        catalog: &Catalog,
+        screen: Option<ScreenSize>,
     ) -> Result<(PlayableStream, usize), HttpError> {
-        let fabric = &self.local_server.server.services.fabric;
-        let (mut first, mut lacks_slot) = (None, false);
-        for index in order {
-            let vacancy =
-                renditions[index].profile.as_ref().map(|_| fabric.transcoder_vacancy(&renditions[index].path));
-            if let Some(Err(lack)) = vacancy {
-                lacks_slot |= lack == NoTranscoder::Slot;
+        let mut first = None;
+        // Why a rendition that the client could play is not available now.
+        let mut obstacle = None;
+        for index in choose::start_order(catalog, screen, |track| negotiate::is_receivable(self.offer, track)) {
+            let CatalogEntry { rendition, tracks, .. } = &catalog.entries[index];
+            if let Some(Err(lack)) = tracks {
+                if *lack == NoTranscoder::Slot.into() {
+                    obstacle = Some(Refusal::from(*lack).into());
+                }
                 continue;
             }
-            let target = ReadTarget { requested: self.permit.path.clone(), rendition: Some(renditions[index].clone()) };
+            let target = ReadTarget { requested: catalog.path.clone(), rendition: Some(rendition.clone()) };
             let has_track = |stream: &PlayableStream| {
                 let tracks = stream.subscription.handle().stream().tracks();
-                tracks.is_some_and(|tracks| tracks.video().count() > renditions[index].track.into())
+                tracks.is_some_and(|tracks| tracks.video().count() > rendition.track.into())
             };
             match self.negotiate(&target).await {
                 Ok(stream) if stream.video().is_some() && has_track(&stream) => {
                     return Ok((if index == 0 { stream } else { stream.with_audio_section(self.offer) }, index));
                 }
-                // A limit on readers is not evaded through another rendition.
+                Err(error @ HttpError::RetryLater(_)) if rendition.profile.is_some() => obstacle = Some(error),
                 Err(error @ HttpError::RetryLater(_)) => return Err(error),
                 result if result.is_ok() && !matches!(first, Some(Ok(_))) || first.is_none() => {
                     first = Some(result.map(|stream| (stream, index)));
@@ -189,8 +190,10 @@ impl ReadOffer<'_> {
                 _ => {}
             }
         }
-        if lacks_slot && first.as_ref().is_some_and(|first| matches!(first, Ok(_) | Err(HttpError::Unusable(_)))) {
-            return Err(Refusal::from(SubscribeError::from(NoTranscoder::Slot)).into());
+        if let Some(obstacle) = obstacle
+            && first.as_ref().is_some_and(|first| matches!(first, Ok(_) | Err(HttpError::Unusable(_))))
+        {
+            return Err(obstacle);
         }
         first.unwrap_or_else(|| Err(Refusal::from(SubscribeError::NoStream).into()))
     }
@@ -209,19 +212,17 @@ pub(super) async fn read(
     let (record, local) = new_record(local_server, head, &permit, Role::Reader, offer);
     *record.details.screen.lock() = screen;
     let (path, target) = (&permit.path, services.read_target(&permit.path, &permit.query)?);
-    let renditions = if target.rendition.is_none() { services.config.load().renditions(path) } else { Vec::new() };
-    let request = ReadOffer { local_server, head, permit: &permit, info: record.info(), offer };
-    let (stream, current) = match renditions.is_empty() {
-        true => (request.negotiate(&target).await?, None),
-        false => {
-            let (stream, index) =
-                request.first_playable(&renditions, start_order(services, &renditions, screen)).await?;
-            (stream, Some(index))
-        }
+    let catalog = services.catalog(path);
+    let request = ReadOffer { local_server, head, viewer: services.viewer(&permit, record.info()), offer };
+    let (stream, current) = if target.rendition.is_some() || catalog.entries.is_empty() {
+        (request.negotiate(&target).await?, None)
+    } else {
+        let (stream, index) = request.first_playable(&catalog, screen).await?;
+        (stream, Some(index))
     };
     let video = stream.video();
     let PlayableStream { subscription, mut agreed, reordered } = stream;
-    let subscription = services.list_reader(subscription, &target, record.id.to_string());
+    let subscription = request.viewer.list(subscription, &target);
     let tracks = subscription.tracks().clone();
     let left_out = labels(agreed.left_out.iter().filter_map(|id| tracks.get(*id)));
     if !left_out.is_empty() {
@@ -238,6 +239,7 @@ pub(super) async fn read(
     let begin = |record: &Arc<SessionRecord<Details>>| {
         if let Some((current, video)) = current.zip(video) {
             let (local_server, joined) = (local_server.clone(), tracks);
+            let renditions = catalog.entries.into_iter().map(|entry| entry.rendition).collect();
             let session = AdaptiveSession { local_server, permit, renditions, joined, video, reordered };
             player.make_adaptive(session, record.clone(), current);
         }

@@ -65,7 +65,7 @@ pub(super) struct Player {
 pub(super) enum BFramePolicy {
     /// The receiver accepts them.
     Taken,
-    /// The session ends at the first one. Holds each video track's highest PTS so far.
+    /// The first one ends the session, unless it can switch. Holds each video track's highest PTS so far.
     Refused(Vec<(TrackId, i64)>),
 }
 
@@ -228,7 +228,9 @@ impl Player {
             return Some(());
         }
         if let Some(numbered) = self.feed.reader.number(delivery) {
-            self.reordered.note(delivery)?;
+            if self.reordered.note(delivery).is_none() {
+                return self.switcher.as_mut()?.refuse_current(now).then_some(());
+            }
             self.send(numbered, delivery, transport, counters, now);
         }
         Some(())

@@ -52,7 +52,7 @@ impl AlignedVideo {
         member: GroupMember,
         segment_bytes_max: usize,
     ) -> Result<Self, OpenError> {
-        let renditions = muxers.services.config.load().renditions(path);
+        let renditions = muxers.services.renditions_of(path);
         let rendition = renditions.into_iter().find(|it| member_of(path, it) == member).ok_or(OpenError::NoMember)?;
         let mut other = None;
         if rendition.path != *path {

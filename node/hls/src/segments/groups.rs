@@ -19,12 +19,13 @@ use weft_proto::hls::{
     Alignment, AlignmentHistory, BitRates, GroupFacts, GroupMember, MemberFacts, PlannedVideo, Variant,
 };
 use weft_proto::id::PathName;
-use weft_proto::media::{Codec, Kind, TrackId, Tracks, VideoSet};
+use weft_proto::media::{Kind, TrackId, Tracks, VideoSet};
 use weft_proto::mp4::frame_size;
 use weft_proto::wire::from_bytes;
 use weft_proto::wire::group::{AlignmentRequest, decode_facts};
 use weft_proto::wire::window::HlsRequest;
 use weft_serve::session::Services;
+use weft_serve::view::choose::is_common_h264;
 
 use super::survey::{TrackSurvey, captions, segment_micros, video_format};
 use super::{AudioOffer, member_of, session_info};
@@ -66,7 +67,7 @@ impl Groups {
 
     /// The members that a path's group may have.
     pub(super) fn members(&self, path: &PathName, variant: Variant) -> Vec<GroupMember> {
-        let renditions = self.services.config.load().renditions(path);
+        let renditions = self.services.renditions_of(path);
         let tracks = self.services.fabric.stream(path).and_then(|stream| stream.tracks());
         let audio = tracks.iter().flat_map(|tracks| audio_members(tracks, variant)).map(|(member, _)| member);
         let is_converted = AudioOffer::of(&self.services, variant, path, "") != AudioOffer::Original;
@@ -113,7 +114,7 @@ impl Groups {
     pub(super) async fn align_here(&self, request: &AlignmentRequest) -> Option<Alignment> {
         let AlignmentRequest { path, other, start_micros } = request;
         let (own, clock) = (self.own_stream(path)?, self.services.fabric.clock());
-        self.services.config.load().renditions(path).iter().find(|rendition| rendition.path == *other)?;
+        self.services.renditions_of(path).iter().find(|rendition| rendition.path == *other)?;
         let measuring = async {
             let handle = self.services.demand(other, VideoSet::NONE, session_info()).await.ok()?;
             loop {
@@ -129,7 +130,7 @@ impl Groups {
 
     /// [`Self::describe`] for a path that is published here.
     pub(super) async fn describe_here(&self, path: &PathName) -> Option<GroupFacts> {
-        let (own, renditions) = (self.own_stream(path)?, self.services.config.load().renditions(path));
+        let (own, renditions) = (self.own_stream(path)?, self.services.renditions_of(path));
         let videos = join_all(renditions.iter().map(|rendition| self.video_facts(&own, rendition))).await;
         let tracks = own.tracks()?;
         let audio = audio_members(&tracks, Variant::Fmp4).filter_map(|(member, id)| {
@@ -195,7 +196,7 @@ impl Groups {
             (profile.size(original_size), profile.level(original_size), profile.bitrate(original_size));
         let is_smaller = size.1 < original_size.1 & !1 || profile.bitrate.is_some() || profile.frame_rate.is_some();
         let is_best_output = self.services.config.load().transcoded_fallback(own.path()).as_ref() == Some(rendition);
-        (is_smaller || is_best_output && !matches!(original.codec, Codec::H264(_))).then_some(())?;
+        (is_smaller || is_best_output && !is_common_h264(&original.codec)).then_some(())?;
         // The encoder's buffer lets a segment take half a second's worth more.
         let peak = i64::from(bitrate) + i64::from(bitrate) * 500_000 / segment_micros(own).max(500_000);
         let units = profile.frame_rate.map_or(units, |most| units.min(u32::from(most) * 1_000));

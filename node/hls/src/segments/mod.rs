@@ -42,7 +42,7 @@ use weft_proto::id::PathName;
 use weft_proto::media::{Codec, Tracks, VideoSet};
 use weft_serve::io::worker::Worker;
 use weft_serve::session::Services;
-use weft_serve::session::subscribe::{hint_if_without_video, with_transcode_hint};
+use weft_serve::view::{hint_if_without_video, with_transcode_hint};
 
 pub(crate) use browser::BrowserPlayer;
 pub(crate) use converted::AudioOffer;
@@ -238,7 +238,7 @@ impl Muxers {
         match key.member() {
             Some(GroupMember::Track(track)) => VideoSet::only(track),
             Some(_) => VideoSet::NONE,
-            None if self.services.config.load().renditions(&key.path).is_empty() => VideoSet::ALL,
+            None if self.services.renditions_of(&key.path).is_empty() => VideoSet::ALL,
             None => VideoSet::only(0),
         }
     }

@@ -56,7 +56,7 @@ impl WindowResponder {
         };
         let is_member_permitted = match rendition {
             Some(Rendition::Member(member @ GroupMember::Path(_))) => {
-                let renditions = self.muxers.services.config.load().renditions(path);
+                let renditions = self.muxers.services.renditions_of(path);
                 renditions.iter().any(|it| member_of(path, it) == member && edge.scope.contains(it.path.as_str()))
             }
             _ => true,

@@ -17,7 +17,8 @@ use weft_proto::rtmp::tag::codec_support;
 use weft_proto::{opaque, ts};
 use weft_serve::pull::labels;
 use weft_serve::session::registry::SessionRecord;
-use weft_serve::session::subscribe::{hint_if_without_video, with_transcode_hint};
+use weft_serve::view::choose::{CodecSupport, is_common_h264};
+use weft_serve::view::{hint_if_without_video, with_transcode_hint};
 
 use super::flv::FlvWriter;
 use super::mjpeg::{self, MjpegWriter};
@@ -131,14 +132,27 @@ impl<'a> TrackChoice<'a> {
         if !named.iter().flatten().all(|name| CODEC_NAMES.split(", ").any(|known| known == *name)) {
             return Err(HttpError::Bad(format!("`codecs` must be a list of {CODEC_NAMES}").into()));
         }
-        // Most players of FLV know no others.
-        let usual = || (format == StreamFormat::Flv).then(|| vec!["h264", "h265", "aac", "mp3"]);
-        Ok(Self { format, named: named.or_else(usual) })
+        Ok(Self { format, named })
     }
 
-    pub(super) fn accepts(&self, Track { codec, .. }: &Track) -> bool {
-        let is_named = |named: &Vec<&str>| codec_name(codec).is_some_and(|name| named.contains(&name));
-        self.format.carries(codec) && self.named.as_ref().is_none_or(is_named)
+    pub(super) fn support(&self, Track { codec, .. }: &Track) -> CodecSupport {
+        let name = codec_name(codec).unwrap_or_default();
+        match &self.named {
+            _ if !self.format.carries(codec) => CodecSupport::No,
+            Some(named) if !named.contains(&name) => CodecSupport::No,
+            Some(_) if name == "h264" && !is_common_h264(codec) => CodecSupport::Doubtful,
+            // Some players of FLV know H.265, and few know any further codec.
+            None if self.format == StreamFormat::Flv => match name {
+                "h264" | "aac" | "mp3" => CodecSupport::Yes,
+                "h265" => CodecSupport::Doubtful,
+                _ => CodecSupport::No,
+            },
+            _ => CodecSupport::Yes,
+        }
+    }
+
+    fn accepts(&self, track: &Track) -> bool {
+        self.support(track) > CodecSupport::No
     }
 
     pub(super) fn left_out(&self, tracks: &Tracks) -> Vec<&'static str> {

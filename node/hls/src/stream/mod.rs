@@ -24,7 +24,6 @@ use weft_base::clock::rfc3339;
 use weft_media::egress::reader_start::ClientLibrary;
 use weft_media::egress::ts::TsEgresses;
 use weft_proto::id::PathName;
-use weft_proto::media::Track;
 use weft_serve::http::{self, Body};
 use weft_serve::session::permit::Role;
 use weft_serve::session::registry::{
@@ -145,8 +144,8 @@ impl RequestHead {
 
         let choice = TrackChoice::new(format, &self.query)?;
         let join = ClientLibrary::from_user_agent(agent).join(&self.query, format.burst_rate());
-        let accepts = |track: &Track| choice.accepts(track);
-        let subscribing = services.subscribe(&permit, record.info(), (join, local_server.worker.gate()), accepts);
+        let viewer = services.viewer(&permit, record.info());
+        let subscribing = viewer.subscribe((join, local_server.worker.gate()), |track| choice.support(track));
         let subscription = subscribing.await.map_err(refusal)?;
         let left_out = choice.left_out(subscription.tracks());
         let (subscription, writer) = choice.writer(subscription, local_server, &record)?;

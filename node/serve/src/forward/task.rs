@@ -13,8 +13,7 @@ use weft_cluster::path::{EndReason, Identity, SessionInfo};
 use weft_cluster::stream::{Join, Start, Times};
 use weft_cluster::{SubscribeError, Subscription};
 use weft_config::audio::AudioChoice;
-use weft_config::renditions::VideoRendition;
-use weft_proto::media::{Kind, Track, TrackId, Tracks, VideoSet};
+use weft_proto::media::{Kind, TrackId, Tracks, VideoSet};
 
 use super::context::audio_index;
 use super::status::ForwardStatus;
@@ -24,7 +23,7 @@ use crate::io::worker::Worker;
 use crate::pull::labels;
 use crate::retry::{Backoff, redact, without_errno};
 use crate::session::Services;
-use crate::session::subscribe::{needs_h264, with_transcode_hint};
+use crate::view::with_transcode_hint;
 
 /// How long a stopped client may take to say goodbye. It sends no media meanwhile.
 pub(super) const TEARDOWN_TIMEOUT: Duration = Duration::from_millis(400);
@@ -146,12 +145,19 @@ impl ForwardTask {
         let join = Join { from: Start::NewestGroup, times: Times::True, pace: Some(BURST_BYTES_PER_SECOND) };
         let (Services { fabric, renditions, config, .. }, path) = (&*self.services, &self.status.path);
         let named = self.status.destination.video.as_ref().and_then(|entry| config.load().rendition(path, entry));
-        let accepts = |track: &Track| self.client.accepts_other(&track.codec);
-        let is_needed = |it: &VideoRendition| {
-            let tracks = fabric.stream(path).and_then(|stream| stream.tracks());
-            tracks.is_some_and(|tracks| needs_h264(&tracks, accepts)) && self.services.has_encoder_for(it)
+        let video = match named {
+            Some(named) => Some(named),
+            // Another path does not stand in for one that has just lost its publisher.
+            None if !fabric.is_available(path) => None,
+            None => {
+                let permit = self.services.unchecked_permit(path.clone(), "", "");
+                self.services
+                    .viewer(&permit, info.clone())
+                    .choose(|track| self.client.accepts_other(&track.codec))
+                    .await?
+            }
         };
-        match named.or_else(|| config.load().transcoded_fallback(path).filter(is_needed)) {
+        match video {
             Some(video) if video.path != *path => {
                 let handle = self.services.demand(&video.path, VideoSet::only(video.track), info).await?;
                 renditions.subscribe(fabric, handle, video.track, (join, worker.gate()))

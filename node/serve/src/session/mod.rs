@@ -3,7 +3,6 @@
 //! - [`record`]: the session as the API lists it, and the one way to stop it;
 //! - [`permit`]: whether a client may publish or read; [`capacity`]: whether the node can take a viewer;
 //! - [`token`]: the proof of an earlier permit, for HTTP clients; [`token_key`]: its key in a cluster;
-//! - [`subscribe`]: the stream and the tracks that a reader gets;
 //! - [`reading`]: a cursor in a stream's log; or [`attending`]: a viewer of shared output;
 //! - [`stream_loop`]: the event loop for TCP and TLS; or [`datagram_loop`]: the one for UDP.
 //!
@@ -18,7 +17,6 @@ pub mod permit;
 pub mod reading;
 pub mod registry;
 pub mod stream_loop;
-pub mod subscribe;
 mod talk;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;

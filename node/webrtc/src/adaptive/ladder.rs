@@ -7,6 +7,8 @@ use std::time::Duration;
 
 use weft_proto::time::Now;
 use weft_proto::webrtc::screen::ScreenSize;
+use weft_serve::view::VideoCost;
+use weft_serve::view::choose::is_smaller_and_heavier;
 
 /// Allowance for audio and for packet headers.
 const AUDIO_BITS: u64 = 80_000;
@@ -39,6 +41,9 @@ const SETTLED_AFTER: Duration = Duration::from_secs(20);
 
 /// The pause before a rendition that had no video is tried again.
 const RETRY_PAUSE: Duration = Duration::from_secs(2);
+
+/// The share of its bitrate with which the current rendition is compared, so that varying rates cause no switching.
+const CURRENT_PERCENT: u64 = 80;
 
 /// The measurements and state of one rendition.
 #[derive(Clone, Copy, Debug, Default)]
@@ -146,10 +151,17 @@ impl Ladder {
         (self.is_congested, self.probe, self.sufficient_since) = (false, None, None);
     }
 
-    /// The usable renditions, without those that are larger than the screen needs.
+    /// The usable renditions, without those that are larger than the screen needs, or smaller and heavier than another.
     fn options(&self, reader: &ReaderState, now: Now) -> Vec<usize> {
         let is_usable = |rung: &Rung| !rung.is_silent && !rung.is_refused && rung.retry_at.is_none_or(|at| at <= now);
         let mut usable: Vec<usize> = (0..self.rungs.len()).filter(|index| is_usable(&self.rungs[*index])).collect();
+        let cost = |index: usize| {
+            let Rung { size, bitrate, .. } = self.rungs[index];
+            let percent = if index == reader.current { CURRENT_PERCENT } else { 100 };
+            VideoCost { size, bitrate: bitrate.map(|bitrate| bitrate * percent / 100) }
+        };
+        let costs: Vec<VideoCost> = usable.iter().copied().map(cost).collect();
+        usable.retain(|index| !costs.iter().any(|other| is_smaller_and_heavier(cost(*index), *other)));
         let is_enough = |index: &usize| {
             reader.screen.zip(self.rungs[*index].size).is_some_and(|(screen, size)| screen.is_filled_by(size))
         };
@@ -238,6 +250,17 @@ mod tests {
             }
             self.state.current
         }
+    }
+
+    #[test]
+    fn smaller_and_heavier_is_never_chosen() {
+        let mut reader = SimulatedReader::new();
+        reader.ladder.rungs[HIGH].bitrate = Some(200_000);
+        assert_eq!(reader.run(100_000, 10.0), HIGH, "on a congested link");
+        reader.state.screen = Some(ScreenSize { width: 320, height: 180 });
+        reader.state.current = LOW;
+        assert_eq!(reader.run(5_000_000, 10.0), HIGH, "on a small screen");
+        assert_eq!(reader.switches, 1);
     }
 
     #[test]

@@ -21,16 +21,13 @@ use weft_config::renditions::VideoRendition;
 use weft_media::egress::rtp_reader::{RtpReader, SequencedUnit};
 use weft_media::rendition::{RenditionReader, StreamMeasure, VideoMeasure};
 use weft_proto::media::{Kind, Track, TrackId, Tracks};
-use weft_proto::mp4::frame_size;
 use weft_proto::rtp::HEADER_BYTES;
 use weft_proto::rtp::rtcp::SenderInfo;
 use weft_proto::time::{Now, NtpTime, WallClock};
-use weft_proto::webrtc::screen::ScreenSize;
-use weft_serve::session::Services;
 use weft_serve::session::permit::Permit;
 use weft_serve::session::reading::Reading;
 use weft_serve::session::registry::SessionRecord;
-use weft_serve::session::subscribe::ReadTarget;
+use weft_serve::view::ReadTarget;
 
 use self::candidate::{CandidateError, RenditionCandidate};
 use self::ladder::{Ladder, ReaderState};
@@ -52,11 +49,8 @@ const STALL_MIN: Duration = Duration::from_secs(1);
 /// How long video is held back for a rendition that is later than the current one.
 const CUT_MAX: Duration = Duration::from_millis(500);
 
-/// The size that is assumed for the lowest rendition until it has been seen. Most sub streams have at least this.
-const ASSUMED_SIZE: (u16, u16) = (640, 360);
-
-/// The size that is assumed for the original of a transcoded output.
-const ASSUMED_ORIGINAL_SIZE: (u16, u16) = (1920, 1080);
+/// How long a reader that has met B-frames waits for another rendition. An output may take 10 s to start.
+const REPLACEMENT_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// A subscription with its packets.
 pub(super) struct RenditionFeed {
@@ -99,6 +93,8 @@ pub(super) struct RenditionSwitcher {
     candidate: Option<RenditionCandidate>,
     /// Since when the current video is held back, because the candidate has a keyframe.
     cut_at: Option<Now>,
+    /// When the current video turned out to have B-frames. It is held back from then on.
+    refused_at: Option<Now>,
     /// An earlier rendition, which supplies the audio while the current one has none that fits.
     pub(super) audio_feed: Option<RenditionFeed>,
     /// By joined track.
@@ -108,34 +104,6 @@ pub(super) struct RenditionSwitcher {
     /// `None` until the session is established.
     choice_at: Option<Now>,
     tick_at: Option<Now>,
-}
-
-/// The order in which a new reader tries the renditions: the smallest that fills its screen, then from the best down.
-pub(super) fn start_order(
-    services: &Services,
-    renditions: &[VideoRendition],
-    screen: Option<ScreenSize>,
-) -> Vec<usize> {
-    let is_enough = |index: &usize| {
-        let size = expected_size(services, renditions, *index).filter(|_| !renditions[*index].is_fallback());
-        screen.zip(size).is_some_and(|(screen, size)| screen.is_filled_by(size))
-    };
-    let first = (0..renditions.len()).rfind(is_enough).unwrap_or(0);
-    [first].into_iter().chain((0..renditions.len()).filter(|index| *index != first)).collect()
-}
-
-/// A rendition's size as far as it is known, or can be assumed.
-fn expected_size(services: &Services, renditions: &[VideoRendition], index: usize) -> Option<(u16, u16)> {
-    match &renditions[index].profile {
-        Some(profile) => Some(profile.size(known_size(services, &renditions[0]).unwrap_or(ASSUMED_ORIGINAL_SIZE))),
-        None => known_size(services, &renditions[index]).or((index + 1 == renditions.len()).then_some(ASSUMED_SIZE)),
-    }
-}
-
-/// A rendition's size, if its path is on this node.
-fn known_size(services: &Services, rendition: &VideoRendition) -> Option<(u16, u16)> {
-    let tracks = services.fabric.stream(&rendition.path)?.tracks()?;
-    frame_size(&tracks.video().nth(rendition.track.into())?.1.codec).filter(|size| size.0 > 0)
 }
 
 fn is_stalled(video: Option<VideoMeasure>, since: Now, now: Now) -> bool {
@@ -160,10 +128,9 @@ impl RenditionSwitcher {
         }
         let mut ladder = Ladder::new(session.renditions.len());
         let services = &session.local_server.server.services;
-        let original = known_size(services, &session.renditions[0]).unwrap_or(ASSUMED_ORIGINAL_SIZE);
-        for (index, rung) in ladder.rungs.iter_mut().enumerate() {
-            rung.size = expected_size(services, &session.renditions, index);
-            rung.bitrate = session.renditions[index].profile.as_ref().map(|profile| profile.bitrate(original).into());
+        for (rung, entry) in ladder.rungs.iter_mut().zip(services.catalog(&session.permit.path).entries) {
+            rung.size = entry.cost.size;
+            rung.bitrate = entry.cost.bitrate;
         }
         let (renditions, name) = (&session.local_server.server.services.renditions, &session.renditions[current].name);
         Self {
@@ -178,6 +145,7 @@ impl RenditionSwitcher {
             taken_micros: None,
             candidate: None,
             cut_at: None,
+            refused_at: None,
             audio_feed: None,
             tracks,
             zero,
@@ -207,10 +175,20 @@ impl RenditionSwitcher {
         is_replaceable && (self.candidate.is_some() || !self.ladder.rungs[self.current].is_silent)
     }
 
+    /// Gives up the current video, which the receiver cannot play. Returns whether another rendition may replace it.
+    pub(super) fn refuse_current(&mut self, now: Now) -> bool {
+        self.ladder.rungs[self.current].is_refused = true;
+        let mut all = self.session.renditions.iter().zip(&self.ladder.rungs);
+        let has_other = all.any(|(rendition, rung)| rendition.is_fallback() || !rung.is_refused);
+        has_other && now.since(*self.refused_at.get_or_insert(now)) < REPLACEMENT_TIMEOUT
+    }
+
     /// Moves a unit to the session's timeline. Returns `None` if it must not be sent.
     pub(super) fn place(&mut self, mut unit: SequencedUnit, delivery: &Delivery) -> Option<SequencedUnit> {
         if unit.track == self.session.video {
-            self.cut_at.is_none().then_some(())?;
+            if self.cut_at.is_some() || self.refused_at.is_some() {
+                return None;
+            }
             self.taken_micros = Some(delivery.entry.dts_micros);
         }
         let SessionTrack { timeline, report } = self.tracks.get_mut(usize::from(unit.track.0))?.as_mut()?;
@@ -300,7 +278,7 @@ impl RenditionSwitcher {
     fn open(&self, index: usize, current: &Subscription, now: Now) -> RenditionCandidate {
         let AdaptiveSession { local_server, permit, renditions, joined, reordered, .. } = &self.session;
         let target = ReadTarget { requested: permit.path.clone(), rendition: Some(renditions[index].clone()) };
-        // A reader counts once on each path.
+        // A path that is open already needs no second registration.
         let open = [current].into_iter().chain(self.audio_feed.as_ref().map(|audio| &audio.reading.subscription));
         let handle =
             open.map(Subscription::handle).find(|it| it.stream().path() == target.path() && it.ended().is_none());
@@ -308,13 +286,13 @@ impl RenditionSwitcher {
         let (handle, local_server) = (handle.cloned(), local_server.clone());
         let (permit, info) = (permit.clone(), self.record.info());
         let opening = async move {
-            let services = &local_server.server.services;
+            let viewer = local_server.server.services.viewer(&permit, info);
             let handle = match handle {
                 Some(handle) => handle,
-                None => services.attend(&permit, &target, info).await?,
+                None => viewer.attend(&target).await?,
             };
             let accepts = |track: &Track| sent.iter().any(|known| track.continues(known));
-            services.subscribe_at(handle, &target, &permit.query, (JOIN, local_server.worker.gate()), accepts).await
+            viewer.read(handle, &target, (JOIN, local_server.worker.gate()), accepts).await
         };
         RenditionCandidate::new(index, opening.boxed_local(), reordered.clone(), now)
     }
@@ -346,7 +324,7 @@ impl RenditionSwitcher {
         let sent = self.tracks[usize::from(video.0)].as_ref().and_then(|track| track.timeline.last_micros());
         let is_new = |frame: &Delivery| Some(frame.entry.dts_micros.saturating_add(offset)) > sent;
 
-        let is_stalled = self.ladder.rungs[self.current].is_silent;
+        let is_stalled = self.ladder.rungs[self.current].is_silent || self.refused_at.is_some();
         let bits = || feed.frames().map(|frame| frame.entry.unit.payload.len() as u64 * 8).sum::<u64>();
         // An old keyframe shows the past once more, which is better than a picture that stays frozen.
         let is_usable = |keyframe| feed.has_live_keyframe || is_new(keyframe) || is_stalled && bits() <= estimate;
@@ -398,6 +376,7 @@ impl RenditionSwitcher {
         self.ladder.switched(self.current, index, now);
         (self.current, self.offset_micros, self.switched_at) = (index, offset_micros, now);
         (self.measure, self.taken_micros, self.cut_at) = (new.measure, None, None);
+        self.refused_at = None;
         Some(new.backlog)
     }
 }

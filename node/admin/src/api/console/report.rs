@@ -163,8 +163,12 @@ impl NodeReport {
         for name in names.iter().filter_map(|name| PathName::new(name).ok()) {
             let load = loads.get(&name).copied().unwrap_or_default();
             // The requesting node knows the idle paths from its own configuration.
-            let path =
-                source.path(name).await.ok().flatten().filter(|path| !path.node.is_empty() || path.trouble.is_some());
+            let path = source
+                .path(name)
+                .await
+                .ok()
+                .flatten()
+                .filter(|path| !path.node.is_empty() || path.trouble.is_some() || !path.readers.is_empty());
             paths.extend(path.map(|path| PathSummary::of(path, load, &here)));
         }
         let mut sessions = if request.wants_sessions() { sessions(source, &here).await } else { Vec::new() };

@@ -1,0 +1,15 @@
+//! Decides what a reader gets, for all protocols.
+//!
+//! A [`Catalog`] has what this node knows of a path's renditions. [`choose`] has the rules, as pure functions of it. A
+//! [`Viewer`] applies them and subscribes, and counts for the path that it requested. `hint` words the advice in refusals.
+
+mod catalog;
+pub mod choose;
+mod hint;
+#[cfg(test)]
+mod tests;
+mod viewer;
+
+pub use self::catalog::{Catalog, CatalogEntry, ReadTarget, VideoCost};
+pub use self::hint::{TRANSCODE_HINT, hint_if_without_video, with_transcode_hint};
+pub use self::viewer::Viewer;

@@ -1,0 +1,129 @@
+//! Subscribes a reader that has its permit: finds its rendition, starts an on-demand source, and converts its audio.
+
+use std::sync::Arc;
+
+use weft_cluster::path::{ReaderRole, SessionInfo};
+use weft_cluster::stream::{Join, WorkerWaker};
+use weft_cluster::{ReaderHandle, SubscribeError, Subscription};
+use weft_config::renditions::VideoRendition;
+use weft_proto::id::PathName;
+use weft_proto::media::{Track, VideoSet};
+
+use super::catalog::ReadTarget;
+use super::choose::{self, CodecSupport, FixedChoice};
+use crate::session::Services;
+use crate::session::permit::{Permit, Refusal};
+
+/// A session that reads. Whichever renditions it opens, it counts once, for the path of its permit.
+pub struct Viewer<'a> {
+    services: &'a Services,
+    permit: &'a Permit,
+    info: SessionInfo,
+}
+
+impl Services {
+    /// The handle through which a session reads.
+    pub const fn viewer<'a>(&'a self, permit: &'a Permit, info: SessionInfo) -> Viewer<'a> {
+        Viewer { services: self, permit, info }
+    }
+
+    /// Starts a rendition's path for a reader inside the node, and keeps it running while the handle lives.
+    pub async fn demand(
+        &self,
+        path: &PathName,
+        videos: VideoSet,
+        info: SessionInfo,
+    ) -> Result<Arc<ReaderHandle>, SubscribeError> {
+        let _demand = self.hooks.demand(path, "", "");
+        self.fabric.register(path.clone(), info, ReaderRole::Asking, videos).await.map(Arc::new)
+    }
+}
+
+impl Viewer<'_> {
+    /// Subscribes to the rendition that the query names, or else to the best one that the client plays. The other
+    /// methods are its steps, for protocols that take them separately.
+    pub async fn subscribe<S: Into<CodecSupport>>(
+        &self,
+        start: (Join, &Arc<WorkerWaker>),
+        support: impl Fn(&Track) -> S,
+    ) -> Result<Subscription, Refusal> {
+        let mut target = self.services.read_target(&self.permit.path, &self.permit.query)?;
+        if target.rendition.is_none() {
+            target.rendition = self.choose(&support).await?;
+        }
+        let accepts = |track: &Track| support(track).into() > CodecSupport::No;
+        let subscription = self.read(self.attend(&target).await?, &target, start, accepts).await?;
+        Ok(self.list(subscription, &target))
+    }
+
+    /// Applies [`choose::fixed`], and opens the paths on which that depends. `None` is the requested path itself.
+    pub async fn choose<S: Into<CodecSupport>>(
+        &self,
+        support: impl Fn(&Track) -> S,
+    ) -> Result<Option<VideoRendition>, SubscribeError> {
+        let mut catalog = self.services.catalog(&self.permit.path);
+        loop {
+            let entry = match choose::fixed(&catalog, |track| support(track).into()) {
+                FixedChoice::Path => return Ok(None),
+                FixedChoice::Rendition(index) => return Ok(Some(catalog.entries.swap_remove(index).rendition)),
+                FixedChoice::Refuse(error) => return Err(error),
+                FixedChoice::Probe(index) => &mut catalog.entries[index],
+            };
+            let path = entry.rendition.path.clone();
+            let _demand = self.services.hooks.demand(&path, &self.permit.query, &self.permit.user);
+            let handle =
+                self.services.fabric.register(path, self.info.clone(), ReaderRole::Asking, VideoSet::NONE).await;
+            entry.tracks = Some(handle.and_then(|handle| handle.stream().tracks().ok_or(SubscribeError::NoStream)));
+        }
+    }
+
+    /// Registers at the target's path, and waits for an on-demand source.
+    pub async fn attend(&self, target: &ReadTarget) -> Result<Arc<ReaderHandle>, SubscribeError> {
+        let videos = target.rendition.as_ref().map_or(VideoSet::ALL, |rendition| VideoSet::only(rendition.track));
+        self.register(target.path(), videos).await
+    }
+
+    /// Like [`Self::attend`], for a viewer of shared muxers, which request the renditions that they need.
+    pub async fn attend_shared(&self, target: &ReadTarget) -> Result<Arc<ReaderHandle>, SubscribeError> {
+        let is_plain = self.services.renditions_of(target.path()).is_empty();
+        self.register(target.path(), if is_plain { VideoSet::ALL } else { VideoSet::NONE }).await
+    }
+
+    /// Subscribes with a handle from [`Self::attend`], and converts audio that the client does not accept.
+    pub async fn read(
+        &self,
+        handle: Arc<ReaderHandle>,
+        target: &ReadTarget,
+        (join, waker): (Join, &Arc<WorkerWaker>),
+        accepts: impl Fn(&Track) -> bool,
+    ) -> Result<Subscription, SubscribeError> {
+        let Services { fabric, renditions, conversions, .. } = self.services;
+        let subscription = match &target.rendition {
+            Some(rendition) => renditions.subscribe(fabric, handle, rendition.track, (join, waker))?,
+            None => fabric.subscribe_at(handle, join, waker)?,
+        };
+        Ok(conversions.adapt(subscription, &self.permit.query, accepts).await)
+    }
+
+    /// Lists the session as a reader of the target's rendition for as long as the subscription lives.
+    pub fn list(&self, subscription: Subscription, target: &ReadTarget) -> Subscription {
+        let Some(rendition) = &target.rendition else { return subscription };
+        subscription.keeping(self.services.renditions.add_reader(
+            &target.requested,
+            &rendition.name,
+            self.info.id.clone(),
+        ))
+    }
+
+    async fn register(&self, carrier: &PathName, videos: VideoSet) -> Result<Arc<ReaderHandle>, SubscribeError> {
+        let Permit { path, query, user, .. } = self.permit;
+        let fabric = &self.services.fabric;
+        let _demand = self.services.hooks.demand(carrier, query, user);
+        let handle = if self.services.renditions_of(path).is_empty() {
+            fabric.register(carrier.clone(), self.info.clone(), ReaderRole::Viewer, videos).await
+        } else {
+            Box::pin(fabric.register_viewer(path, carrier.clone(), self.info.clone(), videos)).await
+        };
+        handle.map(Arc::new)
+    }
+}
