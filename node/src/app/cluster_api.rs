@@ -274,7 +274,8 @@ impl ClusterSource for ClusterApi {
         async {
             self.refresh().await;
             let state = self.cluster.state().read();
-            Ok(state.paths().iter().map(|(path, ownership)| Self::path_view(&state, path, ownership)).collect())
+            let listed = state.paths().iter().filter(|(path, _)| !path.is_companion());
+            Ok(listed.map(|(path, ownership)| Self::path_view(&state, path, ownership)).collect())
         }
         .boxed()
     }

@@ -86,14 +86,20 @@ impl Meter {
         let load = |path: &PathTraffic| {
             let (inbound, outbound) = self.counters.get(&path.name).copied().unwrap_or_default();
             MediaLoad {
-                paths: path.is_owned.into(),
+                paths: (path.is_owned && !path.name.is_companion()).into(),
                 readers: path.readers,
                 inbound: if path.is_owned { rate(path.inbound_bytes, inbound) } else { 0 },
                 outbound: rate(path.outbound_bytes, outbound),
             }
         };
         let traffic = source.traffic();
-        self.loads = Arc::new(traffic.iter().map(|path| (path.name.clone(), load(path))).collect());
+        let mut loads = HashMap::<PathName, MediaLoad>::new();
+        for path in &traffic {
+            // The traffic of a hidden path counts for the path that it belongs to.
+            let total = loads.entry(path.name.original()).or_default();
+            *total = [*total, load(path)].into_iter().sum();
+        }
+        self.loads = Arc::new(loads);
         self.counters =
             traffic.into_iter().map(|path| (path.name, (path.inbound_bytes, path.outbound_bytes))).collect();
         self.measured = now;
