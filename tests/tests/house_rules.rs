@@ -15,6 +15,7 @@ const LAYERS: &[&str] = &[
     "config",
     "media",
     "serve",
+    "web",
     "rtsp rtmp hls webrtc srt socket-source recording",
     "admin",
     "node",
@@ -206,7 +207,7 @@ fn node_modules_use_only_lower_layers() {
         "session",
         "pull view",
         "forward",
-        "ptz server snapshot",
+        "ptz server",
     ];
     assert_layers("node/serve/src", &serve);
     assert_layers(
@@ -232,7 +233,7 @@ fn node_modules_use_only_lower_layers() {
 /// Protocols get renditions and register their viewers through `weft_serve::view`.
 #[test]
 fn protocols_use_the_viewer_layer() {
-    for protocol in protocols() {
+    for protocol in protocols().into_iter().chain(["web".to_owned()]) {
         let files = production(&format!("node/{}/src", protocol.replace('_', "-")));
         assert_nowhere(&files, |_, line| {
             names(line, &["load().renditions(", "config.renditions(", "ReaderRole::Viewer", "register_viewer("])

@@ -3,20 +3,18 @@
 use std::sync::Arc;
 
 use weft_config::KeySet;
-use weft_config::network::IpRange;
 use weft_config::protocols::hls::{segment_count, variant};
 use weft_proto::hls::WindowLimits;
 use weft_serve::server::Sockets;
+use weft_web::PortRules;
 
 use super::segments::MuxerConfig;
 
 /// The server's settings.
 #[derive(Clone)]
 pub struct Settings {
-    /// Allowed CORS origins; `*` allows all.
-    pub(super) allow_origins: Vec<String>,
-    /// Proxies trusted to report the client's address.
-    pub(super) trusted_proxies: Arc<[IpRange]>,
+    /// The pages and proxies that the port trusts.
+    pub(super) rules: Arc<PortRules>,
     /// The bearer token with which a CDN authenticates; empty if disabled.
     pub(super) cdn_secret: String,
     /// Whether the page may reach recordings through this server.
@@ -27,8 +25,7 @@ pub struct Settings {
 impl Settings {
     pub(super) fn of(keys: &KeySet, sockets: &Sockets) -> Self {
         Self {
-            allow_origins: keys.texts("hlsAllowOrigins"),
-            trusted_proxies: sockets.trusted_proxies().into(),
+            rules: PortRules::of(keys, "hlsAllowOrigins", sockets),
             cdn_secret: keys.text("hlsCDNSecret"),
             passes_playback: keys.bool("hlsPlayback"),
             muxer: MuxerConfig {

@@ -13,18 +13,16 @@ use weft_proto::id::PathName;
 use weft_proto::query::parameter;
 use weft_serve::http::{self, Body};
 use weft_serve::io::telemetry::refusals::RefusedClient;
-use weft_serve::session::capacity::{NewViewer, is_redirected};
-use weft_serve::snapshot::SnapshotFile;
+use weft_web::shown_query;
 
 use super::head::RequestHead;
+use super::page;
 use super::respond::{
     CACHE_BRIEFLY, CACHE_PRIVATE, CACHE_PUBLIC, HttpError, HttpResponse, NO_CACHE, done, moved, ok, preflight,
     redirect, refusal,
 };
 use super::segments::{AudioOffer, BrowserPlayer, Muxer, MuxerKey, MuxerResponse, OpenError};
 use super::server::{HlsServer, LocalServer};
-use super::viewer::shown_query;
-use super::{camera, page};
 
 /// The requested resource.
 #[derive(Debug, PartialEq, Eq)]
@@ -35,9 +33,6 @@ enum Route {
     Page(PathName),
     /// The page's script.
     Script(PathName),
-    /// The script of the player element.
-    Element,
-    Snapshot(PathName, SnapshotFile),
     Multivariant(PathName),
     Playlist(PathName, Rendition),
     File(PathName, MediaFile),
@@ -58,9 +53,6 @@ pub(super) fn answer<B>(
         }
         let mut response = match head.method {
             Method::OPTIONS if head.preflight => preflight(),
-            _ if let Some(target) = camera::target(&head.path) => {
-                Box::pin(head.control_camera(&local_server.server, target)).await
-            }
             Method::GET | Method::HEAD => {
                 head.serve(&local_server).await.unwrap_or_else(|failure| head.refuse(failure))
             }
@@ -68,14 +60,18 @@ pub(super) fn answer<B>(
             _ => HttpError::Method.into(),
         };
         head.login_prompt.apply(&mut response);
-        http::finish(response.headers_mut(), &local_server.server.settings.load().allow_origins, head.origin.as_ref());
+        http::finish(
+            response.headers_mut(),
+            &local_server.server.settings.load().rules.allow_origins,
+            head.origin.as_ref(),
+        );
         response
     }
 }
 
-/// Whether a request is for a playlist, a segment or a snapshot.
+/// Whether a request is for a playlist or a segment.
 pub(super) fn is_for_media(path: &str) -> bool {
-    matches!(Route::of(path), Ok(Route::Snapshot(..) | Route::Multivariant(_) | Route::Playlist(..) | Route::File(..)))
+    matches!(Route::of(path), Ok(Route::Multivariant(_) | Route::Playlist(..) | Route::File(..)))
 }
 
 impl Route {
@@ -83,9 +79,6 @@ impl Route {
         let path = path.strip_prefix('/').unwrap_or(path);
         if path.is_empty() || path == "favicon.ico" {
             return Err(HttpError::NotFound("not found"));
-        }
-        if path == http::PLAYER_SCRIPT {
-            return Ok(Self::Element);
         }
         let name = |text: &str| PathName::new(text).map_err(|error| HttpError::Bad(error.to_string().into()));
         if let Some(bare) = path.strip_suffix('/') {
@@ -96,7 +89,6 @@ impl Route {
         match file {
             "index.m3u8" => name(folder).map(Self::Multivariant),
             "player.js" => name(folder).map(Self::Script),
-            _ if let Some(file) = SnapshotFile::parse(file) => Ok(Self::Snapshot(name(folder)?, file)),
             _ => match file.rsplit_once('.') {
                 Some((stem, "m3u8")) => {
                     let rendition = stem.strip_suffix("_stream").and_then(|stream| stream.parse().ok());
@@ -112,23 +104,19 @@ impl Route {
 }
 
 impl RequestHead {
-    pub(super) fn refuse(&self, failure: HttpError) -> HttpResponse {
-        self.log_refusal(&failure);
-        failure.into()
-    }
-
-    pub(super) fn log_refusal(&self, failure: &HttpError) {
+    fn refuse(&self, failure: HttpError) -> HttpResponse {
         // Browsers request the favicon from every host, so it is not worth logging.
         if let Some(why) = failure.why().filter(|_| &*self.path != "/favicon.ico") {
             RefusedClient { who: "reader", protocol: "HLS", path: &self.path, peer: self.peer }.log(why);
         }
+        failure.into()
     }
 
     async fn serve(&self, local_server: &Rc<LocalServer>) -> Result<HttpResponse, HttpError> {
         let server = &local_server.server;
         let target = Route::of(&self.path)?;
         // The last playlist still refers to this node's media files.
-        if let Some(elsewhere) = self.elsewhere(server).filter(|_| !matches!(target, Route::File(..))) {
+        if let Some(elsewhere) = self.elsewhere(&server.services).filter(|_| !matches!(target, Route::File(..))) {
             return Ok(moved(&elsewhere));
         }
         match target {
@@ -142,8 +130,6 @@ impl RequestHead {
                 permit => permit.map(|_| page::page(server.has_timeline())),
             },
             Route::Script(_) => Ok(page::script(server.has_timeline())),
-            Route::Element => Ok(ok("text/javascript; charset=utf-8", NO_CACHE, server.services.player.script())),
-            Route::Snapshot(path, file) => Box::pin(self.snapshot(server, &path, file)).await,
             // Boxed because it runs once per viewer and should not enlarge the future of every pending request.
             Route::Multivariant(path) => {
                 let mut response = Box::pin(self.multivariant(local_server, path.clone())).await;
@@ -201,23 +187,8 @@ impl RequestHead {
         Ok(done())
     }
 
-    /// While this node drains, returns the same URI on another node, where the viewer's token is valid too. The clients of
-    /// a proxy are not redirected, because it may be their only way to the nodes. Nor are those that a full node has sent here.
-    pub(super) fn elsewhere(&self, server: &HlsServer) -> Option<String> {
-        let must_stay = || self.is_proxied || is_redirected(&self.query);
-        if !server.services.fabric.is_draining() || must_stay() {
-            return None;
-        }
-        let host = server.services.fabric.elsewhere()?;
-        Some(http::at_node(&host, self.secure, self.port, &self.path, &self.query))
-    }
-
-    /// Redirects a new viewer to a node that has capacity, if this one has none.
-    pub(super) fn redirect_if_full(&self, server: &HlsServer, path: &PathName) -> Option<HttpResponse> {
-        let Self { port, secure: is_encrypted, is_proxied, .. } = *self;
-        let viewer = NewViewer { url_name: "hls", path, query: &self.query, port, is_encrypted, is_proxied };
-        let to = server.services.redirect_viewer(viewer)?;
-        Some(moved(&http::at_node(&to.host, is_encrypted, to.port, &self.path, &to.query)))
+    fn redirect_if_full(&self, server: &HlsServer, path: &PathName) -> Option<HttpResponse> {
+        self.url_with_capacity(&server.services, path).map(|url| moved(&url))
     }
 
     async fn file(
@@ -346,9 +317,7 @@ mod tests {
             ("/cam/front/", Route::Page(name("cam/front"))),
             ("/cam/front/index.m3u8", Route::Multivariant(name("cam/front"))),
             ("/cam/player.js", Route::Script(name("cam"))),
-            ("/cam/snapshot.mp4", Route::Snapshot(name("cam"), SnapshotFile::Mp4)),
             ("/cam/snapshot.jpg/", Route::Page(name("cam/snapshot.jpg"))),
-            ("/cam/snapshot.jpg/snapshot.jpg", Route::Snapshot(name("cam/snapshot.jpg"), SnapshotFile::Jpeg)),
             ("/cam/main_stream.m3u8", Route::Playlist(name("cam"), Rendition::Main)),
             ("/a/b/audio2_stream.m3u8", Route::Playlist(name("a/b"), Rendition::Audio(1))),
         ] {

@@ -6,6 +6,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
+use axum::body::Body;
 use futures_util::FutureExt as _;
 use futures_util::future::LocalBoxFuture;
 use hyper::body::Incoming;
@@ -17,25 +18,29 @@ use weft_cluster::ownership::NodeId;
 use weft_config::Config;
 use weft_config::protocols::hls::SECTION;
 use weft_config::section::ProtocolSection;
-use weft_serve::http::{self, HttpHandler, HttpOptions};
+use weft_media::egress::ts::TsEgresses;
+use weft_serve::http::{self, HttpHandler, HttpOptions, PlayerProtocol};
 use weft_serve::io::worker::{Worker, WorkerPool};
 use weft_serve::pull::{PullContext, SourceEnd};
 use weft_serve::server::{Listeners, ProtocolClient, ProtocolServer, ServerError, Sockets};
 use weft_serve::session::Services;
 use weft_serve::session::registry::Collection;
+use weft_web::{ResponseBody, WebPort, WebRoute};
 
 use super::config::Settings;
-use super::playback::{self, ResponseBody};
 use super::segments::{MuxerKey, Muxers, WindowResponder};
 use super::session::Sessions;
-use super::stream::{self, HttpStreams, SharedBodies, StreamTarget};
-use super::{api, duplicates, element, request};
+use super::{api, duplicates, page, request};
 
 /// Interval between sweeps for inactive viewers.
 const SWEEP_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Interval between scans for paths without a muxer, with `hlsAlwaysRemux`.
 const REMUX_INTERVAL: Duration = Duration::from_millis(500);
+
+/// The share of HLS in `<weft-player>`.
+static PLAYER: PlayerProtocol =
+    PlayerProtocol { accepts: request::is_for_media, scripts: &[page::PLAYBACK, include_str!("player/transport.js")] };
 
 /// The HLS server.
 pub struct HlsServer {
@@ -45,8 +50,8 @@ pub struct HlsServer {
     pub(super) muxers: Arc<Muxers>,
     /// The viewers.
     pub(super) sessions: Arc<Sessions>,
-    /// The readers of endless responses and WebSockets.
-    pub(super) streams: HttpStreams,
+    /// The muxers of `stream.ts`.
+    transport_streams: Arc<TsEgresses>,
     /// This node's id.
     pub(super) node: OnceLock<NodeId>,
 }
@@ -55,7 +60,7 @@ pub struct HlsServer {
 pub(super) struct LocalServer {
     pub(super) server: Arc<HlsServer>,
     pub(super) worker: Rc<Worker>,
-    pub(super) bodies: SharedBodies,
+    web: Rc<WebPort>,
 }
 
 impl ProtocolServer for HlsServer {
@@ -70,14 +75,15 @@ impl ProtocolServer for HlsServer {
     fn new(services: Arc<Services>, settings: Settings) -> Result<Self, ServerError> {
         let (fabric, muxers) = (&services.fabric, Arc::new(Muxers::new(settings.muxer.clone(), services.clone())));
         fabric.set_answers(Arc::new(WindowResponder::new(muxers.clone())));
-        services.player.declare(&element::PLAYER);
+        services.player.declare(&PLAYER);
+        services.player.declare(&weft_web::PLAYER);
         let sessions = Arc::new(Sessions::new(fabric.clock()));
         Ok(Self {
             services,
             settings: ArcSwap::from_pointee(settings),
             muxers,
             sessions,
-            streams: HttpStreams::default(),
+            transport_streams: Arc::default(),
             node: OnceLock::new(),
         })
     }
@@ -97,18 +103,22 @@ impl ProtocolServer for HlsServer {
             tls: listeners.tls().map(with_http2),
             write_timeout: listeners.write_timeout(),
         };
-        let local_server = Rc::new(LocalServer { server: self, worker, bodies: SharedBodies::default() });
+        let web = WebPort::new(self.services.clone(), worker.clone(), self.transport_streams.clone());
+        web.accept_passed(&listeners, "hlsAddress", self.settings.load().rules.clone());
+        let local_server = Rc::new(LocalServer { server: self, worker, web });
         let passed = local_server.clone();
         listeners.accept_passed(
             "hlsAddress",
-            (&local_server.server.services.player, &element::PLAYER),
-            move |request, client| element::answer_passed(passed.clone(), request, client),
+            (&local_server.server.services.player, &PLAYER),
+            move |request, client| {
+                request::answer(passed.clone(), request, client, false).map(|response| response.map(Body::new))
+            },
         );
         listeners.accept("hlsAddress", |listener| http::accept(local_server, options, listener));
     }
 
     fn collections(&self) -> Vec<Collection> {
-        vec![api::muxers(self.muxers.clone()), api::sessions(self.sessions.clone()), self.streams.collection()]
+        vec![api::muxers(self.muxers.clone()), api::sessions(self.sessions.clone())]
     }
 
     fn spawn_tasks(self: Arc<Self>, cluster: &Cluster, _: &WorkerPool) {
@@ -148,16 +158,24 @@ impl HttpHandler for LocalServer {
         peer: SocketAddr,
         secure: bool,
     ) -> impl Future<Output = Response<ResponseBody>> + 'static {
-        if let Some(target) = StreamTarget::of(request.uri().path()) {
-            return stream::answer(self, request, target, (peer, secure)).boxed_local().left_future();
-        }
-        if element::is_for_peer_connection(&request) {
-            return element::pass_peer_connection(self, request, peer).boxed_local().left_future();
-        }
-        match playback::target(request.uri()).filter(|_| self.server.has_timeline()) {
-            Some(target) => playback::answer(&self.server, request, target, peer).boxed_local().left_future(),
-            None => request::answer(self, request, peer, secure).map(|it| it.map(ResponseBody::Live)).right_future(),
-        }
+        let route = WebRoute::of(request.method(), request.uri()).filter(|route| match route {
+            WebRoute::Playback(_) => self.server.has_timeline(),
+            // A path may be named `whep`.
+            WebRoute::PeerConnection => !request::is_for_media(request.uri().path()),
+            _ => true,
+        });
+        let Some(route) = route else {
+            return request::answer(self, request, peer, secure).map(|it| it.map(ResponseBody::Live)).right_future();
+        };
+        let rules = self.server.settings.load().rules.clone();
+        self.web.clone().answer(rules, route, request.map(Body::new), (peer, secure)).boxed_local().left_future()
+    }
+}
+
+impl HlsServer {
+    /// Whether the page has a timeline, and its requests are passed on.
+    pub(super) fn has_timeline(&self) -> bool {
+        self.settings.load().passes_playback && self.services.config.load().playback.enabled
     }
 }
 

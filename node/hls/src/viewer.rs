@@ -6,17 +6,17 @@ use std::time::SystemTime;
 use axum::http::header::{HeaderValue, SET_COOKIE};
 use futures_util::future::LocalBoxFuture;
 use uuid::Uuid;
-use weft_proto::credentials::ClientCredentials;
 use weft_proto::hls::{PlaylistTemplate, Rendition};
 use weft_proto::id::PathName;
 use weft_proto::query::parameter;
-use weft_serve::auth::{Action, AuthError, Credentials, Grant, constant_time_eq};
+use weft_serve::auth::{Action, AuthError, Grant, constant_time_eq};
 use weft_serve::http::Body;
 use weft_serve::session::attending::Attending;
-use weft_serve::session::permit::{Permit, PermitRequest, Role};
+use weft_serve::session::permit::Permit;
 use weft_serve::session::registry::SessionRecord;
 use weft_serve::session::token::{TokenClaims, TokenSubject};
 use weft_serve::view::ReadTarget;
+use weft_web::shown_query;
 
 use super::head::RequestHead;
 use super::respond::{HttpError, HttpResponse, ok, redirect, refusal};
@@ -227,35 +227,13 @@ impl RequestHead {
         Ok(server.sessions.add(record, attending))
     }
 
-    pub(super) fn permit_request<'a>(
-        &'a self,
-        path: &'a str,
-        query: &'a str,
-        credentials: Option<&'a ClientCredentials>,
-    ) -> PermitRequest<'a> {
-        PermitRequest {
-            role: Role::Reader,
-            path,
-            query,
-            protocol: KIND.protocol,
-            peer: self.peer,
-            credentials: credentials.map(Credentials::from),
-            id: None,
-            user_agent: self.user_agent.as_deref().unwrap_or_default(),
-            needs_login: self.needs_login,
-        }
-    }
-
     pub(super) async fn permit(
         &self,
         server: &HlsServer,
         path: &PathName,
         id: Option<Uuid>,
     ) -> Result<Permit, HttpError> {
-        let shown = self.authorization.as_deref().and_then(ClientCredentials::from_header);
-        let query = shown_query(&self.query);
-        let request = PermitRequest { id, ..self.permit_request(path.as_str(), &query, shown.as_ref()) };
-        server.services.permit(request).await.map_err(refusal)
+        self.read_permit(&server.services, path.as_str(), id).await.map_err(refusal)
     }
 
     fn is_cdn(&self, server: &HlsServer) -> bool {
@@ -328,29 +306,11 @@ impl Viewer {
     }
 }
 
-/// Returns the query without the server's own parameters, as the API shows it.
-pub(super) fn shown_query(query: &str) -> String {
-    let own = ["cookieCheck=", "session=", "joined=", "_HLS_"];
-    let others = query.split('&').filter(|pair| !own.iter().any(|word| pair.starts_with(word)));
-    others.collect::<Vec<_>>().join("&")
-}
-
 /// Sets a partitioned cookie (CHIPS), which requires TLS. Browsers store it separately for each embedding site. It has
 /// no `Path`, so it applies to the requested directory, including any proxy prefix.
 pub(super) fn set_cookie(response: &mut HttpResponse, cookie: &str) {
     let value = format!("{cookie}; Secure; HttpOnly; SameSite=None; Partitioned");
     if let Ok(value) = HeaderValue::from_str(&value) {
         response.headers_mut().append(SET_COOKIE, value);
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn shown_query_omits_internal_parameters() {
-        assert_eq!(shown_query("token=a&cookieCheck=1&_HLS_msn=3&session=x&b=c"), "token=a&b=c");
-        assert_eq!(parameter("asession=1&session=2", "session"), Some("2"));
     }
 }

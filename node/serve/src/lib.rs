@@ -1,9 +1,9 @@
 //! The code that all protocols share.
 //!
 //! Start with [`server`]: a protocol implements its `ProtocolServer`, and builds its sessions from the parts in
-//! [`session`]. [`http`] serves players, [`pull`] runs sources, [`forward`] sends streams to other servers, and
-//! [`snapshot`] and [`ptz`] answer requests for images and moves. They rest on [`io`] (workers, sockets, logs), [`camera`],
-//! [`auth`], [`audit`] and [`hooks`], which on an edge use its [`uplink`].
+//! [`session`]. [`view`] decides what a reader gets, [`http`] serves players, [`pull`] runs sources, [`forward`] sends
+//! streams to other servers, and [`ptz`] moves cameras. They rest on [`io`] (workers, sockets, logs), [`camera`], [`auth`],
+//! [`audit`] and [`hooks`], which on an edge use its [`uplink`].
 
 pub mod audit;
 pub mod auth;
@@ -18,6 +18,5 @@ pub mod pull;
 mod retry;
 pub mod server;
 pub mod session;
-pub mod snapshot;
 pub mod uplink;
 pub mod view;

@@ -130,6 +130,7 @@ fn services(config: &Config) -> Arc<Services> {
         probes: HealthProbes::default(),
         playback: PlaybackLink::default(),
         player: PlayerLink::default(),
+        http_streams: Arc::default(),
         cameras: Arc::default(),
         snapshots: Arc::default(),
         signer: TokenSigner::default(),

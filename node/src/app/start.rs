@@ -140,6 +140,7 @@ impl Node {
 
         let collections = servers.iter().flat_map(RunningServer::collections);
         let collections = collections
+            .chain([weft_web::stream_sessions(&services)])
             .chain(hooks::collections(&services.hooks))
             .chain([forwards.by_path(), registry.by_path()])
             .collect();
@@ -299,6 +300,7 @@ fn start_services(
         probes: HealthProbes::default(),
         playback: PlaybackLink::default(),
         player: PlayerLink::default(),
+        http_streams: Arc::default(),
         cameras: Arc::default(),
         snapshots: Arc::default(),
         signer: TokenSigner::default(),

@@ -8,12 +8,10 @@ use axum::http::{HeaderMap, HeaderValue, Response, StatusCode};
 use weft_base::clock::from_unix_micros;
 use weft_cluster::path::{Identity, SessionInfo};
 use weft_media::snapshot::{Snapshot, SnapshotError, SnapshotFormat, SnapshotRequest};
-use weft_proto::id::PathName;
 use weft_proto::query::parameter;
-
-use super::http::Body;
-use super::session::Services;
-use super::session::permit::{Permit, Refusal};
+use weft_serve::http::Body;
+use weft_serve::session::Services;
+use weft_serve::session::permit::{Permit, Refusal};
 
 /// Only the client may cache a snapshot, and it must revalidate it.
 const CACHE: &str = "private, no-cache";
@@ -49,58 +47,53 @@ pub fn if_none_match(headers: &HeaderMap) -> Option<Box<str>> {
     headers.get(IF_NONE_MATCH)?.to_str().ok().map(Box::from)
 }
 
-impl Services {
-    /// Responds to a request for a snapshot. Ask for the permit without a session id, so that an authentication
-    /// endpoint does not spend a single-use ticket on it.
-    pub async fn snapshot(
-        &self,
-        permit: Permit,
-        query: &str,
-        file: SnapshotFile,
-        if_none_match: Option<&str>,
-    ) -> Result<Response<Body>, Refusal> {
-        let [width, height, max_age] = PARAMETERS.map(|name| parameter(query, name));
-        let format = match file {
-            SnapshotFile::Jpeg => SnapshotFormat::jpeg(width, height),
-            SnapshotFile::Mp4 => Ok(SnapshotFormat::Mp4),
-        };
-        let request = match format.and_then(|format| SnapshotRequest::new(format, max_age)) {
-            Ok(request) => request,
-            Err(error) => return Ok(failure(&error)),
-        };
-        let snapshot = self.take_snapshot(&permit, request).await?;
-        Ok(snapshot.map_or_else(|error| failure(&error), |snapshot| success(snapshot, request.format, if_none_match)))
-    }
+/// Responds to a request for a snapshot. Ask for the permit without a session id, so that an authentication
+/// endpoint does not spend a single-use ticket on it.
+pub async fn answer(
+    services: &Services,
+    permit: Permit,
+    query: &str,
+    file: SnapshotFile,
+    if_none_match: Option<&str>,
+) -> Result<Response<Body>, Refusal> {
+    let [width, height, max_age] = PARAMETERS.map(|name| parameter(query, name));
+    let format = match file {
+        SnapshotFile::Jpeg => SnapshotFormat::jpeg(width, height),
+        SnapshotFile::Mp4 => Ok(SnapshotFormat::Mp4),
+    };
+    let request = match format.and_then(|format| SnapshotRequest::new(format, max_age)) {
+        Ok(request) => request,
+        Err(error) => return Ok(failure(&error)),
+    };
+    let snapshot = take_snapshot(services, &permit, request).await?;
+    Ok(snapshot.map_or_else(|error| failure(&error), |snapshot| success(snapshot, request.format, if_none_match)))
+}
 
-    async fn take_snapshot(
-        &self,
-        permit: &Permit,
-        request: SnapshotRequest,
-    ) -> Result<Result<Snapshot, SnapshotError>, Refusal> {
-        let Permit { query, user, .. } = permit;
-        let target = self.read_target(&permit.path, query)?;
-        let (path, track) = (target.path(), target.rendition.as_ref().map_or(0, |rendition| rendition.track));
-        // The owner can be asked only for its first video track.
-        if track == 0 && !self.is_on_demand(path) {
-            match self.snapshots.of_live_path(&self.fabric, path, request).await {
-                // A relay also works with an older owner, over a detour, and for any size.
-                Err(SnapshotError::OwnerUnavailable) => {}
-                result => return Ok(result),
-            }
+async fn take_snapshot(
+    services: &Services,
+    permit: &Permit,
+    request: SnapshotRequest,
+) -> Result<Result<Snapshot, SnapshotError>, Refusal> {
+    let Permit { query, user, .. } = permit;
+    let target = services.read_target(&permit.path, query)?;
+    let (path, track) = (target.path(), target.rendition.as_ref().map_or(0, |rendition| rendition.track));
+    let is_on_demand = services.config.load().path(path).is_some_and(|(_, config)| config.on_demand().is_some());
+    // The owner can be asked only for its first video track.
+    if track == 0 && !is_on_demand {
+        match services.snapshots.of_live_path(&services.fabric, path, request).await {
+            // A relay also works with an older owner, over a detour, and for any size.
+            Err(SnapshotError::OwnerUnavailable) => {}
+            result => return Ok(result),
         }
-        // An on-demand source gets the same query from a poster as from its player.
-        let is_own = |pair: &str| pair.split_once('=').is_some_and(|(name, _)| PARAMETERS.contains(&name));
-        let others: Vec<&str> = query.split('&').filter(|pair| !is_own(pair)).collect();
-        let _demand = self.hooks.demand(path, &others.join("&"), user);
-        let identity = Identity { user: user.clone(), address: None };
-        let info = SessionInfo { kind: "hidden", id: uuid::Uuid::new_v4().to_string(), identity };
-        let handle = self.fabric.demand(path.clone(), info).await?;
-        Ok(self.snapshots.of_track(&self.fabric, handle.stream(), track, request).await)
     }
-
-    fn is_on_demand(&self, path: &PathName) -> bool {
-        self.config.load().path(path).is_some_and(|(_, config)| config.on_demand().is_some())
-    }
+    // An on-demand source gets the same query from a poster as from its player.
+    let is_own = |pair: &str| pair.split_once('=').is_some_and(|(name, _)| PARAMETERS.contains(&name));
+    let others: Vec<&str> = query.split('&').filter(|pair| !is_own(pair)).collect();
+    let _demand = services.hooks.demand(path, &others.join("&"), user);
+    let identity = Identity { user: user.clone(), address: None };
+    let info = SessionInfo { kind: "hidden", id: uuid::Uuid::new_v4().to_string(), identity };
+    let handle = services.fabric.demand(path.clone(), info).await?;
+    Ok(services.snapshots.of_track(&services.fabric, handle.stream(), track, request).await)
 }
 
 /// Returns the snapshot, or 304 if the client has it already.

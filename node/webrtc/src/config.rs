@@ -4,20 +4,21 @@ use std::sync::Arc;
 use std::time;
 
 use weft_config::KeySet;
-use weft_config::network::IpRange;
+use weft_config::protocols::hls;
 use weft_config::protocols::webrtc::{IceServer, SECTION};
 use weft_proto::webrtc::answer::Candidate;
 use weft_serve::server::Sockets;
+use weft_web::PortRules;
 
 use super::host_candidates::HostCandidates;
 
 /// The server's settings.
 #[derive(Clone, Debug)]
 pub struct Settings {
-    /// Allowed CORS origins; `*` allows all.
-    pub(super) allow_origins: Vec<String>,
-    /// Proxies trusted to report the client's address.
-    pub(super) trusted_proxies: Arc<[IpRange]>,
+    /// The pages and proxies that the port trusts.
+    pub(super) rules: Arc<PortRules>,
+    /// Whether the console's streams, snapshots and camera controls follow this port's rules, because HLS is off.
+    pub(super) serves_console: bool,
     /// The inputs for gathering `candidates`.
     pub(super) hosts: HostCandidates,
     /// This node's host candidates, best first.
@@ -44,8 +45,8 @@ impl Settings {
         };
         let ice_servers = if SECTION.is_enabled(keys) { keys.records("webrtcICEServers2") } else { Vec::new() };
         Self {
-            allow_origins: keys.texts("webrtcAllowOrigins"),
-            trusted_proxies: sockets.trusted_proxies().into(),
+            rules: PortRules::of(keys, "webrtcAllowOrigins", sockets),
+            serves_console: !hls::SECTION.is_enabled(keys),
             candidates: hosts.gather(true),
             hosts,
             ice_servers: ice_servers.iter().map(IceServer::of).collect(),

@@ -20,7 +20,7 @@ use weft_serve::http::{self, Body};
 use weft_serve::io::telemetry::refusals::RefusedClient;
 use weft_serve::session::capacity::{NewViewer, is_redirected, without_mark};
 use weft_serve::session::permit::{Permit, PermitRequest, Refusal, Role};
-use weft_serve::snapshot::{self, SnapshotFile};
+use weft_web::snapshot::{self, SnapshotFile};
 
 use super::TAKES_REORDERED;
 use super::offer::{self, OpenedSession};
@@ -98,7 +98,7 @@ where
     let head = RequestHead::new(&local_server.server, &request, peer, secure);
     let mut response = head.serve(&local_server, request.into_body()).await.unwrap_or_else(HttpResponse::from);
     head.login_prompt.apply(&mut response);
-    finish(response.headers_mut(), &local_server.server.settings.load().allow_origins, head.origin.as_ref());
+    finish(response.headers_mut(), &local_server.server.settings.load().rules.allow_origins, head.origin.as_ref());
     response
 }
 
@@ -147,10 +147,8 @@ impl Route {
 impl RequestHead {
     fn new<B>(server: &WebrtcServer, request: &Request<B>, peer: SocketAddr, secure: bool) -> Self {
         let (headers, settings, config) = (request.headers(), server.settings.load(), server.services.config.load());
-        let trust =
-            http::ProxyTrust { proxies: &settings.trusted_proxies, header: config.client_address_header.as_ref() };
         let text = |name| headers.get(name).and_then(|value| value.to_str().ok()).map(str::to_owned);
-        let (peer, is_proxied) = trust.identify(peer, request);
+        let (peer, is_proxied) = settings.rules.trust(&config).identify(peer, request);
         Self {
             peer,
             is_proxied,
@@ -210,7 +208,7 @@ impl RequestHead {
             Route::Snapshot(path, file) if is_get => {
                 let (server, etags) = (&local_server.server, self.if_none_match.as_deref());
                 let permit = self.permit(server, &path, Role::Reader).await?;
-                Ok(server.services.snapshot(permit, &self.query, file, etags).await?)
+                Ok(snapshot::answer(&server.services, permit, &self.query, file, etags).await?)
             }
             Route::Bare if is_get => Ok(located(StatusCode::FOUND, &http::folder(&self.path, &self.query))),
             Route::Reader(path) if is_get => self.page(&local_server.server, &path, Role::Reader).await,

@@ -16,6 +16,7 @@ use weft_config::Config;
 use weft_config::protocols::webrtc::SECTION;
 use weft_config::section::ProtocolSection;
 use weft_media::egress::rtp::{PacketRetention, RtpEgresses};
+use weft_media::egress::ts::TsEgresses;
 use weft_proto::webrtc::answer::Candidate;
 use weft_proto::webrtc::ice::{CandidatePair, LocalEndpoint};
 use weft_serve::forward::ForwardClient;
@@ -26,6 +27,7 @@ use weft_serve::pull::{PullContext, SourceEnd};
 use weft_serve::server::{Listeners, ProtocolClient, ProtocolServer, ServerError, Sockets};
 use weft_serve::session::Services;
 use weft_serve::session::registry::{Collection, SessionTable};
+use weft_web::WebPort;
 
 use super::config::Settings;
 use super::dtls::DtlsCertificate;
@@ -51,6 +53,8 @@ pub struct WebrtcServer {
     pub(super) ice_servers: IceServers,
     /// The packets of the streams that are read.
     pub(super) egresses: RtpEgresses,
+    /// The muxers of `stream.ts`.
+    transport_streams: Arc<TsEgresses>,
     /// The other nodes, to which requests for their sessions are passed on.
     pub(super) cluster: OnceLock<Cluster>,
 }
@@ -75,6 +79,7 @@ impl ProtocolServer for WebrtcServer {
     fn new(services: Arc<Services>, settings: Settings) -> Result<Self, ServerError> {
         let certificate = DtlsCertificate::generate().map_err(|error| ServerError::Tls { what: "WebRTC", error })?;
         services.player.declare(&super::page::PLAYER);
+        services.player.declare(&weft_web::PLAYER);
         let server = Self {
             services,
             settings: ArcSwap::from_pointee(settings),
@@ -83,6 +88,7 @@ impl ProtocolServer for WebrtcServer {
             mux: Arc::default(),
             ice_servers: IceServers::default(),
             egresses: RtpEgresses::new(PacketRetention::RETRANSMISSION),
+            transport_streams: Arc::default(),
             cluster: OnceLock::new(),
         };
         server.use_ice_servers();
@@ -109,6 +115,11 @@ impl ProtocolServer for WebrtcServer {
             tls: listeners.tls().cloned(),
             write_timeout: listeners.write_timeout(),
         };
+        let settings = self.settings.load_full();
+        if settings.serves_console {
+            let web = WebPort::new(self.services.clone(), worker.clone(), self.transport_streams.clone());
+            web.accept_passed(&listeners, "webrtcAddress", settings.rules.clone());
+        }
         let local_server = Rc::new(LocalServer { server: self, worker, udp });
         let passed = local_server.clone();
         listeners.accept_passed(

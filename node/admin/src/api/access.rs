@@ -238,7 +238,7 @@ impl AccessRules {
 
     /// Whether the HLS server, which also offers snapshots and camera controls, listens where a request arrived.
     fn is_media_open(&self, arrival: &Arrival) -> bool {
-        self.services.as_ref().is_some_and(|services| services.player.is_open("/any/snapshot.jpg", arrival))
+        self.services.as_ref().is_some_and(|services| services.player.is_open("/any/index.m3u8", arrival))
     }
 
     /// Runs the request of an accepted caller, unless it is a forgery.

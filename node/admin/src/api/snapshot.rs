@@ -11,7 +11,7 @@ use serde::Deserialize;
 use weft_cluster::Fabric;
 use weft_media::snapshot::{SnapshotError, SnapshotFormat, SnapshotRequest, Snapshots};
 use weft_proto::id::PathName;
-use weft_serve::snapshot::{if_none_match, success};
+use weft_web::snapshot::{if_none_match, success};
 
 use super::access::{IMAGES_NEED_LOGIN, User};
 use super::openapi::{Routes, Schema, get};

@@ -59,9 +59,12 @@ impl PlayerWorker {
 }
 
 impl PlayerLink {
-    /// Adds a server's scripts, whether or not it listens.
+    /// Adds a server's scripts, whether or not it listens. A repeated call has no effect.
     pub fn declare(&self, protocol: &'static PlayerProtocol) {
-        self.protocols.lock().push(protocol);
+        let mut protocols = self.protocols.lock();
+        if !protocols.iter().any(|known| std::ptr::eq(*known, protocol)) {
+            protocols.push(protocol);
+        }
     }
 
     /// The script that defines the element.

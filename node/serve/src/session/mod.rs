@@ -66,6 +66,8 @@ pub struct Services {
     pub playback: PlaybackLink,
     /// The servers of the player element, for the port that has served it.
     pub player: PlayerLink,
+    /// The readers of HTTP streams, whichever port serves them.
+    pub http_streams: Arc<registry::SessionTable<HttpStreamDetails>>,
     /// Carries commands to cameras.
     pub cameras: Arc<Cameras>,
     /// Still images of streams.
@@ -80,4 +82,13 @@ pub struct Services {
     pub transcoders: Arc<Transcoders>,
     /// Issues and verifies session tokens.
     pub signer: token::TokenSigner,
+}
+
+/// Describes the reader of an HTTP stream.
+#[derive(Debug)]
+pub struct HttpStreamDetails {
+    /// The extension in its URL.
+    pub format: &'static str,
+    /// Whether it reads over a WebSocket.
+    pub is_websocket: bool,
 }

@@ -106,6 +106,7 @@ impl TestNode {
             probes: crate::http::HealthProbes::default(),
             playback: crate::http::PlaybackLink::default(),
             player: crate::http::PlayerLink::default(),
+            http_streams: Arc::default(),
             cameras: Arc::default(),
             snapshots: Arc::default(),
             signer: super::token::TokenSigner::default(),

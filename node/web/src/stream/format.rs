@@ -24,8 +24,8 @@ use super::flv::FlvWriter;
 use super::mjpeg::{self, MjpegWriter};
 use super::mp4::Mp4Writer;
 use super::reader::MuxedBatch;
-use crate::respond::HttpError;
-use crate::server::LocalServer;
+use crate::port::WebPort;
+use crate::respond::WebError;
 
 /// The names in `?codecs=`.
 const CODEC_NAMES: &str = "h264, h265, av1, vp9, aac, mp3, opus, flac, ac3";
@@ -35,7 +35,7 @@ const MP4_BURST_RATE: u32 = 8_000_000;
 
 /// A container.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum StreamFormat {
+pub enum StreamFormat {
     Flv,
     Ts,
     Mp4,
@@ -74,7 +74,7 @@ pub(super) struct BodyKey {
 }
 
 impl StreamFormat {
-    pub(super) fn named(extension: &str) -> Option<Self> {
+    pub(crate) fn named(extension: &str) -> Option<Self> {
         [Self::Flv, Self::Ts, Self::Mp4, Self::Mjpeg].into_iter().find(|format| format.name() == extension)
     }
 
@@ -126,11 +126,11 @@ const fn codec_name(codec: &Codec) -> Option<&'static str> {
 }
 
 impl<'a> TrackChoice<'a> {
-    pub(super) fn new(format: StreamFormat, query: &'a str) -> Result<Self, HttpError> {
+    pub(super) fn new(format: StreamFormat, query: &'a str) -> Result<Self, WebError> {
         let names = |list: &'a str| list.split(',').flat_map(|part| part.split("%2C")).collect::<Vec<_>>();
         let named = parameter(query, "codecs").map(names);
         if !named.iter().flatten().all(|name| CODEC_NAMES.split(", ").any(|known| known == *name)) {
-            return Err(HttpError::Bad(format!("`codecs` must be a list of {CODEC_NAMES}").into()));
+            return Err(WebError::bad_request(format!("`codecs` must be a list of {CODEC_NAMES}")));
         }
         Ok(Self { format, named })
     }
@@ -167,9 +167,9 @@ impl<'a> TrackChoice<'a> {
     pub(super) fn writer(
         &self,
         subscription: Subscription,
-        local_server: &LocalServer,
+        port: &WebPort,
         record: &SessionRecord,
-    ) -> Result<(Subscription, Box<dyn StreamWriter>), HttpError> {
+    ) -> Result<(Subscription, Box<dyn StreamWriter>), WebError> {
         let tracks = subscription.tracks().clone();
         let taken = || tracks.iter().filter(|(_, track)| self.accepts(track));
         let first = |kind| taken().find(|(_, track)| track.kind() == kind);
@@ -182,17 +182,17 @@ impl<'a> TrackChoice<'a> {
         if chosen.is_empty() {
             let why = format!("stream.{} carries none of the codecs ({})", self.format.name(), labels(&tracks));
             let why = if self.format == StreamFormat::Mjpeg { why } else { with_transcode_hint(why, &tracks) };
-            return Err(HttpError::Bad(why.into()));
+            return Err(WebError::bad_request(why));
         } else if hint.is_some() {
             let (path, session) = (subscription.stream().path(), record.id);
             info!(%path, %session, hint, "skipping video that the reader cannot receive");
         }
-        let (key, bodies) = (subscription.key(), local_server.bodies.get());
+        let (key, bodies) = (subscription.key(), port.bodies.get());
         let writer: Box<dyn StreamWriter> = match self.format {
             StreamFormat::Flv => Box::new(FlvWriter::new(key, &chosen, bodies)),
             StreamFormat::Mp4 => Box::new(Mp4Writer::new(key, &chosen, bodies)),
             StreamFormat::Mjpeg => Box::new(MjpegWriter::new(key, chosen[0], bodies)),
-            StreamFormat::Ts => Box::new(local_server.server.streams.transport_streams.reader(subscription.stream())),
+            StreamFormat::Ts => Box::new(port.transport_streams.reader(subscription.stream())),
         };
         Ok((subscription.relying_on(ids).tolerating(TrackTolerance::Parameters), writer))
     }

@@ -11,161 +11,100 @@ mod reader;
 mod websocket;
 
 use std::convert::Infallible;
-use std::net::SocketAddr;
 use std::rc::Rc;
-use std::sync::Arc;
 
-use axum::http::header::{HeaderName, HeaderValue};
-use axum::http::{Method, Request, Response};
+use axum::body::Body;
+use axum::http::header::{CACHE_CONTROL, CONTENT_TYPE, HeaderName};
+use axum::http::{Method, Request, StatusCode};
 use futures_util::StreamExt as _;
 use serde_json::{Value, json};
 use tokio::sync::mpsc;
 use weft_base::clock::rfc3339;
 use weft_media::egress::reader_start::ClientLibrary;
-use weft_media::egress::ts::TsEgresses;
 use weft_proto::id::PathName;
-use weft_serve::http::{self, Body};
 use weft_serve::session::permit::Role;
-use weft_serve::session::registry::{
-    Collection, CollectionKind, FieldType, RowFields, SessionKind, SessionRecord, SessionTable,
-};
+use weft_serve::session::registry::{Collection, CollectionKind, FieldType, RowFields, SessionKind, SessionRecord};
+use weft_serve::session::{HttpStreamDetails, Services};
 
-pub(super) use self::format::SharedBodies;
-use self::format::{StreamFormat, TrackChoice};
+use self::format::TrackChoice;
+pub(crate) use self::format::{SharedBodies, StreamFormat};
 use self::reader::{MuxedBatch, OpenStream, StreamReader};
 use self::websocket::WebSocketRequest;
-use super::head::RequestHead;
-use super::playback::ResponseBody;
-use super::respond::{HttpError, moved, ok, preflight, refusal};
-use super::server::LocalServer;
+use crate::body::ResponseBody;
+use crate::port::{PortRules, WebPort};
+use crate::request::WebRequest;
+use crate::respond::{WebError, WebResponse, empty, redirect};
 
 static KIND: SessionKind = SessionKind { name: "httpSession", protocol: "HTTP" };
 
 /// Keeps nginx from collecting the response in its buffers.
 const PROXY_BUFFERING: HeaderName = HeaderName::from_static("x-accel-buffering");
 
-/// The streams of a node.
-#[derive(Debug, Default)]
-pub(super) struct HttpStreams {
-    sessions: Arc<SessionTable<StreamDetails>>,
-    transport_streams: TsEgresses,
+/// Answers a `GET` or `HEAD` request for a stream.
+pub(crate) async fn answer(
+    port: &Rc<WebPort>,
+    rules: &PortRules,
+    head: &mut WebRequest,
+    mut request: Request<Body>,
+    (path, format): (PathName, StreamFormat),
+) -> Result<WebResponse, WebError> {
+    // Browsers do not follow the redirect of a WebSocket, so it is always served here.
+    if let Some(websocket) = WebSocketRequest::of(&mut request, head, rules)? {
+        if !websocket.has_subprotocol || head.method == Method::HEAD {
+            let stream = open(port, head, &path, format, true).await?;
+            return Ok(websocket.accept(std::future::ready(Ok(stream))));
+        }
+        let port = port.clone();
+        let head = head.clone();
+        return Ok(websocket.accept(async move {
+            open(&port, &head, &path, format, true).await.inspect_err(|failure| head.log_refusal(failure))
+        }));
+    }
+    if let Some(url) = head.elsewhere(&port.services).or_else(|| head.url_with_capacity(&port.services, &path)) {
+        return redirect(&url);
+    }
+    let mut stream = open(port, head, &path, format, false).await?;
+    let pieces = futures_util::stream::poll_fn(move |cx| stream.batches.poll_recv(cx))
+        .flat_map(|batch| futures_util::stream::iter(batch.pieces).map(Ok::<_, Infallible>));
+    let headers = [(CONTENT_TYPE, format.content_type()), (CACHE_CONTROL, "no-store"), (PROXY_BUFFERING, "no")];
+    Ok(empty(StatusCode::OK, headers).map(|_| ResponseBody::Streamed(Body::from_stream(pieces))))
 }
 
-#[derive(Debug)]
-struct StreamDetails {
+async fn open(
+    port: &Rc<WebPort>,
+    head: &WebRequest,
+    path: &PathName,
     format: StreamFormat,
     is_websocket: bool,
-}
+) -> Result<OpenStream, WebError> {
+    let services = &port.services;
+    services.check_capacity()?;
+    let agent = head.user_agent.as_deref().unwrap_or_default();
+    let record = SessionRecord::new(&KIND, head.peer, HttpStreamDetails { format: format.name(), is_websocket });
+    let permit = head.read_permit(services, path.as_str(), Some(record.id)).await?;
+    record.set_user_agent(agent);
+    record.grant(&permit);
 
-/// The stream that a URL names.
-pub(super) struct StreamTarget {
-    path: PathName,
-    format: StreamFormat,
-}
-
-impl StreamTarget {
-    pub(super) fn of(url_path: &str) -> Option<Self> {
-        let (folder, file) = url_path.strip_prefix('/')?.rsplit_once('/')?;
-        let format = StreamFormat::named(file.strip_prefix("stream.")?)?;
-        Some(Self { path: PathName::new(folder).ok()?, format })
+    let choice = TrackChoice::new(format, &head.query)?;
+    let join = ClientLibrary::from_user_agent(agent).join(&head.query, format.burst_rate());
+    let viewer = services.viewer(&permit, record.info());
+    let subscription = viewer.subscribe((join, port.worker.gate()), |track| choice.support(track)).await?;
+    let left_out = choice.left_out(subscription.tracks());
+    let (subscription, writer) = choice.writer(subscription, port, &record)?;
+    let (sender, batches) = mpsc::channel::<MuxedBatch>(1);
+    if head.method == Method::GET {
+        let record = services.http_streams.add(record);
+        record.set_role(Some(Role::Reader));
+        record.attach_hooks(&services.hooks);
+        actix_rt::spawn(StreamReader::new(port.clone(), record, subscription, format, writer).run(sender));
     }
+    Ok(OpenStream { batches, left_out })
 }
 
-/// Answers a request for a stream.
-pub(super) async fn answer<B>(
-    local_server: Rc<LocalServer>,
-    mut request: Request<B>,
-    target: StreamTarget,
-    (peer, secure): (SocketAddr, bool),
-) -> Response<ResponseBody> {
-    let mut head = RequestHead::new(&local_server.server, &request, peer, secure);
-    let settings = local_server.server.settings.load_full();
-    let websocket = WebSocketRequest::of(&mut request, &mut head, &settings.allow_origins);
-    drop(request);
-    let response = match (&head.method, websocket) {
-        (_, Err(failure)) => Err(failure),
-        (&Method::GET, Ok(Some(websocket))) if websocket.has_subprotocol => {
-            let opening = async move {
-                head.open_stream(&local_server, &target, true).await.inspect_err(|failure| head.log_refusal(failure))
-            };
-            return websocket.accept(opening).map(ResponseBody::Live);
-        }
-        (&Method::GET | &Method::HEAD, Ok(websocket)) => head.stream(&local_server, &target, websocket).await,
-        (&Method::OPTIONS, _) if head.preflight => Ok(preflight().map(ResponseBody::Live)),
-        _ => Err(HttpError::Method),
-    };
-    let mut response = response.unwrap_or_else(|failure| {
-        let mut response = head.refuse(failure);
-        head.login_prompt.apply(&mut response);
-        response.map(ResponseBody::Live)
-    });
-    http::finish(response.headers_mut(), &settings.allow_origins, head.origin.as_ref());
-    response
-}
-
-impl RequestHead {
-    async fn stream(
-        &self,
-        local_server: &Rc<LocalServer>,
-        target: &StreamTarget,
-        websocket: Option<WebSocketRequest>,
-    ) -> Result<Response<ResponseBody>, HttpError> {
-        let server = &local_server.server;
-        // Browsers do not follow the redirect of a WebSocket.
-        let redirect =
-            || self.elsewhere(server).map(|to| moved(&to)).or_else(|| self.redirect_if_full(server, &target.path));
-        if let Some(response) = websocket.is_none().then(redirect).flatten() {
-            return Ok(response.map(ResponseBody::Live));
-        }
-        let mut stream = self.open_stream(local_server, target, websocket.is_some()).await?;
-        if let Some(websocket) = websocket {
-            return Ok(websocket.accept(std::future::ready(Ok(stream))).map(ResponseBody::Live));
-        }
-        let mut response = ok(target.format.content_type(), "no-store", Body::default());
-        response.headers_mut().insert(PROXY_BUFFERING, HeaderValue::from_static("no"));
-        let pieces = futures_util::stream::poll_fn(move |cx| stream.batches.poll_recv(cx))
-            .flat_map(|batch| futures_util::stream::iter(batch.pieces).map(Ok::<_, Infallible>));
-        Ok(response.map(|_| ResponseBody::Streamed(axum::body::Body::from_stream(pieces))))
-    }
-
-    async fn open_stream(
-        &self,
-        local_server: &Rc<LocalServer>,
-        &StreamTarget { ref path, format }: &StreamTarget,
-        is_websocket: bool,
-    ) -> Result<OpenStream, HttpError> {
-        let (server, services) = (&local_server.server, &local_server.server.services);
-        services.check_capacity().map_err(refusal)?;
-        let agent = self.user_agent.as_deref().unwrap_or_default();
-        let record = SessionRecord::new(&KIND, self.peer, StreamDetails { format, is_websocket });
-        let permit = self.permit(server, path, Some(record.id)).await?;
-        record.set_user_agent(agent);
-        record.grant(&permit);
-
-        let choice = TrackChoice::new(format, &self.query)?;
-        let join = ClientLibrary::from_user_agent(agent).join(&self.query, format.burst_rate());
-        let viewer = services.viewer(&permit, record.info());
-        let subscribing = viewer.subscribe((join, local_server.worker.gate()), |track| choice.support(track));
-        let subscription = subscribing.await.map_err(refusal)?;
-        let left_out = choice.left_out(subscription.tracks());
-        let (subscription, writer) = choice.writer(subscription, local_server, &record)?;
-        let (sender, batches) = mpsc::channel::<MuxedBatch>(1);
-        if self.method == Method::GET {
-            let record = server.streams.sessions.add(record);
-            record.set_role(Some(Role::Reader));
-            record.attach_hooks(&services.hooks);
-            actix_rt::spawn(StreamReader::new(local_server.clone(), record, subscription, writer).run(sender));
-        }
-        Ok(OpenStream { batches, left_out })
-    }
-}
-
-impl HttpStreams {
-    /// Their list in the API.
-    pub(super) fn collection(&self) -> Collection {
-        let kind = CollectionKind::by_id("httpsessions", "session").with_fields(FIELDS);
-        Collection::of_sessions(kind, "hlsAddress", &self.sessions, |_| true, describe)
-    }
+/// The API's list of the readers of streams. The API's own port serves them too.
+pub fn stream_sessions(services: &Services) -> Collection {
+    let kind = CollectionKind::by_id("httpsessions", "session").with_fields(FIELDS);
+    Collection::of_sessions(kind, "apiAddress", &services.http_streams, |_| true, describe)
 }
 
 const FIELDS: RowFields = &[
@@ -175,7 +114,7 @@ const FIELDS: RowFields = &[
     (FieldType::Count, "outboundBytes outboundFramesDiscarded"),
 ];
 
-fn describe(record: &SessionRecord<StreamDetails>) -> Value {
+fn describe(record: &SessionRecord<HttpStreamDetails>) -> Value {
     let (status, counters) = (record.status(), record.counters.snapshot());
     json!({
         "id": record.id,
@@ -185,7 +124,7 @@ fn describe(record: &SessionRecord<StreamDetails>) -> Value {
         "query": status.query,
         "user": status.user,
         "userAgent": status.user_agent,
-        "format": record.details.format.name(),
+        "format": record.details.format,
         "isWebSocket": record.details.is_websocket,
         "outboundBytes": counters.outbound_bytes,
         "outboundFramesDiscarded": counters.outbound_discarded,

@@ -12,13 +12,12 @@ use tokio::time::{MissedTickBehavior, interval, sleep};
 use tracing::info;
 use weft_cluster::Subscription;
 use weft_proto::media::{TrackId, Tracks};
-use weft_serve::session::SessionEnd;
 use weft_serve::session::reading::Reading;
 use weft_serve::session::registry::{Registration, SessionCounters};
+use weft_serve::session::{HttpStreamDetails, SessionEnd};
 
-use super::StreamDetails;
-use super::format::StreamWriter;
-use crate::server::LocalServer;
+use super::format::{StreamFormat, StreamWriter};
+use crate::port::WebPort;
 
 /// How often a reader that takes nothing is checked.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -39,9 +38,10 @@ pub(super) struct OpenStream {
 }
 
 pub(super) struct StreamReader {
-    local_server: Rc<LocalServer>,
-    record: Registration<StreamDetails>,
+    port: Rc<WebPort>,
+    record: Registration<HttpStreamDetails>,
     reading: Reading,
+    format: StreamFormat,
     writer: Box<dyn StreamWriter>,
     /// The current tracks, and the joined track that each continues.
     current: Option<(Tracks, Vec<Option<TrackId>>)>,
@@ -55,14 +55,15 @@ impl MuxedBatch {
 
 impl StreamReader {
     pub(super) fn new(
-        local_server: Rc<LocalServer>,
-        record: Registration<StreamDetails>,
+        port: Rc<WebPort>,
+        record: Registration<HttpStreamDetails>,
         subscription: Subscription,
+        format: StreamFormat,
         writer: Box<dyn StreamWriter>,
     ) -> Self {
-        let (path, format) = (subscription.stream().path(), record.details.format.name());
-        info!(%path, session = %record.id, peer = %record.peer, protocol = record.kind.protocol, format, user = record.user(), "reader joined");
-        Self { reading: Reading::new(subscription, &local_server.worker), local_server, record, writer, current: None }
+        let path = subscription.stream().path();
+        info!(%path, session = %record.id, peer = %record.peer, protocol = record.kind.protocol, format = format.name(), user = record.user(), "reader joined");
+        Self { reading: Reading::new(subscription, &port.worker), port, record, format, writer, current: None }
     }
 
     /// Runs until the client, the stream or the permit ends.
@@ -88,7 +89,7 @@ impl StreamReader {
     fn check(&mut self, is_started: bool) {
         self.reading.report_skips(&**self.record);
         if is_started {
-            self.reading.allow_delay(self.local_server.server.services.config.load().merge_write);
+            self.reading.allow_delay(self.port.services.config.load().merge_write);
         }
     }
 
@@ -96,7 +97,7 @@ impl StreamReader {
         let Ok(slot) = batches.reserve().await else { return };
         self.reading.note_written();
         if let Some(at) = self.reading.resume_at {
-            sleep(at.since(self.local_server.server.services.fabric.clock().now())).await;
+            sleep(at.since(self.port.services.fabric.clock().now())).await;
             self.reading.resume(at);
         }
         poll_fn(|cx| if self.reading.poll_readable(cx) { Poll::Ready(()) } else { Poll::Pending }).await;
@@ -112,8 +113,8 @@ impl StreamReader {
         self.reading.recycle(deliveries);
         if let bytes @ 1.. = batch.bytes() {
             // The log's pacing counts only the first 32 KB of a frame.
-            if let Some((at, rate)) = self.reading.resume_at.as_mut().zip(self.record.details.format.burst_rate()) {
-                let now = self.local_server.server.services.fabric.clock().now();
+            if let Some((at, rate)) = self.reading.resume_at.as_mut().zip(self.format.burst_rate()) {
+                let now = self.port.services.fabric.clock().now();
                 *at = now.after(Duration::from_secs_f64(bytes as f64 / f64::from(rate))).max(*at);
             }
             self.reading.subscription.count_sent(bytes);

@@ -6,7 +6,7 @@
 
 use std::io::{self, IoSlice};
 
-use axum::http::header::{HeaderName, HeaderValue};
+use axum::http::header::{HeaderName, HeaderValue, SEC_WEBSOCKET_VERSION};
 use axum::http::{Request, StatusCode};
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -17,15 +17,16 @@ use serde_json::{Value, json};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::sync::mpsc;
 use weft_proto::websocket::{
-    FrameKind, PROTOCOL_ERROR, WebSocketControl, WebSocketDecoder, WebSocketOffer, accept_fields, close_frame,
+    FrameKind, PROTOCOL_ERROR, VERSION, WebSocketControl, WebSocketDecoder, WebSocketOffer, accept_fields, close_frame,
     frame_header,
 };
 use weft_serve::auth::web::is_named;
 use weft_serve::http::UpgradedConnection;
 
 use super::reader::{MuxedBatch, OpenStream};
-use crate::head::RequestHead;
-use crate::respond::{HttpError, HttpResponse, done};
+use crate::port::PortRules;
+use crate::request::WebRequest;
+use crate::respond::{WebError, WebResponse, empty};
 
 const SUBPROTOCOL: &str = "weft";
 
@@ -48,11 +49,14 @@ impl WebSocketRequest {
     /// that only `*` allows cannot use the login that the browser has stored.
     pub(super) fn of<B>(
         request: &mut Request<B>,
-        head: &mut RequestHead,
-        allowed_origins: &[String],
-    ) -> Result<Option<Self>, HttpError> {
+        head: &mut WebRequest,
+        rules: &PortRules,
+    ) -> Result<Option<Self>, WebError> {
         let lines = |name| request.headers().get_all(name).iter().filter_map(|value| value.to_str().ok());
-        let offer = WebSocketOffer::parse(lines).map_err(|error| HttpError::Bad(error.to_string().into()))?;
+        let offer = WebSocketOffer::parse(lines).map_err(|error| WebError {
+            header: Some((SEC_WEBSOCKET_VERSION, VERSION)),
+            ..WebError::bad_request(error)
+        })?;
         let Some(WebSocketOffer { key, protocols }) = offer else { return Ok(None) };
         let is_own = |origin: &HeaderValue| {
             origin
@@ -61,9 +65,10 @@ impl WebSocketRequest {
                 .and_then(|origin| origin.split_once("://"))
                 .is_some_and(|(_, host)| Some(host) == lines("Host").next())
         };
-        if head.origin.as_ref().is_some_and(|origin| !is_own(origin) && !is_named(allowed_origins, origin)) {
-            if !allowed_origins.iter().any(|pattern| pattern == "*") {
-                return Err(HttpError::Forbidden("the page's origin is not in `hlsAllowOrigins`"));
+        if head.origin.as_ref().is_some_and(|origin| !is_own(origin) && !is_named(&rules.allow_origins, origin)) {
+            if !rules.allow_origins.iter().any(|pattern| pattern == "*") {
+                let why = format!("the page's origin is not in `{}`", rules.origins_key);
+                return Err(WebError::new(StatusCode::FORBIDDEN, why));
             }
             head.authorization = None;
         }
@@ -77,9 +82,9 @@ impl WebSocketRequest {
     }
 
     /// Returns the response, after which the stream is sent.
-    pub(super) fn accept(self, opening: impl Future<Output = Result<OpenStream, HttpError>> + 'static) -> HttpResponse {
-        let (mut response, (connection, in_use)) = (done(), UpgradedConnection::new());
-        *response.status_mut() = StatusCode::SWITCHING_PROTOCOLS;
+    pub(super) fn accept(self, opening: impl Future<Output = Result<OpenStream, WebError>> + 'static) -> WebResponse {
+        let mut response = empty(StatusCode::SWITCHING_PROTOCOLS, []);
+        let (connection, in_use) = UpgradedConnection::new();
         response.extensions_mut().insert(connection);
         for (name, value) in self.fields {
             response.headers_mut().extend(HeaderName::try_from(name).ok().zip(HeaderValue::try_from(value).ok()));
@@ -97,7 +102,7 @@ impl WebSocketRequest {
 
 async fn begin(
     mut socket: impl AsyncRead + AsyncWrite + Unpin,
-    opened: Result<OpenStream, HttpError>,
+    opened: Result<OpenStream, WebError>,
     has_subprotocol: bool,
 ) -> io::Result<()> {
     match opened {
@@ -107,9 +112,8 @@ async fn begin(
             }
             serve(socket, batches).await
         }
-        Err(failure) => {
-            let (status, text) = failure.describe();
-            send_text(&mut socket, &json!({"type": "error", "status": status.as_u16(), "value": text})).await?;
+        Err(WebError { status, message, .. }) => {
+            send_text(&mut socket, &json!({"type": "error", "status": status.as_u16(), "value": message})).await?;
             close(&mut socket).await
         }
     }

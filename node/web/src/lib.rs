@@ -1,0 +1,21 @@
+//! The HTTP routes for viewers that belong to no protocol.
+//!
+//! Start with `routes`, their table. A protocol's server mounts it on its port as a [`WebPort`]. `stream` serves FLV,
+//! MPEG-TS and MP4 as endless responses and over WebSockets, [`snapshot`] still images, and `camera` PTZ. `playback` passes
+//! on requests for recordings. `request`, `respond` and `body` have the types that they share.
+
+mod body;
+mod camera;
+mod playback;
+mod port;
+mod request;
+mod respond;
+mod routes;
+pub mod snapshot;
+mod stream;
+
+pub use self::body::ResponseBody;
+pub use self::port::{PortRules, WebPort};
+pub use self::request::{WebRequest, shown_query};
+pub use self::routes::{PLAYER, WebRoute};
+pub use self::stream::stream_sessions;

@@ -1,0 +1,98 @@
+//! Responses and errors.
+
+use axum::http::header::{
+    ACCESS_CONTROL_ALLOW_HEADERS, ACCESS_CONTROL_ALLOW_METHODS, ALLOW, CACHE_CONTROL, CONTENT_TYPE, LOCATION,
+    RETRY_AFTER,
+};
+use axum::http::{HeaderName, HeaderValue, Response, StatusCode};
+use weft_cluster::SubscribeError;
+use weft_serve::auth::AuthError;
+use weft_serve::http::Body;
+use weft_serve::session::permit::Refusal;
+
+use crate::body::ResponseBody;
+
+pub(crate) type WebResponse = Response<ResponseBody>;
+
+const NO_CACHE: &str = "no-cache";
+
+/// The reason a request failed.
+#[derive(Debug)]
+pub(crate) struct WebError {
+    pub(crate) status: StatusCode,
+    pub(crate) message: String,
+    pub(crate) header: Option<(HeaderName, &'static str)>,
+    /// False for the ordinary steps of a client, such as a request before its login.
+    pub(crate) is_logged: bool,
+}
+
+impl WebError {
+    pub(crate) fn new(status: StatusCode, message: impl ToString) -> Self {
+        let header = (status == StatusCode::SERVICE_UNAVAILABLE).then_some((RETRY_AFTER, "1"));
+        Self { status, message: message.to_string(), header, is_logged: true }
+    }
+
+    pub(crate) fn unlogged(status: StatusCode, message: impl ToString) -> Self {
+        Self { is_logged: false, ..Self::new(status, message) }
+    }
+
+    pub(crate) fn bad_request(message: impl ToString) -> Self {
+        Self::new(StatusCode::BAD_REQUEST, message)
+    }
+
+    pub(crate) fn wrong_method() -> Self {
+        Self {
+            header: Some((ALLOW, "OPTIONS, GET, HEAD")),
+            ..Self::unlogged(StatusCode::METHOD_NOT_ALLOWED, "method not allowed")
+        }
+    }
+
+    pub(crate) fn response(self) -> Response<Body> {
+        let headers = [(CONTENT_TYPE, "text/plain; charset=utf-8"), (CACHE_CONTROL, NO_CACHE)];
+        empty(self.status, headers.into_iter().chain(self.header)).map(|_| Body::from(self.message + "\n"))
+    }
+}
+
+impl<T: Into<Refusal>> From<T> for WebError {
+    fn from(refusal: T) -> Self {
+        match refusal.into() {
+            Refusal::Malformed(why) | Refusal::Unsupported(why) => Self::bad_request(why),
+            Refusal::Auth(error) => {
+                let (status, header) = error.http_status();
+                Self {
+                    status,
+                    message: error.as_str().to_owned(),
+                    header,
+                    is_logged: error != AuthError::NoCredentials,
+                }
+            }
+            Refusal::Subscribe(error @ (SubscribeError::NoStream | SubscribeError::NotConfigured)) => {
+                Self::new(StatusCode::NOT_FOUND, error)
+            }
+            other => Self::new(StatusCode::SERVICE_UNAVAILABLE, other),
+        }
+    }
+}
+
+pub(crate) fn empty(status: StatusCode, headers: impl IntoIterator<Item = (HeaderName, &'static str)>) -> WebResponse {
+    let mut response = Response::new(ResponseBody::Live(Body::default()));
+    *response.status_mut() = status;
+    response.headers_mut().extend(headers.into_iter().map(|(name, value)| (name, HeaderValue::from_static(value))));
+    response
+}
+
+pub(crate) fn ok(content_type: &'static str, body: Body) -> WebResponse {
+    empty(StatusCode::OK, [(CONTENT_TYPE, content_type), (CACHE_CONTROL, NO_CACHE)]).map(|_| ResponseBody::Live(body))
+}
+
+pub(crate) fn redirect(to: &str) -> Result<WebResponse, WebError> {
+    let mut response = empty(StatusCode::TEMPORARY_REDIRECT, [(CACHE_CONTROL, NO_CACHE)]);
+    response.headers_mut().insert(LOCATION, HeaderValue::from_str(to).map_err(WebError::bad_request)?);
+    Ok(response)
+}
+
+/// The response to a CORS preflight request.
+pub(crate) fn preflight() -> WebResponse {
+    let methods = (ACCESS_CONTROL_ALLOW_METHODS, "OPTIONS, GET, HEAD, PUT, DELETE");
+    empty(StatusCode::NO_CONTENT, [methods, (ACCESS_CONTROL_ALLOW_HEADERS, "Authorization, Range")])
+}
