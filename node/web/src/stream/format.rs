@@ -190,7 +190,10 @@ impl<'a> TrackChoice<'a> {
         let (key, bodies) = (subscription.key(), port.bodies.get());
         let writer: Box<dyn StreamWriter> = match self.format {
             StreamFormat::Flv => Box::new(FlvWriter::new(key, &chosen, bodies)),
-            StreamFormat::Mp4 => Box::new(Mp4Writer::new(key, &chosen, bodies)),
+            StreamFormat::Mp4 => {
+                let is_vlc = record.status().user_agent.contains("LibVLC");
+                Box::new(Mp4Writer::new(key, &chosen, bodies, is_vlc))
+            }
             StreamFormat::Mjpeg => Box::new(MjpegWriter::new(key, chosen[0], bodies)),
             StreamFormat::Ts => Box::new(port.transport_streams.reader(subscription.stream())),
         };

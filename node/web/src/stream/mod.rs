@@ -14,7 +14,7 @@ use std::convert::Infallible;
 use std::rc::Rc;
 
 use axum::body::Body;
-use axum::http::header::{CACHE_CONTROL, CONTENT_TYPE, HeaderName};
+use axum::http::header::{CACHE_CONTROL, CONTENT_TYPE, HeaderName, RANGE};
 use axum::http::{Method, Request, StatusCode};
 use futures_util::StreamExt as _;
 use serde_json::{Value, json};
@@ -59,6 +59,11 @@ pub(crate) async fn answer(
         return Ok(websocket.accept(async move {
             open(&port, &head, &path, format, true).await.inspect_err(|failure| head.log_refusal(failure))
         }));
+    }
+    // Safari probes a file with this range, and cannot play one without an end.
+    if format == StreamFormat::Mp4 && request.headers().get(RANGE).is_some_and(|range| range == "bytes=0-1") {
+        let mark = if head.query.is_empty() { "" } else { "?" };
+        return redirect(&format!("index.m3u8{mark}{}", head.query));
     }
     if let Some(url) = head.elsewhere(&port.services).or_else(|| head.url_with_capacity(&port.services, &path)) {
         return redirect(&url);

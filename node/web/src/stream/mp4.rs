@@ -5,8 +5,9 @@
 
 use std::rc::Rc;
 
+use bytes::Bytes;
 use weft_cluster::stream::{Delivery, StreamKey};
-use weft_proto::media::{Kind, Track, TrackId, Unit};
+use weft_proto::media::{Kind, Payload, Track, TrackId, Unit};
 use weft_proto::mp4::{self, TrackRun};
 
 use super::format::{BodyCache, BodyKey, StreamWriter};
@@ -24,12 +25,19 @@ pub(super) struct Mp4Writer {
     is_described: bool,
     /// The decoding time of the last frame of video, since that segment.
     last_dts: Option<i64>,
+    /// The next fragment must give every track a time.
+    dates_all_tracks: bool,
 }
 
 impl Mp4Writer {
-    pub(super) fn new(stream: StreamKey, tracks: &[(TrackId, &Track)], bodies: Rc<BodyCache>) -> Self {
+    pub(super) fn new(
+        stream: StreamKey,
+        tracks: &[(TrackId, &Track)],
+        bodies: Rc<BodyCache>,
+        dates_all_tracks: bool,
+    ) -> Self {
         let tracks = tracks.iter().map(|(id, track)| (*id, (*track).clone())).collect();
-        Self { stream, bodies, tracks, is_described: false, last_dts: None }
+        Self { stream, bodies, tracks, is_described: false, last_dts: None, dates_all_tracks }
     }
 
     /// Does nothing until the parameters of all tracks are known.
@@ -40,6 +48,18 @@ impl Mp4Writer {
         out.media_type.get_or_insert(format!("video/mp4; codecs=\"{}\"", codecs.join(",")));
         (self.is_described, self.last_dts) = (true, None);
         Some(())
+    }
+
+    /// Adds a run without samples for the other track. VLC starts a track that the first fragment lacks at zero, and then
+    /// drops all its frames as late.
+    fn first_fragment(&self, sequence: u32, run: TrackRun<'_>) -> Option<Bytes> {
+        let Some((number, (_, track))) = (1..).zip(&self.tracks).find(|(number, _)| *number != run.number) else {
+            return mp4::fragment(sequence, &[run]);
+        };
+        let first = run.units.first()?;
+        let dts = run.track.clock_rate.convert(first.dts, track.clock_rate);
+        let start = Unit { dts, pts: dts, payload: Payload::default(), ..**first };
+        mp4::fragment(sequence, &[run, TrackRun { number, track, units: &[&start], durations: &[] }])
     }
 }
 
@@ -63,13 +83,14 @@ impl StreamWriter for Mp4Writer {
         // A first frame needs a decoding time before that of the second, which is its own.
         let dts = before.unwrap_or_else(|| own_dts - i64::from(is_video));
         let key = BodyKey { stream: self.stream, position: entry.position, timing: Some((number, dts, pts)) };
-        out.pieces.extend(self.bodies.get_or_mux(key, || {
+        let is_first = std::mem::take(&mut self.dates_all_tracks);
+        let mux = || {
             let unit = Unit { dts, pts, ..entry.unit.clone() };
             let durations = mp4::durations(track, &[&unit], before.map(|_| own_dts));
-            mp4::fragment(
-                entry.position.seq as u32,
-                &[TrackRun { number, track, units: &[&unit], durations: &durations }],
-            )
-        }));
+            let run = TrackRun { number, track, units: &[&unit], durations: &durations };
+            let sequence = entry.position.seq as u32;
+            if is_first { self.first_fragment(sequence, run) } else { mp4::fragment(sequence, &[run]) }
+        };
+        out.pieces.extend(if is_first { mux() } else { self.bodies.get_or_mux(key, mux) });
     }
 }
