@@ -1,5 +1,6 @@
 //! Audio conversion, measured with a tone, clicks and flashes.
 
+mod absent;
 mod browsers;
 mod codecs;
 mod hls_rendition;

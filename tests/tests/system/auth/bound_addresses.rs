@@ -78,6 +78,31 @@ fn api_port_needs_login_on_other_addresses() {
 }
 
 #[test]
+fn console_without_hls_follows_webrtc() {
+    in_own_network(|| {
+        let server = start("0.0.0.0", &format!("{USERS}hls: no\n"));
+        let closed = start("0.0.0.0", &format!("{USERS}hls: no\nwebrtc: no\n"));
+        let _publisher = Ffmpeg9.publish_looping(&server, Tcp, "cam", MEDIA);
+        server.wait_ready("cam");
+        let private = address(PRIVATE, server.ports().api);
+        let public = address(PUBLIC, server.ports().api);
+        for (route, admitted) in [
+            (SNAPSHOT, 200),
+            ("HEAD /console/media/cam/stream.mp4", 200),
+            ("GET /console/media/cam/.camera/controls", 200),
+            ("PUT /console/media/cam/.camera/stop", 400),
+        ] {
+            assert_eq!([status(private, route, ""), status(public, route, "")], [admitted, 401], "{route}");
+            assert_eq!(status(public, route, &login("guard:secret")), admitted, "{route}");
+            assert_eq!(status(closed.api_address(), route, &login("guard:secret")), 404, "{route}");
+        }
+        assert_eq!(status(private, "GET /console/media/cam/index.m3u8", ""), 404);
+        assert_eq!(status(private, "GET /v3/http/sessions/list", ""), 200);
+        assert!(std::net::TcpStream::connect(server.hls_address()).is_err());
+    });
+}
+
+#[test]
 fn anonymous_sessions_stay_on_their_address() {
     in_own_network(|| {
         let server = start(PRIVATE, USERS);

@@ -230,3 +230,43 @@ fn m_jpeg_is_served_only_of_m_jpeg() {
         assert!(refusal.status == 400 && refusal.body.contains(reason), "{target}: {}", refusal.body);
     }
 }
+
+#[test]
+fn mp4_suits_safari_and_vlc() {
+    let _limit = Deadline::seconds(90);
+    let server = Server::start();
+    let _publisher = publish(&server, "cam", Video::H264, Audio::Aac);
+    server.wait_ready("cam");
+    let (head, _) = open(server.hls_address(), "/cam/stream.mp4?a=b", "Range: bytes=0-1\r\n");
+    assert!(head.contains("location: index.m3u8?a=b\r\n"), "{head}");
+
+    let (_, mut reader) =
+        open(server.hls_address(), "/cam/stream.mp4", "Range: bytes=0-\r\nUser-Agent: VLC/3.0.21 LibVLC/3.0.21\r\n");
+    let mut boxes = std::iter::repeat_with(|| {
+        let size = big_endian(&take(&mut reader, 4));
+        take(&mut reader, size - 4)
+    });
+    let first = boxes.find(|body| body.starts_with(b"moof")).expect("a fragment");
+    assert_eq!(first.windows(4).filter(|name| name == b"tfdt").count(), 2);
+}
+
+#[test]
+fn websocket_follows_rfc_6455() {
+    let _limit = Deadline::seconds(90);
+    let server = Server::start();
+    let _publisher = publish(&server, "cam", Video::H264, Audio::Aac);
+    server.wait_ready("cam");
+    let request = |headers: &str| open(server.hls_address(), "/cam/stream.ts", headers);
+    let (head, _) = request(&UPGRADE.replace("13", "8"));
+    assert!(head.contains(" 400 ") && head.contains("sec-websocket-version: 13"), "{head}");
+    // A close with 1000, masked and unmasked.
+    for (frame, code) in [(&b"\x88\x82\0\0\0\0\x03\xe8"[..], 1000), (b"\x88\x02\x03\xe8", 1002)] {
+        let (head, mut socket) =
+            request(&format!("{UPGRADE}Sec-WebSocket-Protocol: a\r\nSec-WebSocket-Protocol: weft\r\n"));
+        assert!(head.contains("sec-websocket-protocol: weft"), "{head}");
+        socket.get_mut().write_all(frame).expect("a frame");
+        let mut rest = Vec::new();
+        socket.read_to_end(&mut rest).expect("a clean end");
+        assert_eq!(big_endian(&rest[rest.len() - 4..]), 0x8802_0000 + code);
+    }
+}

@@ -92,6 +92,13 @@ fn sub_stream_is_a_variant() {
     let cluster = start_cluster(Timers::Patient, &format!("{SUB_STREAM}, readerHold: 0s"), "");
     let [main, _sub] = publish_two_paths(&cluster, [0, 0]);
     assert_low_variant_is_served_alone(&cluster);
+    for agent in ["VLC/3.0.21 LibVLC/3.0.21", "AppleCoreMedia/1.0.0"] {
+        let target = format!("/{PATH}/index.m3u8?cookieCheck=1");
+        let response =
+            http::fetch(cluster.nodes[0].hls_address(), "GET", &target, &format!("User-Agent: {agent}\r\n"), 30);
+        let listed = parse(&response.expect("a response").text());
+        assert!(matches!(&listed[..], [only] if only.width == HIGH), "{agent}: {listed:?}");
+    }
     drop(main);
     cluster.wait("the sub stream to stand in", |cluster| {
         matches!(&variants(&cluster.nodes[1])[..], [only] if only.width == LOW && only.uri.contains("rendition=low"))

@@ -62,6 +62,22 @@ fn b_frames_over_whep() {
 }
 
 #[test]
+fn b_frames_in_mid_session_cause_a_switch() {
+    let _limit = Deadline::seconds(180);
+    let reordered = media(PATTERN, B_FRAMES);
+    let (server, _first) = serve(SOFTWARE, "transcode: [h264]", &media(PATTERN, H264));
+    let viewer =
+        Browser::open_webrtc(Role::Read, &format!("{}/{PATH}/", server.webrtc()), &screenshot("late-b-frames"));
+    viewer.wait_for("video", 60, |state| number(state, "shown") > 10.0);
+    let session = server.webrtc_sessions()[0]["id"].clone();
+    let _second = publish(&reordered, &server.rtsp(PATH));
+    server.wait_log(&["reader changed its rendition", session.as_str().expect("an id")]);
+    let shown = number(&viewer.wait_for("its state", 10, |_| true), "shown");
+    viewer.wait_for("more video", 60, |state| number(state, "shown") > shown + 75.0);
+    assert_eq!(server.webrtc_sessions()[0]["id"], session);
+}
+
+#[test]
 fn h265_over_hls() {
     let _limit = Deadline::seconds(180);
     let cluster = start_cluster();

@@ -154,3 +154,56 @@ fn interlaced_video_is_deinterlaced() {
     });
     assert!(original > 12 && output < 3, "combed frames: {original} and {output}");
 }
+
+#[test]
+fn viewer_counts_for_the_requested_path() {
+    let _limit = Deadline::seconds(90);
+    let (server, _publisher) = serve(SOFTWARE, "maxReaders: 1, transcode: [120p, 60p]", &media(PATTERN, H264));
+    let _reader = read(server.rtsp_address(), PATH, "120p");
+    server.wait_readers(PATH, 1);
+    for query in ["", "?rendition=60p"] {
+        let (status, text) = playlist(&server, PATH, query);
+        assert!(status == 503 && text.contains("maximum number of readers"), "{query}: {text}");
+    }
+    let listed = server.api("/cluster/paths").body;
+    assert!(listed.contains(PATH) && !listed.contains(".transcode"), "{listed}");
+}
+
+#[test]
+fn h264_stands_in_for_h265() {
+    let _limit = Deadline::seconds(120);
+    let paths = format!("  {PATH}: {{transcode: [h264]}}\n  live/door: {{renditions: [sub]}}\n");
+    let server = Server::with_paths(SOFTWARE, &paths);
+    let _sub = publish(&media(PATTERN, H264), &server.rtsp("sub"));
+    server.wait_ready("sub");
+    assert_eq!(video_of(&server.rtmp("live/door")), "h264,320,240", "while the main stream is down");
+    let _publishers = [PATH, "live/door"].map(|path| publish(&media(PATTERN, H265), &server.rtsp(path)));
+    [PATH, "live/door"].iter().for_each(|path| server.wait_ready(path));
+    let http = |file| format!("http://{}/live/{file}", server.hls_address());
+    for url in [server.rtmp("live/door"), http("door/stream.mp4?codecs=h264"), http("cam/stream.flv")] {
+        assert_eq!(video_of(&url), "h264,320,240", "{url}");
+    }
+    assert_eq!(video_of(&http("door/stream.mp4")), "hevc,320,240");
+}
+
+#[test]
+fn playlist_lists_only_useful_outputs() {
+    let _limit = Deadline::seconds(90);
+    for (options, variants) in [("yuv420p", 1), ("yuv422p", 2)] {
+        let file = media(PATTERN, &format!("{H264} -pix_fmt {options}"));
+        let (server, _publisher) = serve(SOFTWARE, "transcode: [h264, {name: 120p, bitrate: 20M}]", &file);
+        let (_, text) = playlist(&server, PATH, "");
+        assert!(text.matches("RESOLUTION=320x240").count() == variants && !text.contains("160x120"), "{text}");
+    }
+}
+
+#[test]
+fn paused_video_is_named_as_the_reason() {
+    let _limit = Deadline::seconds(90);
+    let server = Server::with_paths(SOFTWARE, &format!("  {PATH}: {{transcode: [h264]}}\n"));
+    let options = "-c:a aac -max_interleave_delta 100000 -bsf:v noise=amount=0:drop=1 -f rtsp -rtsp_transport tcp";
+    let _publisher = signal::publish(&format!("{} {options}", signal::H264), 1, &server.rtsp(PATH));
+    server.wait_ready(PATH);
+    let (status, text) = playlist(&server, PATH, "?rendition=h264");
+    assert!(status == 503 && text.contains("sending no video"), "{status}: {text}");
+}
