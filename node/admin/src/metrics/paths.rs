@@ -6,7 +6,7 @@ use weft_config::policy::unplaceable;
 use weft_media::convert::{ConversionStatus, Conversions};
 use weft_media::rendition::Renditions;
 use weft_media::transcode::Transcoders;
-use weft_proto::id::PathName;
+use weft_proto::id::{PathName, original_name};
 
 use super::MetricSources;
 use super::filter::{ItemFilter, ScrapeFilter};
@@ -25,8 +25,11 @@ pub(super) async fn write(page: &mut MetricsPage, sources: &MetricSources, filte
         let all = live.iter().map(|(name, path)| (name.as_str(), path)).chain(idle);
         let paths: Vec<_> = all.filter(|(name, _)| wanted.matches(name)).collect();
         if wanted == ItemFilter::All || !paths.is_empty() {
+            // Hidden paths keep only their counters, without which the node's traffic would not add up.
+            let listed: Vec<_> = paths.iter().copied().filter(|(name, _)| original_name(name) == *name).collect();
+            page.gauge("paths", "1 for each path on this node.").each_or_zero(&labelled(&listed), |_| 1).await;
             write_counters(page, &paths).await;
-            write_readers(page, &paths);
+            write_readers(page, &listed);
         }
     }
     if filter.wants_own() {
@@ -44,10 +47,12 @@ pub(super) async fn write(page: &mut MetricsPage, sources: &MetricSources, filte
     }
 }
 
+fn labelled<'a>(paths: &[(&str, &'a PathSample)]) -> Vec<(LabelSet, &'a PathSample)> {
+    paths.iter().map(|&(name, path)| (LabelSet::new([("name", name), ("state", state(path))]), path)).collect()
+}
+
 async fn write_counters(page: &mut MetricsPage, paths: &[(&str, &PathSample)]) {
-    let paths: Vec<_> =
-        paths.iter().map(|&(name, path)| (LabelSet::new([("name", name), ("state", state(path))]), path)).collect();
-    page.gauge("paths", "1 for each path on this node.").each_or_zero(&paths, |_| 1).await;
+    let paths = labelled(paths);
     for name in ["paths_inbound_bytes", "paths_bytes_received"] {
         page.counter(name, "Bytes of media received.").each_or_zero(&paths, |path| path.inbound_bytes).await;
     }
