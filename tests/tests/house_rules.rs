@@ -284,10 +284,12 @@ fn chaos_has_no_import_circles() {
 #[test]
 fn shared_code_names_no_protocol() {
     let protocols = protocols();
-    // The configuration has the keys of all protocols, and `egress` knows the client libraries of each.
+    // The configuration has the keys of all protocols, and `egress` knows the client libraries of each. HTTP streams
+    // use the containers of RTMP and HLS.
     let own_crates = protocols.iter().map(|name| format!("node/{}", name.replace('_', "-")));
-    let allowed: Vec<String> =
-        own_crates.chain(["node/config/src/protocols", "node/media/src/egress", SERVERS].map(String::from)).collect();
+    let allowed: Vec<String> = own_crates
+        .chain(["node/config/src/protocols", "node/media/src/egress", "node/web/src/stream", SERVERS].map(String::from))
+        .collect();
     let mut others = production_in("node");
     others.retain(|file| !allowed.iter().any(|path| file.path.starts_with(path)));
     assert_nowhere(&others, |_, line| {

@@ -15,7 +15,7 @@ use super::head::RequestHead;
 use super::respond::{HttpError, HttpResponse, NO_CACHE, redirect, refusal};
 use super::segments::{AudioOffer, has_stalled, member_of, open_segment, session_info};
 use super::server::HlsServer;
-use super::viewer::Viewer;
+use super::viewer::HlsViewer;
 
 /// Tells the player page whether `all` or only `some` renditions are listed. It then asks again for the rest.
 const RENDITIONS: HeaderName = HeaderName::from_static("weft-renditions");
@@ -26,7 +26,7 @@ impl RequestHead {
     pub(super) async fn group_playlist(
         &self,
         server: &HlsServer,
-        viewer: &mut Viewer,
+        viewer: &mut HlsViewer,
         offer: AudioOffer,
         chooses: bool,
     ) -> Result<Option<HttpResponse>, HttpError> {
@@ -96,7 +96,7 @@ impl RequestHead {
     async fn redirect_to_carried(
         &self,
         server: &HlsServer,
-        viewer: &Viewer,
+        viewer: &HlsViewer,
     ) -> Result<Option<HttpResponse>, HttpError> {
         let record = &viewer.session.record;
         let status = record.status();

@@ -29,7 +29,7 @@ const PLAYLIST: &str = "application/vnd.apple.mpegurl";
 const SESSION_OVER: HttpError = HttpError::Auth(AuthError::SessionOver);
 
 /// An identified viewer and the means by which it presents its token.
-pub(super) struct Viewer {
+pub(super) struct HlsViewer {
     pub(super) session: Arc<Session>,
     pub(super) target: ReadTarget,
     /// The query string appended to each playlist URI.
@@ -41,13 +41,13 @@ pub(super) struct Viewer {
 
 impl RequestHead {
     /// Checks the credentials, and opens a session.
-    pub(super) async fn new_viewer(&self, server: &HlsServer, path: &PathName) -> Result<Viewer, HttpError> {
+    pub(super) async fn new_viewer(&self, server: &HlsServer, path: &PathName) -> Result<HlsViewer, HttpError> {
         let id = Uuid::new_v4();
         let permit = self.permit(server, path, Some(id)).await?;
         let token = self.new_token(server, id, &permit).await;
         server.services.check_capacity().map_err(refusal)?;
         let session = self.attend(server, id, permit, false).await?;
-        Ok(Viewer::new(session, self.target(server, path)?).with_token(token, self.takes_cookie(), true))
+        Ok(HlsViewer::new(session, self.target(server, path)?).with_token(token, self.takes_cookie(), true))
     }
 
     /// Resolves `?rendition=`. The error lists the renditions, so authenticate the client first.
@@ -96,7 +96,7 @@ impl RequestHead {
         &self,
         server: &HlsServer,
         path: &PathName,
-    ) -> Result<Option<Viewer>, HttpError> {
+    ) -> Result<Option<HlsViewer>, HttpError> {
         match self.known_viewer(server, path, true).await {
             // A browser cannot delete the cookie of an ended session, so it must be able to log in despite it.
             Err(HttpError::Auth(_)) if self.token().is_none_or(|(_, by_cookie)| by_cookie) => Ok(None),
@@ -109,14 +109,19 @@ impl RequestHead {
         &self,
         server: &HlsServer,
         path: &PathName,
-    ) -> impl Future<Output = Result<Viewer, HttpError>> {
+    ) -> impl Future<Output = Result<HlsViewer, HttpError>> {
         // A player reloads its media playlist under one URL, and the URIs in it must not change (RFC 8216 section
         // 6.2.1).
         self.known_viewer(server, path, false)
     }
 
     /// With `renews_uris`, an old token is replaced in the query too, not only in a cookie.
-    async fn known_viewer(&self, server: &HlsServer, path: &PathName, renews_uris: bool) -> Result<Viewer, HttpError> {
+    async fn known_viewer(
+        &self,
+        server: &HlsServer,
+        path: &PathName,
+        renews_uris: bool,
+    ) -> Result<HlsViewer, HttpError> {
         if self.is_cdn(server) {
             return Box::pin(self.network(server, path)).await;
         }
@@ -147,10 +152,10 @@ impl RequestHead {
         let token =
             if renews { server.services.signer.token(&subject, address, path.as_str(), now) } else { token.to_owned() };
         let gets_cookie = !by_cookie && renews_uris && self.takes_cookie();
-        Ok(Viewer::new(session, target).with_token(token, by_cookie || gets_cookie, renews || gets_cookie))
+        Ok(HlsViewer::new(session, target).with_token(token, by_cookie || gets_cookie, renews || gets_cookie))
     }
 
-    async fn network(&self, server: &HlsServer, path: &PathName) -> Result<Viewer, HttpError> {
+    async fn network(&self, server: &HlsServer, path: &PathName) -> Result<HlsViewer, HttpError> {
         let permit = || server.services.unchecked_permit(path.clone(), &self.query, "");
         let target = self.target(server, path)?;
         let known = server.sessions.network(self.peer.ip(), target.path()).map(|id| server.sessions.find(&id));
@@ -164,7 +169,7 @@ impl RequestHead {
                 self.attend_again(server, Uuid::new_v4(), permit()).await?
             }
         };
-        Ok(Viewer { is_cdn: true, ..Viewer::new(session, target) })
+        Ok(HlsViewer { is_cdn: true, ..HlsViewer::new(session, target) })
     }
 
     /// Keeps the old session while there is no publisher and the ended muxer is still served.
@@ -249,7 +254,7 @@ impl RequestHead {
     }
 }
 
-impl Viewer {
+impl HlsViewer {
     fn new(session: Arc<Session>, target: ReadTarget) -> Self {
         // The URIs of the requested path's own tracks differ by name.
         let elsewhere = target.rendition.as_ref().filter(|rendition| rendition.path != target.requested);

@@ -1,5 +1,7 @@
 //! Responses and errors.
 
+use std::fmt::Display;
+
 use axum::http::header::{
     ACCESS_CONTROL_ALLOW_HEADERS, ACCESS_CONTROL_ALLOW_METHODS, ALLOW, CACHE_CONTROL, CONTENT_TYPE, LOCATION,
     RETRY_AFTER,
@@ -27,16 +29,16 @@ pub(crate) struct WebError {
 }
 
 impl WebError {
-    pub(crate) fn new(status: StatusCode, message: impl ToString) -> Self {
+    pub(crate) fn new(status: StatusCode, message: impl Display) -> Self {
         let header = (status == StatusCode::SERVICE_UNAVAILABLE).then_some((RETRY_AFTER, "1"));
         Self { status, message: message.to_string(), header, is_logged: true }
     }
 
-    pub(crate) fn unlogged(status: StatusCode, message: impl ToString) -> Self {
+    pub(crate) fn unlogged(status: StatusCode, message: impl Display) -> Self {
         Self { is_logged: false, ..Self::new(status, message) }
     }
 
-    pub(crate) fn bad_request(message: impl ToString) -> Self {
+    pub(crate) fn bad_request(message: impl Display) -> Self {
         Self::new(StatusCode::BAD_REQUEST, message)
     }
 

@@ -25,7 +25,7 @@ use weft_serve::session::permit::{Permit, Refusal, Role, standby_rank};
 use weft_serve::session::reading::Reading;
 use weft_serve::session::registry::SessionRecord;
 use weft_serve::view::{
-    Catalog, CatalogEntry, ReadTarget, TRANSCODE_HINT, Viewer, choose, hint_if_without_video, with_transcode_hint,
+    Catalog, ReadTarget, RenditionState, TRANSCODE_HINT, Viewer, choose, hint_if_without_video, with_transcode_hint,
 };
 
 use super::CNAME;
@@ -165,8 +165,9 @@ impl ReadOffer<'_> {
         let mut first = None;
         // Why a rendition that the client could play is not available now.
         let mut obstacle = None;
-        for index in choose::start_order(catalog, screen, |track| negotiate::is_receivable(self.offer, track)) {
-            let CatalogEntry { rendition, tracks, .. } = &catalog.entries[index];
+        let fills_screen = |size| screen.is_some_and(|screen| screen.is_filled_by(size));
+        for index in choose::start_order(catalog, fills_screen, |track| negotiate::is_receivable(self.offer, track)) {
+            let RenditionState { rendition, tracks, .. } = &catalog.entries[index];
             if let Some(Err(lack)) = tracks {
                 if *lack == NoTranscoder::Slot.into() {
                     obstacle = Some(Refusal::from(*lack).into());

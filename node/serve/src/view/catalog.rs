@@ -24,12 +24,12 @@ pub struct Catalog {
     /// The path.
     pub path: PathName,
     /// Best first. Empty if the path has no renditions.
-    pub entries: Vec<CatalogEntry>,
+    pub entries: Vec<RenditionState>,
 }
 
 /// A rendition and its state.
 #[derive(Clone, Debug)]
-pub struct CatalogEntry {
+pub struct RenditionState {
     /// The rendition.
     pub rendition: VideoRendition,
     /// The tracks of its path, or why it cannot be read. `None` if only opening it would tell.
@@ -47,7 +47,7 @@ pub struct VideoCost {
     pub bitrate: Option<u64>,
 }
 
-impl CatalogEntry {
+impl RenditionState {
     /// Its video track, if that is known.
     pub fn video(&self) -> Option<&Track> {
         let tracks = self.tracks.as_ref()?.as_ref().ok()?;
@@ -84,7 +84,7 @@ impl Services {
 
     /// A path's renditions with their state.
     pub fn catalog(&self, path: &PathName) -> Catalog {
-        let mut entries: Vec<CatalogEntry> = Vec::new();
+        let mut entries: Vec<RenditionState> = Vec::new();
         for rendition in self.renditions_of(path) {
             let Some(profile) = &rendition.profile else {
                 entries.push(self.published_entry(rendition));
@@ -97,7 +97,7 @@ impl Services {
                 Ok(()) => Tracks::new(vec![output_track()]).ok().map(Ok),
                 Err(lack) => Some(Err(lack.into())),
             };
-            entries.push(CatalogEntry { rendition, tracks, cost });
+            entries.push(RenditionState { rendition, tracks, cost });
         }
         if let Some(lowest) = entries.last_mut() {
             lowest.cost.size.get_or_insert(ASSUMED_SIZE);
@@ -119,8 +119,8 @@ impl Services {
         Ok(target)
     }
 
-    fn published_entry(&self, rendition: VideoRendition) -> CatalogEntry {
-        let mut entry = CatalogEntry { rendition, tracks: None, cost: VideoCost::default() };
+    fn published_entry(&self, rendition: VideoRendition) -> RenditionState {
+        let mut entry = RenditionState { rendition, tracks: None, cost: VideoCost::default() };
         let Some(stream) = self.fabric.stream(&entry.rendition.path) else { return entry };
         entry.tracks = stream.tracks().map(Ok);
         entry.cost.size = entry.video().and_then(|video| frame_size(&video.codec)).filter(|size| size.0 > 0);

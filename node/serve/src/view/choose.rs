@@ -7,9 +7,8 @@ use weft_cluster::SubscribeError;
 use weft_cluster::ownership::NoTranscoder;
 use weft_proto::id::PathKind;
 use weft_proto::media::{Codec, Track};
-use weft_proto::webrtc::screen::ScreenSize;
 
-use super::catalog::{Catalog, CatalogEntry, VideoCost, output_track};
+use super::catalog::{Catalog, RenditionState, VideoCost, output_track};
 
 /// `profile_idc` of Baseline, Main and High, which have 8 bits and 4:2:0 (ITU-T H.264 annex A).
 const COMMON_H264_PROFILES: [u8; 3] = [66, 77, 100];
@@ -91,7 +90,7 @@ pub fn fixed(catalog: &Catalog, support: impl Fn(&Track) -> CodecSupport) -> Fix
             Some(Err(lack @ SubscribeError::Transcoder(NoTranscoder::Slot)))
                 if own_support == Some(CodecSupport::No) =>
             {
-                otherwise = FixedChoice::Refuse(lack)
+                otherwise = FixedChoice::Refuse(lack);
             }
             _ if entry.video().is_some_and(|video| support(video) > CodecSupport::No) => {
                 return FixedChoice::Rendition(index);
@@ -103,13 +102,17 @@ pub fn fixed(catalog: &Catalog, support: impl Fn(&Track) -> CodecSupport) -> Fix
 }
 
 /// The order in which a new reader tries the renditions: the smallest that fills its screen, then from the best down.
-pub fn start_order(catalog: &Catalog, screen: Option<ScreenSize>, accepts: impl Fn(&Track) -> bool) -> Vec<usize> {
+pub fn start_order(
+    catalog: &Catalog,
+    fills_screen: impl Fn((u16, u16)) -> bool,
+    accepts: impl Fn(&Track) -> bool,
+) -> Vec<usize> {
     let entries = &catalog.entries;
     let playable =
         || entries.iter().filter(|entry| !entry.rendition.is_fallback() && entry.video().is_some_and(&accepts));
-    let is_enough = |entry: &CatalogEntry| {
+    let is_enough = |entry: &RenditionState| {
         !entry.rendition.is_fallback()
-            && screen.zip(entry.cost.size).is_some_and(|(screen, size)| screen.is_filled_by(size))
+            && entry.cost.size.is_some_and(&fills_screen)
             && !playable().any(|other| is_smaller_and_heavier(entry.cost, other.cost))
     };
     let first = entries.iter().rposition(is_enough).unwrap_or(0);

@@ -5,11 +5,10 @@ use weft_config::renditions::VideoRendition;
 use weft_proto::id::PathName;
 use weft_proto::media::{Codec, H264Config, Kind, Track, Tracks};
 use weft_proto::sdp::track_of;
-use weft_proto::webrtc::screen::ScreenSize;
 
 use super::choose::FixedChoice::{Path, Probe, Refuse, Rendition};
 use super::choose::{self, CodecSupport, VariantFacts};
-use super::{Catalog, CatalogEntry, VideoCost};
+use super::{Catalog, RenditionState, VideoCost};
 
 fn video(name: &str) -> Track {
     track_of(Kind::Video, 96, &format!("{name}/90000"), None)
@@ -34,7 +33,7 @@ fn catalog(entries: &str) -> Catalog {
             codec => Some(Ok(Tracks::new(vec![video(codec), track_of(Kind::Audio, 0, "PCMU/8000", None)]).unwrap())),
         };
         let rendition = VideoRendition { name: name.into(), path, track: 0, profile: None };
-        CatalogEntry { rendition, tracks, cost: VideoCost::default() }
+        RenditionState { rendition, tracks, cost: VideoCost::default() }
     };
     Catalog { entries: entries.split_whitespace().map(entry).collect(), path: door }
 }
@@ -76,12 +75,12 @@ fn fixed_choice_by_client_and_catalog() {
 
 #[test]
 fn small_screen_starts_on_lighter_rendition() {
-    let screen = Some(ScreenSize { width: 320, height: 180 });
+    let fills_screen = |(_, height)| height >= 180;
     for (own, kilobits, expected) in [("H264", 900, [1, 0]), ("H264", 11, [0, 1]), ("H265", 11, [1, 0])] {
         let mut catalog = catalog(&format!("own={own} output=H264"));
         catalog.entries[0].cost = cost(480, kilobits);
         catalog.entries[1].cost = cost(240, 148);
-        assert_eq!(choose::start_order(&catalog, screen, |track| track.codec.label() == "H264"), expected);
+        assert_eq!(choose::start_order(&catalog, fills_screen, |track| track.codec.label() == "H264"), expected);
     }
 }
 

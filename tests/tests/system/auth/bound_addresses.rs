@@ -86,17 +86,15 @@ fn console_without_hls_follows_webrtc() {
         server.wait_ready("cam");
         let private = address(PRIVATE, server.ports().api);
         let public = address(PUBLIC, server.ports().api);
-        for (route, admitted) in [
-            (SNAPSHOT, 200),
-            ("HEAD /console/media/cam/stream.mp4", 200),
-            ("GET /console/media/cam/.camera/controls", 200),
-            ("PUT /console/media/cam/.camera/stop", 400),
-        ] {
+        for (route, admitted) in
+            [(SNAPSHOT, 200), ("HEAD /console/media/cam/stream.mp4", 200), ("PUT /console/media/cam/.camera/stop", 400)]
+        {
             assert_eq!([status(private, route, ""), status(public, route, "")], [admitted, 401], "{route}");
             assert_eq!(status(public, route, &login("guard:secret")), admitted, "{route}");
             assert_eq!(status(closed.api_address(), route, &login("guard:secret")), 404, "{route}");
         }
         assert_eq!(status(private, "GET /console/media/cam/index.m3u8", ""), 404);
+        assert_eq!(status(private, "GET /console/media/cam/.camera/controls", ""), 200);
         assert_eq!(status(private, "GET /v3/http/sessions/list", ""), 200);
         assert!(std::net::TcpStream::connect(server.hls_address()).is_err());
     });

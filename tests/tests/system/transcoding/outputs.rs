@@ -193,7 +193,8 @@ fn playlist_lists_only_useful_outputs() {
         let file = media(PATTERN, &format!("{H264} -pix_fmt {options}"));
         let (server, _publisher) = serve(SOFTWARE, "transcode: [h264, {name: 120p, bitrate: 20M}]", &file);
         let (_, text) = playlist(&server, PATH, "");
-        assert!(text.matches("RESOLUTION=320x240").count() == variants && !text.contains("160x120"), "{text}");
+        // Each video is listed once for each audio codec.
+        assert!(text.matches(",opus").count() == variants && !text.contains("160x120"), "{text}");
     }
 }
 
