@@ -408,3 +408,18 @@ async fn failed_output_names_the_cause() {
     tokio::time::sleep(Duration::from_secs(6)).await;
     assert_eq!(fabric.output_failure(publication.stream()), OutputFailure::NoVideo);
 }
+
+/// The refusal of the first reader closes the path, while the second has begun to wait.
+#[actix::test]
+async fn waiting_reader_keeps_its_path() {
+    let wait = Duration::from_secs(5);
+    let on_demand = Some(crate::path::OnDemand { start_timeout: wait, close_after: wait });
+    let fabric = fabric(PathSettings { on_demand, ..PathSettings::default() });
+    let publisher = async {
+        assert!(fabric.register(cam(), info("muxer"), ReaderRole::Internal, VideoSet::ALL).await.is_err());
+        publish(&fabric, "p").await
+    };
+    let (_publication, viewer) =
+        tokio::join!(publisher, fabric.register(cam(), info("r"), ReaderRole::Viewer, VideoSet::ALL));
+    assert!(viewer.is_ok());
+}

@@ -46,6 +46,7 @@ struct PendingPublisher {
 struct PendingReader {
     slot: Arc<ReaderSlot>,
     reply: oneshot::Sender<Result<Arc<ReaderSlot>, SubscribeError>>,
+    _keeps_path: Arc<()>,
 }
 
 /// The slot and event channel of an accepted publisher.
@@ -164,6 +165,7 @@ impl PathActor {
                 Command::RefuseReader(id, refusal) => self.refuse_reader(id, refusal),
                 Command::EndReaders => self.shared.end_readers(EndReason::PublisherGone),
                 Command::Demand => self.demand(),
+                Command::DemandGone if self.has_successor() => {}
                 Command::DemandGone => {
                     self.notify_publisher(PublisherEvent::DemandGone);
                     self.end_relay();
@@ -197,6 +199,11 @@ impl PathActor {
             }
             None => {}
         }
+    }
+
+    /// Whether the path was removed and created again while this actor had a timer. Its source and relay are then another's.
+    fn has_successor(&self) -> bool {
+        self.directory.find(self.shared.stream.path()).is_some_and(|current| !Arc::ptr_eq(&current, &self.shared))
     }
 
     fn end_relay(&self) {
@@ -245,7 +252,7 @@ impl PathActor {
     }
 
     fn attach(&mut self, id: SessionId) {
-        let Some(PendingReader { slot, reply }) = self.joining.remove(&id) else { return };
+        let Some(PendingReader { slot, reply, _keeps_path }) = self.joining.remove(&id) else { return };
         self.shared.readers.lock().insert(id, slot.clone());
         if let Some(publisher) = &*self.shared.publisher.lock() {
             publisher.reader_joined.wake();
@@ -338,13 +345,14 @@ impl Handler<Subscribe> for PathActor {
     type Result = ResponseFuture<Result<Arc<ReaderSlot>, SubscribeError>>;
 
     fn handle(&mut self, message: Subscribe, ctx: &mut Self::Context) -> Self::Result {
+        let keeps_path = self.shared.waiting_readers.clone();
         self.arrived();
         let Subscribe { id, info, role } = message;
         let (reply, answer) = oneshot::channel();
         let (ended, skipped, drain, is_counted_elsewhere, tolerates_delay) = Default::default();
         let slot =
             Arc::new(ReaderSlot { id, info, role, ended, skipped, drain, is_counted_elsewhere, tolerates_delay });
-        self.joining.insert(id, PendingReader { slot, reply });
+        self.joining.insert(id, PendingReader { slot, reply, _keeps_path: keeps_path });
         let elsewhere = self.is_elsewhere();
         self.feed(Event::Subscribe { id, role, elsewhere }, ctx);
         if role != ReaderRole::Internal {

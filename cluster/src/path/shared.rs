@@ -175,6 +175,8 @@ pub(crate) struct PathShared {
     pub(crate) video_demand: Arc<VideoDemand>,
     /// Number of messages in flight to the actor. The path must not be removed while there are any.
     pub(crate) pending: AtomicUsize,
+    /// Each reader that waits for a publisher holds a clone.
+    pub(super) waiting_readers: Arc<()>,
     /// This node pulls the source, so the path is kept and listed even while the source does not respond.
     pub(crate) pulled: AtomicBool,
     /// Makes the actor panic on its next message, to test the rebuild.
@@ -194,6 +196,7 @@ impl PathShared {
             standbys: Mutex::default(),
             readers: Mutex::default(),
             pending: AtomicUsize::new(0),
+            waiting_readers: Arc::default(),
             pulled: AtomicBool::new(false),
             panic_next: AtomicBool::new(false),
         }
@@ -242,7 +245,9 @@ impl PathShared {
 
     /// Whether the path has no sessions, pending messages or source.
     pub(crate) fn is_unused(&self) -> bool {
-        let is_kept = self.pending.load(Ordering::Acquire) > 0 || self.pulled.load(Ordering::Acquire);
+        let is_kept = self.pending.load(Ordering::Acquire) > 0
+            || self.pulled.load(Ordering::Acquire)
+            || Arc::strong_count(&self.waiting_readers) > 1;
         !is_kept && self.publisher.lock().is_none() && self.standbys.lock().is_empty() && self.readers.lock().is_empty()
     }
 
