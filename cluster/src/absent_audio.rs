@@ -13,6 +13,9 @@ const WAIT_MICROS: i64 = 2_000_000;
 /// The most that one frame adds to the wait, because the audio may have paused with the video.
 const STEP_MICROS_MAX: i64 = 1_000_000;
 
+/// Audio that was moved forward and gets this far ahead of the video was only late.
+const LEAD_MICROS_MAX: i64 = 1_500_000;
+
 /// Timestamps that are further apart belong to different clocks.
 const JUMP_MICROS: i64 = 10_000_000;
 
@@ -31,9 +34,16 @@ struct WatchedAudio {
     silence: SilentFrame,
     /// The end of the last frame, in ticks.
     end: Option<i64>,
-    ends_with_silence: bool,
+    /// The end of the publisher's last frame, by its own timestamps.
+    own_end: Option<i64>,
+    /// Added to the timestamps of a publisher whose clock stood still while it sent no audio.
+    shift_ticks: i64,
+    /// The publisher's next frame may overlap what has been passed on.
+    may_overlap: bool,
     /// Grows if the audio turns out to be late rather than absent.
     wait_micros: i64,
+    /// How far the last bundle of audio was behind the video. Silence stays as far behind, to leave room for the next.
+    lag_micros: i64,
     gap: Option<AudioGap>,
 }
 
@@ -62,7 +72,7 @@ impl AbsentAudio {
     pub(crate) fn fill(&mut self, units: &mut Vec<Unit>, tracks: &Tracks, now: Now) {
         let Some((video_id, video)) = tracks.video().next() else { return };
         let mut index = 0;
-        while let Some(unit) = units.get(index) {
+        while let Some(unit) = units.get_mut(index) {
             if unit.track == video_id {
                 let silence = self.follow_video(video.clock_rate.to_micros(unit.dts), now);
                 let count = silence.len();
@@ -70,7 +80,8 @@ impl AbsentAudio {
                     units.splice(index..index, silence);
                 }
                 index += count + 1;
-            } else if self.tracks.iter_mut().all(|audio| audio.id != unit.track || audio.admit(unit)) {
+            } else if self.tracks.iter_mut().all(|audio| audio.id != unit.track || audio.admit(unit, self.video_micros))
+            {
                 index += 1;
             } else {
                 units.remove(index);
@@ -96,16 +107,24 @@ impl WatchedAudio {
             track: track.clone(),
             silence,
             end: None,
-            ends_with_silence: false,
+            own_end: None,
+            shift_ticks: 0,
+            may_overlap: false,
             wait_micros: WAIT_MICROS,
+            lag_micros: 0,
             gap: None,
         })
     }
 
     /// Notes a frame of the publisher. Returns false if silence has taken its place.
-    fn admit(&mut self, unit: &Unit) -> bool {
-        self.gap = None;
-        if self.ends_with_silence
+    fn admit(&mut self, unit: &mut Unit, video_micros: Option<i64>) -> bool {
+        let duration = self.silence.duration_of(&self.track.codec, &unit.payload);
+        self.shift(unit, duration, video_micros);
+        if let (Some(_), Some(video_micros)) = (self.gap.take(), video_micros) {
+            let lag = video_micros.saturating_sub(self.track.clock_rate.to_micros(unit.dts));
+            self.lag_micros = if lag < JUMP_MICROS { lag.max(0) } else { 0 };
+        }
+        if self.may_overlap
             && let Some(end) = self.end
         {
             let overlap = self.track.clock_rate.to_micros(end.saturating_sub(unit.dts));
@@ -114,9 +133,28 @@ impl WatchedAudio {
                 return false;
             }
         }
-        self.ends_with_silence = false;
-        self.end = Some(unit.dts.saturating_add(self.silence.duration_of(&self.track.codec, &unit.payload)));
+        self.may_overlap = false;
+        self.end = Some(unit.dts.saturating_add(duration));
         true
+    }
+
+    /// Moves audio that resumes exactly where it stopped to the end of the silence, and back if it then catches up.
+    fn shift(&mut self, unit: &mut Unit, duration: i64, video_micros: Option<i64>) {
+        let own_end = self.own_end.replace(unit.dts.saturating_add(duration));
+        let resumes = own_end.is_some_and(|end| end.abs_diff(unit.dts) <= duration.unsigned_abs());
+        if resumes && self.gap.as_ref().is_some_and(|gap| gap.filled_micros > 0) {
+            self.shift_ticks = self.end.map_or(0, |end| end.saturating_sub(unit.dts).max(0));
+        }
+        if self.shift_ticks == 0 {
+            return;
+        }
+        let micros = self.track.clock_rate.to_micros(unit.dts.saturating_add(self.shift_ticks));
+        if video_micros.is_some_and(|video| micros.saturating_sub(video) > LEAD_MICROS_MAX) {
+            self.shift_ticks = 0;
+            self.may_overlap = true;
+        }
+        unit.dts = unit.dts.saturating_add(self.shift_ticks);
+        unit.pts = unit.pts.saturating_add(self.shift_ticks);
     }
 
     fn follow_video(&mut self, micros: i64, step: i64, now: Now, out: &mut Vec<Unit>) {
@@ -127,7 +165,7 @@ impl WatchedAudio {
             let offset_micros = if offset.saturating_abs() > JUMP_MICROS { offset } else { 0 };
             AudioGap { since: now, video_micros: 0, filled_micros: 0, offset_micros }
         });
-        let until = rate.from_micros(micros.saturating_add(gap.offset_micros));
+        let until = rate.from_micros(micros.saturating_add(gap.offset_micros).saturating_sub(self.lag_micros));
         if !(-STEP_MICROS_MAX..JUMP_MICROS).contains(&step) {
             *end = until;
         }
@@ -153,7 +191,7 @@ impl WatchedAudio {
             });
             *end = end.saturating_add(self.silence.ticks);
             gap.filled_micros += rate.to_micros(self.silence.ticks);
-            self.ends_with_silence = true;
+            self.may_overlap = true;
         }
     }
 }
@@ -204,6 +242,25 @@ mod tests {
         assert_eq!(without_audio(0..200), [("silence", 0..200), ("real", 200..500)]);
         assert_eq!(without_audio(50..300), [("real", 0..50), ("silence", 50..300), ("real", 300..500)]);
         assert_eq!(without_audio(50..140), [("real", 0..50), ("real", 140..500)]);
+    }
+
+    #[test]
+    fn audio_that_trails_the_video_returns_whole() {
+        let runs = publish(|n| (Some(n + 20), n..n + i64::from(!(50..300).contains(&n))));
+        assert_eq!(runs, [("real", 0..50), ("silence", 50..300), ("real", 300..500)]);
+    }
+
+    #[test]
+    fn audio_ends_in_sync_whether_its_clock_stood_still_or_it_was_late() {
+        for was_late in [false, true] {
+            let runs = publish(|n| match n {
+                50..300 => (Some(n), 0..0),
+                300 if was_late => (Some(n), 50..301),
+                300.. if !was_late => (Some(n), n - 250..n - 249),
+                _ => (Some(n), n..n + 1),
+            });
+            assert_eq!(runs, [("real", 0..50), ("silence", 50..300), ("real", 300..500)]);
+        }
     }
 
     #[test]

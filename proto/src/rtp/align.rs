@@ -159,12 +159,11 @@ impl TrackAligner {
         let timing = self.timings[index];
         let Some((_, arrived)) = timing.first else { return };
         let reference = self.timings.iter().find_map(|other| Some((other, other.at()?)));
-        let at = reference.map_or(0, |(other, at)| match (timing.wall_micros, other.wall_micros) {
-            (Some(wall), Some(other_wall)) if (wall - other_wall).abs() < OFFSET_MICROS_MAX => at + wall - other_wall,
-            _ => {
-                let (_, other_arrived) = other.first.unwrap_or_default();
-                at + arrived.micros() as i64 - other_arrived.micros() as i64
-            }
+        let at = reference.map_or(0, |(other, at)| {
+            let (_, other_arrived) = other.first.unwrap_or_default();
+            let by_arrival = arrived.micros() as i64 - other_arrived.micros() as i64;
+            let by_reports = timing.wall_micros.zip(other.wall_micros).map(|(own, other)| own - other);
+            at + by_reports.filter(|offset| (offset - by_arrival).abs() < OFFSET_MICROS_MAX).unwrap_or(by_arrival)
         });
         self.timings[index].at_micros = Some(at);
     }
@@ -224,6 +223,16 @@ mod tests {
         assert!(aligner.is_ready(at(30), true));
         assert_eq!(aligner.align(VIDEO, 5_000_000), 0);
         assert_eq!(aligner.align(AUDIO, 77), -960, "20 ms before the video, regardless of arrival time");
+    }
+
+    #[test]
+    fn reports_place_a_track_that_starts_much_later() {
+        let mut aligner = aligner();
+        aligner.saw(VIDEO, 0, at(0), wall(0));
+        assert!(aligner.is_ready(at(100), true));
+        aligner.align(VIDEO, 0);
+        aligner.saw(AUDIO, 0, at(11_900), wall(12_000));
+        assert_eq!(aligner.align(AUDIO, 0), 12 * 48_000);
     }
 
     #[test]
