@@ -249,7 +249,7 @@ pub(super) async fn keep(shared: Arc<Shared>, node: NodeId) {
             Ok(None) => {}
             Err(refusal) => {
                 if backoff.should_log() && refusal != ConnectionRefusal::Simultaneous {
-                    tracing::info!(%node, %address, %refusal, "peer not reachable, retrying");
+                    tracing::info!(%node, %address, %refusal, "peer not reachable, retrying{}", refusal.hint());
                 }
                 if matches!(refusal, ConnectionRefusal::OlderIncarnation | ConnectionRefusal::SecondProcess) {
                     shared.notice(MeshAlert::Superseded { by: node, refusal });

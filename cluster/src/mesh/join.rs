@@ -59,7 +59,7 @@ pub enum JoinError {
     #[error("{0}")]
     Refused(JoinRefusal),
     /// No node could be reached. Holds the last failure.
-    #[error("cannot reach any node of the cluster: the peer {0}")]
+    #[error("cannot reach any node of the cluster: the peer {0}{hint}", hint = .0.hint())]
     Unreachable(ConnectionRefusal),
     /// The responder's CA does not match the token. It belongs to another cluster or is a man in the middle.
     #[error("the node that responded does not belong to the join token's cluster")]

@@ -82,6 +82,15 @@ pub(super) enum CloseReason {
 }
 
 impl ConnectionRefusal {
+    /// The end of a message about a connection that this node has dialed.
+    pub(super) const fn hint(self) -> &'static str {
+        if matches!(self, Self::Deadline) {
+            "; check that it runs, and that no firewall blocks UDP to its port"
+        } else {
+            ""
+        }
+    }
+
     /// All variants, in order of their close codes.
     pub const ALL: [Self; 16] = [
         Self::Deadline,
