@@ -290,7 +290,8 @@ impl Fabric {
     ) -> Result<Subscription, SubscribeError> {
         let start = self.inner.directory.policy.path(place.stream().path()).ok_or(SubscribeError::NotConfigured)?.start;
         let tracks = place.stream().tracks().ok_or(SubscribeError::NoStream)?;
-        Ok(Subscription::new(place, waker, Cursor::new(join, start), (tracks, videos)))
+        let cursor = Cursor::new(join, start).awaiting_backlog(place.stream().path().is_transcoded());
+        Ok(Subscription::new(place, waker, cursor, (tracks, videos)))
     }
 
     async fn place(&self, path: PathName, info: SessionInfo, role: ReaderRole) -> Result<ReaderHandle, SubscribeError> {

@@ -92,6 +92,18 @@ impl Publication {
         target.stream.keep_timestamps(target.generation);
     }
 
+    /// Announces a keyframe between the regular ones. It starts no HLS segment, because the first segment fixes the
+    /// target duration for all later ones.
+    pub fn set_extra_keyframe(&self, dts: i64) {
+        let target = self.slot.target.lock();
+        target.stream.set_extra_keyframe(target.generation, dts);
+    }
+
+    /// The time that the path has reached, also with earlier publishers on other nodes, in microseconds.
+    pub fn reached_micros(&self) -> Option<i64> {
+        self.stream().reached().map(|progress| progress.path_micros)
+    }
+
     /// Hands the staged units to the readers: one append, one wake-up per worker.
     pub fn flush(&mut self) -> Result<(), Replaced> {
         self.flush_arrived(self.registry.now())

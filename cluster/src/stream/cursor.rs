@@ -76,6 +76,8 @@ pub struct Cursor {
     videos: VideoSet,
     /// How far a reader with true timestamps may fall behind before it skips.
     backlog_max: Option<Duration>,
+    /// The publisher's first batch is a backlog, so the start is chosen only after it.
+    awaits_backlog: bool,
     begun: bool,
     next: u64,
     /// Independent units were delivered up to this index. It is ahead of `next` while video waits for bandwidth.
@@ -112,6 +114,7 @@ impl Cursor {
             limits,
             videos: VideoSet::ALL,
             backlog_max: None,
+            awaits_backlog: false,
             begun: false,
             next: 0,
             ahead: 0,
@@ -134,6 +137,11 @@ impl Cursor {
     /// Makes it a reader of only these video tracks, which can handle [omitted](Entry::is_omitted) units.
     pub(crate) const fn of_videos(self, videos: VideoSet) -> Self {
         Self { videos, ..self }
+    }
+
+    /// Sets whether the publisher starts with a backlog.
+    pub(crate) const fn awaiting_backlog(self, awaits_backlog: bool) -> Self {
+        Self { awaits_backlog, ..self }
     }
 
     /// Lets the reader fall behind by this much before it skips video.
@@ -240,9 +248,10 @@ impl Cursor {
         self.squeeze.filter(|_| entry.is_dependent() || !self.audio_is_true)
     }
 
-    /// Whether the starting group is still in transit from another node.
+    /// Whether the starting group is still in transit from another node, or from the publisher.
     fn awaits_group(&self, log: &Log, now: Now) -> bool {
-        self.join.from == Start::NewestGroup && log.entry_point().is_none() && log.expected(now).is_some()
+        let is_on_its_way = log.expected(now).is_some() || self.awaits_backlog && log.first() == log.head();
+        self.join.from == Start::NewestGroup && log.entry_point().is_none() && is_on_its_way
     }
 
     fn begin(&mut self, log: &Log, now: Now) {
@@ -357,7 +366,7 @@ impl Cursor {
         if !entry.is_dependent() && self.is_before_burst(entry) {
             return false;
         }
-        let late = self.next > self.burst_end && now.since(entry.arrived) > DISCARD_LAG;
+        let late = entry.is_dependent() && self.next > self.burst_end && now.since(entry.arrived) > DISCARD_LAG;
         if late && entry.unit.discardable && self.join.times != Times::True && self.replay.is_none() {
             self.skipped += SkipReason::Discardable.count(1);
             return false;

@@ -319,6 +319,14 @@ impl Stream {
         }
     }
 
+    /// See [`Writer::set_extra_keyframe`].
+    pub(crate) fn set_extra_keyframe(&self, generation: u32, dts: i64) {
+        let mut writer = self.writer.lock();
+        if writer.generation() == generation {
+            writer.set_extra_keyframe(dts);
+        }
+    }
+
     /// Changes the running publisher's tracks.
     pub(crate) fn set_tracks(&self, generation: u32, tracks: Tracks) -> Result<(), Replaced> {
         let mut writer = self.writer.lock();

@@ -113,6 +113,14 @@ impl Stream {
         let log = self.log.read();
         let newest = || log.entry_point().map_or_else(|| log.head(), |point| point.index);
         match from {
+            // A new output has an extra keyframe, before which HLS needs the rest of the segment.
+            SubscribeFrom::NewestGroup if self.path().is_transcoded() => {
+                let begins_segment =
+                    |entry: &Arc<Entry>| entry.group_start && entry.marks.is_some_and(|marks| marks.segment.is_some());
+                (log.first()..=newest())
+                    .rfind(|index| log.get(*index).is_some_and(begins_segment))
+                    .unwrap_or_else(newest)
+            }
             SubscribeFrom::NewestGroup => newest(),
             SubscribeFrom::Everything => log.first(),
             SubscribeFrom::After(position) => log.after(position).unwrap_or_else(newest),

@@ -110,6 +110,14 @@ impl TimestampMapper {
         core::mem::replace(&mut self.leaps, 0)
     }
 
+    /// Like [`Self::place`], for timestamps that another path has mapped already. Their steps are true, whenever they arrive.
+    pub(super) fn shift(&mut self, unit: &mut Unit, rate: ClockRate, first: impl FnOnce() -> i64) {
+        let offset = *self.offset_micros.get_or_insert_with(|| first().saturating_sub(rate.to_micros(unit.dts)));
+        if let Some(track) = self.tracks.get_mut(usize::from(unit.track.0)) {
+            track.give(unit, unit.dts.saturating_add(rate.from_micros(offset)), unit.pts.saturating_sub(unit.dts));
+        }
+    }
+
     /// Rewrites a unit's timestamps to path time. `first` gives the path time of the publisher's first unit.
     pub(super) fn place(
         &mut self,

@@ -74,6 +74,8 @@ struct PublisherState {
     waits: bool,
     /// Its timestamps become the path time, unless that would take the path back.
     keeps_time: bool,
+    /// The publisher's decode time of a keyframe that starts no segment.
+    extra_keyframe: Option<i64>,
 }
 
 impl Writer {
@@ -106,7 +108,15 @@ impl Writer {
         self.generation += 1;
         let leading = LeadingTrack::first_of(&tracks);
         let (timestamps, started) = (TimestampMapper::new(tracks.len()), SmallVec::from_elem(false, tracks.len()));
-        self.session = Some(PublisherState { tracks, leading, timestamps, started, waits: false, keeps_time: false });
+        self.session = Some(PublisherState {
+            tracks,
+            leading,
+            timestamps,
+            started,
+            waits: false,
+            keeps_time: false,
+            extra_keyframe: None,
+        });
         let follows = self.latest_micros.is_some() || self.stamper.numbers() != self.first;
         self.stamper = Stamper::new(self.cadence, self.stamper.numbers(), follows);
         self.wall_estimator.begin();
@@ -128,6 +138,13 @@ impl Writer {
     pub(super) const fn keep_timestamps(&mut self) {
         if let Some(session) = &mut self.session {
             session.keeps_time = true;
+        }
+    }
+
+    /// Keeps the segment open at the present publisher's keyframe with this decode time.
+    pub(super) const fn set_extra_keyframe(&mut self, dts: i64) {
+        if let Some(session) = &mut self.session {
+            session.extra_keyframe = Some(dts);
         }
     }
 
@@ -297,14 +314,20 @@ impl Writer {
         if overlaps || dependent && !session.started[index] && !unit.random_access {
             return None;
         }
+        let may_begin_segment = unit.random_access && session.extra_keyframe != Some(unit.dts);
         session.started[index] = true;
         if !session.waits {
-            let (origin, latest) = (self.origin, self.latest_micros);
-            session.timestamps.place(&mut unit, (track.clock_rate, track.kind() == Kind::Audio), now, || {
-                let age = i64::try_from(origin.age(now).as_micros()).unwrap_or(i64::MAX);
+            let latest = self.latest_micros;
+            let first = || {
+                let age = i64::try_from(self.origin.age(now).as_micros()).unwrap_or(i64::MAX);
                 let kept = own_micros.filter(|own| Some(*own) > latest);
                 kept.unwrap_or_else(|| latest.map_or(age, |latest| age.max(latest + SPLICE_GAP_MICROS)))
-            });
+            };
+            if session.keeps_time {
+                session.timestamps.shift(&mut unit, track.clock_rate, first);
+            } else {
+                session.timestamps.place(&mut unit, (track.clock_rate, track.kind() == Kind::Audio), now, first);
+            }
         }
         let dts_micros = track.clock_rate.to_micros(unit.dts);
         if self.lead_changes && dependent {
@@ -316,7 +339,7 @@ impl Writer {
             self.begin_epoch(epoch);
         }
         let group_start = leads && self.begins_group(&unit, dependent, dts_micros);
-        let lead = Lead { dts_micros, random_access: if dependent { unit.random_access } else { group_start } };
+        let lead = Lead { dts_micros, random_access: if dependent { may_begin_segment } else { group_start } };
         let marks = if leads {
             self.mark(lead, now)
         } else {
@@ -563,7 +586,8 @@ mod tests {
         };
         assert_eq!(publish(&[9_000, 9_001]), [Some(9_000), Some(9_001)]);
         assert_eq!(publish(&[9_001, 9_002]), [None, Some(9_002)]);
-        assert_eq!(publish(&[7]), [Some(9_007)], "the original has begun anew");
+        assert_eq!(publish(&[7]), [Some(9_007)], "the original has restarted");
+        assert_eq!(publish(&[9_100, 9_400, 9_401]), [Some(9_100), Some(9_400), Some(9_401)], "a pause is kept");
     }
 
     #[test]
