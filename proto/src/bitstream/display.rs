@@ -1,7 +1,8 @@
 //! Display properties from the first part of the VUI, which is the same in H.264 and H.265.
 
-use super::{BitstreamError, skip_ue};
+use super::{BitstreamError, h264, h265, skip_ue};
 use crate::bits::BitReader;
+use crate::media::Codec;
 
 /// The dynamic range of video, derived from its transfer characteristics (ITU-T H.273 table 3).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -35,6 +36,23 @@ pub struct PixelFormat {
     pub is_full_range: bool,
     /// `matrix_coefficients` (ITU-T H.273 table 4), if present.
     pub matrix: Option<u8>,
+}
+
+impl PixelFormat {
+    /// Reads it from the SPS of H.264 or H.265.
+    pub fn of(codec: &Codec) -> Option<Self> {
+        match codec {
+            Codec::H264(config) => Some(h264::Sps::parse(config.sps.first()?).ok()?.pixels),
+            Codec::H265(config) => Some(h265::Sps::parse(config.sps.first()?).ok()?.pixels),
+            _ => None,
+        }
+    }
+
+    /// The width and height of a pixel, unless it is square or has a shape that no real format uses.
+    pub fn stretch(self) -> Option<(u32, u32)> {
+        let (width, height) = self.aspect.map(|(width, height)| (u32::from(width), u32::from(height)))?;
+        (width != height && width <= height * 4 && height <= width * 4).then_some((width, height))
+    }
 }
 
 /// The pixel aspect ratios for `aspect_ratio_idc` 1 to 16 (ITU-T H.264 table E-1).

@@ -4,7 +4,7 @@ use bytes::BufMut;
 
 use super::boxes::{put_box, put_descriptor, put_full};
 use super::codecs::{vp9_depth, vp9_level};
-use crate::bitstream::{ac3, av1, h264, h265, opus};
+use crate::bitstream::{PixelFormat, ac3, av1, h264, h265, opus};
 use crate::media::{Ac3Config, Codec, G711Law, Vp9Config};
 use crate::opaque;
 
@@ -42,6 +42,13 @@ pub fn size(codec: &Codec) -> Option<(u16, u16)> {
         _ => return None,
     };
     Some((u16::try_from(width).ok()?, u16::try_from(height).ok()?)).filter(|size| *size != (0, 0))
+}
+
+/// Returns the size at which a frame is shown, in square pixels.
+pub fn display_size(codec: &Codec) -> Option<(u16, u16)> {
+    let (width, height) = size(codec)?;
+    let (wide, high) = PixelFormat::of(codec).and_then(PixelFormat::stretch).unwrap_or((1, 1));
+    Some((u16::try_from((u32::from(width) * wide + high / 2) / high).unwrap_or(width), height))
 }
 
 /// Writes the sample entry; `None` while the parameters that it needs are not known.
@@ -108,6 +115,13 @@ fn video(out: &mut Vec<u8>, kind: &[u8; 4], codec: &Codec, record_kind: &[u8; 4]
         out.put_u16(24);
         out.put_u16(0xffff);
         put_box(out, record_kind, |out| out.put_slice(record));
+        // Browsers ignore the shape of pixels in the SPS.
+        if let Some((wide, high)) = PixelFormat::of(codec).and_then(PixelFormat::stretch) {
+            put_box(out, b"pasp", |out| {
+                out.put_u32(wide);
+                out.put_u32(high);
+            });
+        }
     });
     Some(())
 }

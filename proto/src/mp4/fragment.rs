@@ -110,7 +110,7 @@ impl RunTable {
 }
 
 /// Writes a track's run and returns the position of its data offset field.
-fn put_traf(out: &mut Vec<u8>, table: &RunTable) -> usize {
+pub(super) fn put_traf(out: &mut Vec<u8>, table: &RunTable) -> usize {
     let mut offset_at = 0;
     put_box(out, b"traf", |out| {
         put_full(out, b"tfhd", 0, DEFAULT_BASE_IS_MOOF, |out| out.put_u32(table.number));

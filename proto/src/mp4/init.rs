@@ -59,7 +59,7 @@ impl TrackEntry {
     pub fn of(track: &Track) -> Option<Self> {
         let mut sample_entry = Vec::new();
         entry::put(&mut sample_entry, &track.codec)?;
-        let size = entry::size(&track.codec).unwrap_or_default();
+        let size = entry::display_size(&track.codec).unwrap_or_default();
         Some(Self {
             rate: track.clock_rate,
             is_video: track.kind() == Kind::Video,

@@ -18,17 +18,19 @@ mod read;
 mod recorded;
 mod remux;
 mod sample;
+mod start_times;
 mod still;
 
 pub use codecs::rfc6381;
 pub use durations::{durations, natural_duration};
-pub use entry::{carries, size as frame_size};
+pub use entry::{carries, display_size, size as frame_size};
 pub use fragment::{TrackRun, fragment, fragment_from};
 pub use index::FragmentIndex;
 pub use init::{TrackEntry, init, init_of};
 pub use read::{BoxHeader, Movie, Mp4Demuxer, Mp4Error, Sample};
 pub use recorded::{SegmentLink, duration_field, segment_header};
 pub use remux::{file_head, fragment_head};
+pub use start_times::with_all_start_times;
 pub use still::still;
 
 #[cfg(test)]
