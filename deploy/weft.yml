@@ -63,6 +63,8 @@ workers: 0
 ffmpegPath: ffmpeg
 # The encoder to try first; software stands in if it fails. With `none`, this node does not transcode.
 transcodeEncoder: auto
+# The GPU that encodes. 1 is `/dev/dri/renderD129`, or NVIDIA's second.
+transcodeGpu: 0
 # How many outputs this node transcodes at once; 0 is one for each core.
 transcodeSlots: 0
 # Total memory for all stream logs and their HLS segments.

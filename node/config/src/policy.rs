@@ -55,6 +55,19 @@ fn hosted(path: &PathConfig) -> Option<PulledSource> {
     if has_command { Some(PulledSource::COMMAND) } else { path.filler.is_some().then_some(PulledSource::FILLER) }
 }
 
+/// HLS cuts a rendition at the segments of its main stream, and its first playlist needs a complete one.
+fn log_keep(config: &Config, path: &PathName, found: &PathConfig) -> Duration {
+    /// Two segments, with keyframes up to 10 s apart.
+    const RENDITION_KEEP: Duration = Duration::from_secs(22);
+    let is_rendition =
+        || path.is_transcoded() || config.paths.rendition_paths().values().any(|targets| targets.contains(path));
+    if !found.is_log_keep_explicit && is_rendition() && config.protocol_keys.bool("hls") {
+        RENDITION_KEEP
+    } else {
+        found.log_keep
+    }
+}
+
 impl Policy for ConfigPolicy {
     fn path(&self, path: &PathName) -> Option<PathPolicy> {
         let config = self.config.load();
@@ -85,7 +98,7 @@ impl Policy for ConfigPolicy {
             },
             stream: StreamSettings {
                 log: LogLimits {
-                    keep: found.log_keep,
+                    keep: log_keep(&config, path, found),
                     group_bytes_max: bytes(stream.group_max_bytes),
                     group_age_max: stream.group_max_age,
                 },
@@ -161,6 +174,16 @@ pub fn unplaceable<'a>(config: &'a Config, state: &State, only: Option<&[&str]>)
 mod tests {
     use super::*;
     use crate::LoadSource;
+
+    #[test]
+    fn renditions_keep_two_long_segments() {
+        let folder = tempfile::tempdir().unwrap();
+        let file = folder.path().join("weft.yml");
+        std::fs::write(&file, "paths: {cam: {renditions: [sub, low]}, sub: {}, low: {logKeep: 1s}}").unwrap();
+        let policy = ConfigPolicy::new(Config::load(&LoadSource::file(&file)).unwrap().config);
+        let seconds = |name| policy.path(&PathName::new(name).unwrap()).unwrap().stream.log.keep.as_secs();
+        assert_eq!(["cam", "sub", "low"].map(seconds), [4, 22, 1]);
+    }
 
     #[test]
     fn history_follows_the_possible_readers() {

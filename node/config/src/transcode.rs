@@ -30,12 +30,14 @@ const REFERENCE_PIXELS: f64 = 1280.0 * 720.0;
 const PIXELS_EXPONENT: f64 = 0.85;
 
 /// One output.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct TranscodeProfile {
     /// Its name as a rendition.
     pub name: String,
     /// The greatest height in pixels; `None` keeps the original's.
     pub height: Option<u16>,
+    /// The height comes from a name such as `720p`, which means the width of portrait video.
+    pub limits_shorter_side: bool,
     /// In bits per second; `None` follows from the size.
     pub bitrate: Option<u32>,
     /// The most frames per second; `None` keeps all.
@@ -49,6 +51,8 @@ pub struct TranscoderConfig {
     pub program: PathBuf,
     /// `transcodeEncoder`.
     pub encoder: String,
+    /// `transcodeGpu`.
+    pub gpu: u8,
     /// `transcodeSlots`; `None` is one for each core.
     pub slots: Option<u32>,
 }
@@ -60,6 +64,7 @@ impl TranscoderConfig {
             // A bare name is looked up in `PATH`.
             program: if program.contains(['/', '\\']) { keys.path("ffmpegPath") } else { program.into() },
             encoder: keys.text("transcodeEncoder"),
+            gpu: keys.int("transcodeGpu") as u8,
             slots: u32::try_from(keys.int("transcodeSlots")).ok().filter(|slots| *slots > 0),
         }
     }
@@ -104,7 +109,13 @@ impl TranscodeProfile {
             return Err("is not built in: use `h264` or a height such as `720p`, or give it a `height` or a `bitrate`"
                 .to_owned());
         }
-        Ok(Self { name, height: height.map(|it| it as u16), bitrate, frame_rate: frame_rate.map(|it| it as u16) })
+        Ok(Self {
+            name,
+            height: height.map(|it| it as u16),
+            limits_shorter_side: text("height").is_none(),
+            bitrate,
+            frame_rate: frame_rate.map(|it| it as u16),
+        })
     }
 
     /// Whether it is only for readers that cannot take the original, because it is not meant to be smaller.
@@ -114,6 +125,10 @@ impl TranscodeProfile {
 
     /// Its width and height for an original of this size: even numbers, and never more.
     pub fn size(&self, (width, height): (u16, u16)) -> (u16, u16) {
+        if self.limits_shorter_side && width < height {
+            let (height, width) = self.size((height, width));
+            return (width, height);
+        }
         let own = self.height.map_or(height, |most| most.min(height));
         let scaled = (u32::from(width) * u32::from(own) / u32::from(height.max(1)) + 1).min(width.into()) as u16;
         ((scaled & !1).max(2), (own & !1).max(2))
@@ -178,7 +193,7 @@ mod tests {
         );
         assert_eq!(
             Vec::from_iter(planned((481, 853)).into_iter().map(|it| it.0)),
-            [(480, 852), (480, 852), (406, 720), (204, 360)]
+            [(480, 852), (480, 852), (480, 852), (360, 638)]
         );
     }
 

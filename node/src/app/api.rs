@@ -17,6 +17,7 @@ use weft_config::PathSource;
 use weft_config::policy::ConfigPolicy;
 use weft_config::renditions::VideoRendition;
 use weft_media::convert::{ConversionSpec, ConversionStatus, source_track};
+use weft_media::transcode::EncoderStatus;
 use weft_proto::bitstream::{CodecProp, codec_props};
 use weft_proto::id::PathName;
 use weft_proto::media::Codec;
@@ -239,6 +240,10 @@ impl ApiSource for NodeApi {
         let node = self.fabric.node().to_owned();
         let matched_release = self.policy.config.load().compatibility.matched_release;
         NodeInfo { node, version, matched_release, started: Timestamp(self.started), uptime: self.since.elapsed() }
+    }
+
+    fn encoder(&self) -> EncoderStatus {
+        self.services.transcoders.encoder_status()
     }
 
     fn readiness(&self) -> BoxFuture<'_, Readiness> {

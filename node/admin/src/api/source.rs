@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
+use weft_media::transcode::EncoderStatus;
 use weft_proto::id::PathName;
 use weft_serve::forward::ForwardView;
 use weft_serve::session::registry::{Collection, CollectionKind};
@@ -71,6 +72,11 @@ pub trait ApiSource: Send + Sync {
 
     /// Whether clients should be sent here.
     fn readiness(&self) -> BoxFuture<'_, Readiness>;
+
+    /// Returns the result of the node's trials of its encoders.
+    fn encoder(&self) -> EncoderStatus {
+        EncoderStatus::default()
+    }
 
     /// Returns the names of all active paths.
     fn path_names(&self) -> ApiFuture<'_, Vec<String>>;

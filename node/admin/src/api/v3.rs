@@ -9,6 +9,7 @@ use axum::response::{IntoResponse, Response};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use uuid::Uuid;
+use weft_media::transcode::EncoderStatus;
 use weft_proto::id::PathName;
 use weft_recording::Recording;
 use weft_recording::archive::Gathered;
@@ -52,6 +53,11 @@ pub(super) fn routes(source: Arc<dyn ApiSource>, access: &RouterOptions) -> Rout
         "Also list the paths that exist only as recordings",
     );
     let first = with_items(first, PATHS)
+        .route(
+            get("/v3/transcoding/encoder", "The result of this node's trials of its encoders")
+                .returns(Schema::of::<EncoderStatus>()),
+            encoder,
+        )
         .route(paths, move |source, query, selection| list_paths(recording, source, query, selection));
     let with_list = |routes, kind| {
         with_items(routes, kind)
@@ -113,6 +119,10 @@ async fn list_moq(State(config): State<Option<Arc<dyn ConfigSource>>>, Query(que
         return Err(ApiError::NotFound("MoQ is off".into()));
     }
     Ok(Json(query.window()?.page(MergedPage::default())).into_response())
+}
+
+async fn encoder(State(aggregator): AggregatorState) -> Json<EncoderStatus> {
+    Json(aggregator.source.encoder())
 }
 
 async fn no_name() -> ApiError {

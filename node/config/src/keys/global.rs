@@ -90,6 +90,7 @@ pub(super) static WEFT: &[Key] = &[
         "The encoder to try first; software stands in if it fails. With `none`, this node does not transcode.",
     )
     .since("0.3.0"),
+    key("transcodeGpu", Int(0, 63), "0", "The GPU that encodes. 1 is `/dev/dri/renderD129`, or NVIDIA's second.").since("0.4.0"),
     key("transcodeSlots", Int(0, 1024), "0", "How many outputs this node transcodes at once; 0 is one for each core.").since("0.3.0"),
     key("logBudget", Budget, "25%", "Total memory for all stream logs and their HLS segments.").served().at_restart(),
     key("groupMaxBytes", Size, "32M", "A group of pictures that grows beyond this is cut.").served(),

@@ -67,6 +67,11 @@ impl SnapshotError {
         Self::undecodable("it has no complete frame")
     }
 
+    /// Whether another decoder may succeed.
+    pub(super) fn is_declined(&self) -> bool {
+        matches!(self, Self::NoDecoder(_) | Self::Undecodable(_) | Self::NotBuilt) && *self != Self::incomplete()
+    }
+
     pub(super) fn panicked() -> Self {
         Self::undecodable("the decoder panicked")
     }

@@ -203,15 +203,17 @@ impl Snapshots {
         if let Some(result) = self.cached(path, &keyframe, format) {
             return result;
         }
+        let ffmpeg = self.transcoders.get().filter(|transcoders| transcoders.decodes(path));
+        let has_ffmpeg = ffmpeg.is_some();
         let render = {
             let this = self.clone();
             let path = path.clone();
-            move |keyframe| render::into_cache(&this.cache, &path, &keyframe, format)
+            move |keyframe: &Keyframe| render::into_cache(&this.cache, &path, keyframe, format, has_ffmpeg)
         };
-        if format == SnapshotFormat::Mp4 {
+        let SnapshotFormat::Jpeg { width, height } = format else {
             // Nothing is decoded, so it waits for no decoder.
-            return tokio::task::spawn_blocking(move || render(keyframe)).await.unwrap_or(Err(SnapshotError::Busy));
-        }
+            return tokio::task::spawn_blocking(move || render(&keyframe)).await.unwrap_or(Err(SnapshotError::Busy));
+        };
         let turn = self.turn(path).await;
         if let Some(result) = self.cached(path, &keyframe, format) {
             return result;
@@ -219,21 +221,17 @@ impl Snapshots {
         let slot = self.threads.reserve().await?;
         // The newest keyframe also satisfies all requests that have queued up meanwhile.
         let keyframe = search.find()?.unwrap_or(keyframe);
-        let ffmpeg =
-            self.transcoders.get().filter(|it| !render::has_decoder(&keyframe.track.codec) && it.decodes(path));
-        if let (Some(ffmpeg), SnapshotFormat::Jpeg { width, height }) = (ffmpeg, format) {
-            let image = ffmpeg.still(&keyframe.track, &keyframe.unit, [width.into(), height.into()]).await;
-            let result =
-                image.map(|body| Snapshot::new(body, Some(keyframe.arrived))).map_err(SnapshotError::undecodable);
-            self.cache.lock().insert_snapshot(path, format, ItemOrigin::Keyframe(keyframe.id), &result);
+        // The thread owns the turn, so a path whose decoder has stalled starts no further thread.
+        let (result, keyframe, _turn) = slot.run(path.clone(), move || (render(&keyframe), keyframe, turn)).await?;
+        let (Some(ffmpeg), Err(error)) = (ffmpeg, &result) else { return result };
+        if !error.is_declined() {
             return result;
         }
-        // The thread owns the turn, so a path whose decoder has stalled starts no further thread.
-        let work = move || {
-            let _turn = turn;
-            render(keyframe)
-        };
-        slot.run(path.clone(), work).await?
+        let _slot = self.threads.reserve().await?;
+        let image = ffmpeg.still(&keyframe.track, &keyframe.unit, [width.into(), height.into()]).await;
+        let result = image.map(|body| Snapshot::new(body, Some(keyframe.arrived))).map_err(SnapshotError::undecodable);
+        self.cache.lock().insert_snapshot(path, format, ItemOrigin::Keyframe(keyframe.id), &result);
+        result
     }
 
     fn cached(

@@ -5,22 +5,24 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use bytes::Bytes;
 use parking_lot::Mutex;
 use weft_proto::id::PathName;
-use weft_proto::media::Codec;
 
 use super::cache::{ItemOrigin, SnapshotCache};
 use super::keyframe::Keyframe;
 use super::{Snapshot, SnapshotError, SnapshotFormat};
 
-/// Makes a snapshot and caches the result.
+/// Makes a snapshot and caches the result, unless ffmpeg is to try next.
 pub(super) fn into_cache(
     cache: &Mutex<SnapshotCache>,
     path: &PathName,
     keyframe: &Keyframe,
     format: SnapshotFormat,
+    has_ffmpeg: bool,
 ) -> Result<Snapshot, SnapshotError> {
     let result =
         catch_panic(|| file(cache, path, keyframe, format)).map(|body| Snapshot::new(body, Some(keyframe.arrived)));
-    cache.lock().insert_snapshot(path, format, ItemOrigin::Keyframe(keyframe.id), &result);
+    if !has_ffmpeg || !result.as_ref().is_err_and(SnapshotError::is_declined) {
+        cache.lock().insert_snapshot(path, format, ItemOrigin::Keyframe(keyframe.id), &result);
+    }
     result
 }
 
@@ -41,12 +43,6 @@ fn file(
         #[cfg(not(feature = "snapshot-jpeg"))]
         SnapshotFormat::Jpeg { .. } => Err(SnapshotError::NotBuilt),
     }
-}
-
-/// Whether Weft itself makes JPEG images of a codec.
-pub(super) fn has_decoder(codec: &Codec) -> bool {
-    let is_jpeg = matches!(codec, Codec::Opaque(config) if weft_proto::opaque::is_jpeg(config));
-    cfg!(feature = "snapshot-jpeg") && (is_jpeg || matches!(codec, Codec::H264(_) | Codec::H265(_)))
 }
 
 /// Reports a decoder's panic as a failure of this keyframe.

@@ -1,20 +1,21 @@
 //! The H.264 encoders, and the trial that chooses one. ffmpeg lists hardware encoders even where they cannot run.
 
-use std::path::Path;
 use std::time::Duration;
 
 use weft_config::transcode::{TranscodeProfile, TranscoderConfig};
 use weft_proto::ts::TsDemuxer;
 
-use super::arguments::{self, InputFormat, KEYFRAME_SECONDS};
+use super::arguments::{InputFormat, TranscodeJob};
 use super::process::Ffmpeg;
+use super::schedule::KEYFRAME_SECONDS;
 
 /// The trial's video. Some hardware cannot encode anything smaller.
 const TRIAL_SIZE: (u16, u16) = (320, 240);
 const TRIAL_RATE: u32 = 5;
 
-/// A driver may hang.
-const TRIAL_TIMEOUT: Duration = Duration::from_secs(8);
+/// A driver may hang. Software is only slow, because it has a low priority on a machine that may be busy.
+const HARDWARE_TIMEOUT: Duration = Duration::from_secs(8);
+const SOFTWARE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// An encoder of ffmpeg.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -40,8 +41,8 @@ pub struct EncoderChoice {
     pub best: Encoder,
     /// The software encoder, which stands in if hardware fails later.
     pub software: Option<Encoder>,
-    /// Why the encoder that `transcodeEncoder` names is not used.
-    pub complaint: Option<String>,
+    /// Why each hardware encoder that was tried is not used.
+    pub complaints: Vec<String>,
 }
 
 impl Encoder {
@@ -65,7 +66,9 @@ impl Encoder {
             }
             Self::Qsv => "-profile:v main -preset veryfast -async_depth 1 -forced_idr 1 -g 30000",
             Self::Vaapi => "-profile:v main -async_depth 1 -g 30000",
-            Self::V4l2 | Self::OpenH264 => "-g 30000",
+            // 77 is the Main profile, for which this encoder has no name.
+            Self::V4l2 => "-profile:v 77 -g 30000",
+            Self::OpenH264 => "-g 30000",
             // Without `force-cfr=0`, the bitrate would be divided by a frame rate that ffmpeg has guessed.
             Self::X264 => {
                 "-profile:v main -preset veryfast -tune zerolatency -forced-idr 1 \
@@ -74,8 +77,24 @@ impl Encoder {
         }
     }
 
-    pub(super) const fn device_options(self) -> &'static str {
-        if matches!(self, Self::Vaapi) { "-init_hw_device vaapi=gpu -filter_hw_device gpu" } else { "" }
+    pub(super) fn device_options(self, gpu: u8) -> String {
+        let device = format!("/dev/dri/renderD{}", 128 + u32::from(gpu));
+        match (self, gpu) {
+            (Self::Vaapi, 0) => "-init_hw_device vaapi=gpu -filter_hw_device gpu".to_owned(),
+            (Self::Vaapi, _) => format!("-init_hw_device vaapi=gpu:{device} -filter_hw_device gpu"),
+            (Self::Qsv, 1..) => format!("-qsv_device {device}"),
+            _ => String::new(),
+        }
+    }
+
+    /// Whether ffmpeg passes `-level` on to it.
+    pub(super) const fn takes_level(self) -> bool {
+        !matches!(self, Self::V4l2 | Self::OpenH264)
+    }
+
+    /// How long a process may take for its first frame.
+    pub(super) const fn start_timeout(self) -> Duration {
+        if matches!(self, Self::X264 | Self::OpenH264) { SOFTWARE_TIMEOUT } else { HARDWARE_TIMEOUT }
     }
 
     pub(super) const fn last_filters(self) -> &'static str {
@@ -87,13 +106,20 @@ impl Encoder {
     }
 
     /// Encodes a few frames, of which the first and the last must become the only keyframes.
-    async fn try_out(self, program: &Path) -> Result<Self, String> {
+    async fn try_out(self, config: &TranscoderConfig) -> Result<Self, String> {
         let frames = (TRIAL_RATE * KEYFRAME_SECONDS + 1) as usize;
         let input = vec![128; frames * usize::from(TRIAL_SIZE.0) * usize::from(TRIAL_SIZE.1) * 3 / 2];
-        let profile = TranscodeProfile { name: String::new(), height: None, bitrate: None, frame_rate: None };
-        let arguments = arguments::transcode(self, InputFormat::Raw { frame_rate: TRIAL_RATE }, TRIAL_SIZE, &[profile]);
+        let profile = TranscodeProfile::default();
+        let job = TranscodeJob {
+            encoder: self,
+            gpu: config.gpu,
+            input: InputFormat::Raw { frame_rate: TRIAL_RATE },
+            size: TRIAL_SIZE,
+            bitrates: &[profile.bitrate(TRIAL_SIZE)],
+            profiles: &[profile],
+        };
         let mut demuxer = TsDemuxer::new();
-        demuxer.push(&Ffmpeg::complete(program, &arguments, &input, TRIAL_TIMEOUT).await?);
+        demuxer.push(&Ffmpeg::complete(&config.program, &job.arguments(), &input, self.start_timeout()).await?);
         demuxer.flush();
         let keyframes: Vec<bool> =
             std::iter::from_fn(|| demuxer.take()).map(|it| it.taken.unit.random_access).collect();
@@ -111,20 +137,16 @@ pub async fn choose_encoder(config: &TranscoderConfig) -> Result<EncoderChoice, 
     if config.encoder == "none" {
         return Err("`transcodeEncoder` is `none`".to_owned());
     }
-    let software = match Encoder::X264.try_out(&config.program).await {
-        Err(error) => Encoder::OpenH264.try_out(&config.program).await.map_err(|_| error),
+    let software = match Encoder::X264.try_out(config).await {
+        Err(error) => Encoder::OpenH264.try_out(config).await.map_err(|_| error),
         found => found,
     };
-    let mut complaint = None;
-    for (word, encoder) in HARDWARE.into_iter().filter(|(word, _)| config.encoder == "auto" || config.encoder == *word)
-    {
-        match encoder.try_out(&config.program).await {
-            Ok(best) => return Ok(EncoderChoice { best, software: software.ok(), complaint }),
-            Err(error) if config.encoder == word => {
-                complaint = Some(format!("{} does not work: {error}", encoder.name()));
-            }
-            Err(_) => {}
+    let mut complaints = Vec::new();
+    for (_, encoder) in HARDWARE.into_iter().filter(|(word, _)| config.encoder == "auto" || config.encoder == *word) {
+        match encoder.try_out(config).await {
+            Ok(best) => return Ok(EncoderChoice { best, software: software.ok(), complaints }),
+            Err(error) => complaints.push(format!("{} does not work: {error}", encoder.name())),
         }
     }
-    software.map(|best| EncoderChoice { best, software: Some(best), complaint })
+    software.map(|best| EncoderChoice { best, software: Some(best), complaints })
 }

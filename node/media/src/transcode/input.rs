@@ -4,16 +4,22 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
-use weft_cluster::stream::{Join, Start, Times, WorkerWaker};
+use weft_cluster::stream::{Join, Start, Stream, Times, WorkerWaker};
 use weft_cluster::{Fabric, ReaderHandle, Subscription};
-use weft_proto::media::{Track, Unit, VideoSet};
+use weft_proto::media::{Marks, Track, Unit, VideoSet};
 use weft_proto::opaque::OpaqueAssembler;
 use weft_proto::time::Now;
+
+use super::schedule::FramePlace;
+
+/// A reader has caught up once a frame has waited for less than this.
+const CAUGHT_UP: Duration = Duration::from_millis(300);
 
 /// A frame of the original's first video track.
 pub(super) struct InputFrame {
     pub(super) unit: Unit,
     pub(super) track: Track,
+    pub(super) place: FramePlace,
     arrived: Now,
     /// Frames before it are missing.
     follows_loss: bool,
@@ -28,6 +34,8 @@ pub(super) struct FrameReader {
     assembler: Option<(u32, OpaqueAssembler)>,
     ready: VecDeque<InputFrame>,
     has_lost: bool,
+    /// The marks since the last frame. They may be on another track.
+    marks: Marks,
     /// Frames wait from this time at the earliest, because the first ones are stored.
     began: Now,
     awaits_keyframe: bool,
@@ -36,28 +44,64 @@ pub(super) struct FrameReader {
 }
 
 impl FrameReader {
-    /// Starts with the newest group.
-    pub(super) fn new(fabric: &Fabric, handle: Arc<ReaderHandle>) -> Result<Self, String> {
-        let (join, waker) = (Join { from: Start::NewestGroup, times: Times::True, pace: None }, WorkerWaker::new());
+    pub(super) fn new(fabric: &Fabric, handle: Arc<ReaderHandle>, from: Start) -> Result<Self, String> {
+        let join = Join { from, times: Times::True, pace: None };
+        let waker = WorkerWaker::new();
         let subscription =
             fabric.subscribe_to(handle, VideoSet::only(0), join, &waker).map_err(|error| error.to_string())?;
-        let (fabric, began, ready) = (fabric.clone(), fabric.clock().now(), VecDeque::new());
         Ok(Self {
-            fabric,
+            fabric: fabric.clone(),
             subscription,
             waker,
             assembler: None,
-            ready,
+            ready: VecDeque::new(),
+            marks: Marks::default(),
             has_lost: false,
-            began,
+            began: fabric.clock().now(),
             awaits_keyframe: true,
             skipped: 0,
         })
     }
 
-    /// The original's live edge, in microseconds of its time.
-    pub(super) fn live_micros(&self) -> Option<i64> {
-        self.subscription.stream().read_log(|log| log.live_micros(self.fabric.clock().now()))
+    /// The original's live edge in microseconds: its newest frame, unless more is on its way from another node.
+    pub(super) fn live_micros(&mut self) -> Option<i64> {
+        while self.read() {}
+        let expected = self.subscription.stream().read_log(|log| log.expected(self.fabric.clock().now()));
+        self.ready.iter().map(|frame| frame.place.micros).chain(expected.map(|edge| edge.live_micros)).max()
+    }
+
+    /// The times of the keyframes that were read and begin a segment.
+    pub(super) fn segment_starts(&self) -> impl Iterator<Item = i64> {
+        let places = self.ready.iter().map(|frame| frame.place);
+        places.filter(|place| place.is_random_access && place.begins_segment).map(|place| place.micros)
+    }
+
+    /// Drops the frames that were read, up to their last keyframe at or before this time, and returns that.
+    pub(super) fn skip_to(&mut self, micros: i64) -> Option<InputFrame> {
+        let keyframe = self.ready.iter().rposition(|frame| frame.unit.random_access && frame.place.micros <= micros)?;
+        self.ready.drain(..=keyframe).next_back()
+    }
+
+    pub(super) fn stream(&self) -> &Arc<Stream> {
+        self.subscription.stream()
+    }
+
+    pub(super) fn want_keyframe(&self) {
+        self.subscription.want_keyframe();
+    }
+
+    /// Whether a frame has only just arrived.
+    pub(super) fn has_caught_up(&self, frame: &InputFrame) -> bool {
+        frame.arrived > self.began && self.waited(frame) < CAUGHT_UP
+    }
+
+    fn waited(&self, frame: &InputFrame) -> Duration {
+        self.fabric.clock().now().since(frame.arrived.max(self.began))
+    }
+
+    /// Whether all frames that were read have this track.
+    pub(super) fn keeps(&self, track: &Track) -> bool {
+        self.ready.iter().all(|frame| frame.track == *track)
     }
 
     /// Returns the next frame that can be decoded and has waited for less than `wait_max`, or `None` at the end.
@@ -65,7 +109,7 @@ impl FrameReader {
         let mut is_late = false;
         loop {
             while let Some(frame) = self.ready.pop_front() {
-                let is_this_late = self.fabric.clock().now().since(frame.arrived.max(self.began)) > wait_max;
+                let is_this_late = self.waited(&frame) > wait_max;
                 is_late |= is_this_late;
                 self.awaits_keyframe =
                     is_this_late || !frame.unit.random_access && (self.awaits_keyframe || frame.follows_loss);
@@ -87,6 +131,9 @@ impl FrameReader {
         let has_more = self.subscription.read(&mut batch).more;
         self.has_lost |= self.subscription.take_skipped() > 0;
         for entry in batch.iter().map(|delivery| &delivery.entry) {
+            if let Some(marks) = entry.marks {
+                self.marks = Marks { segment: marks.segment.or(self.marks.segment), part: marks.part };
+            }
             let Some((_, track)) = entry.tracks.video().next().filter(|(id, _)| *id == entry.unit.track) else {
                 continue;
             };
@@ -103,7 +150,14 @@ impl FrameReader {
                 let track =
                     self.assembler.as_ref().map_or_else(|| track.clone(), |(_, assembler)| assembler.track(track));
                 let follows_loss = std::mem::take(&mut self.has_lost);
-                self.ready.push_back(InputFrame { unit, track, arrived: entry.arrived, follows_loss });
+                let marks = std::mem::take(&mut self.marks);
+                let place = FramePlace {
+                    micros: track.clock_rate.to_micros(unit.pts),
+                    is_random_access: unit.random_access,
+                    begins_segment: marks.segment.is_some(),
+                    begins_part: marks.part.is_some(),
+                };
+                self.ready.push_back(InputFrame { unit, track, place, arrived: entry.arrived, follows_loss });
             }
         }
         has_more || !batch.is_empty()

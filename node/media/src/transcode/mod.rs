@@ -2,7 +2,8 @@
 //!
 //! Each output is a path of its own, which the cluster assigns to a node like an on-demand source. [`Transcoders`]
 //! follows those assignments. `original` makes all outputs of one path, `run` is one process with `input` as its reader,
-//! and `output` publishes the result. `encoder` chooses between hardware and software.
+//! and `output` publishes the result. `encoder` chooses between hardware and software, `schedule` the frames and
+//! keyframes, and `rates` the bitrates.
 
 mod arguments;
 mod encoder;
@@ -10,7 +11,9 @@ mod input;
 mod original;
 mod output;
 mod process;
+mod rates;
 mod run;
+mod schedule;
 mod status;
 
 use std::collections::BTreeMap;
@@ -33,8 +36,9 @@ use weft_proto::wire::load::TranscodeReport;
 pub use self::encoder::{Encoder, EncoderChoice, choose_encoder};
 use self::original::OriginalPlan;
 use self::process::Ffmpeg;
+pub use self::rates::OriginalRates;
 use self::status::StatusBoard;
-pub use self::status::TranscoderStatus;
+pub use self::status::{EncoderStatus, TranscoderStatus};
 
 /// How often the configuration is looked at. Assignments are followed at once.
 const CONFIG_INTERVAL: Duration = Duration::from_millis(200);
@@ -86,10 +90,16 @@ impl Transcoders {
                 match &result {
                     Err(_) if known.is_some() || config.transcoder.encoder == "none" => {}
                     Err(error) => warn!("this node cannot transcode: {error}"),
-                    Ok(EncoderChoice { best, complaint: Some(why), .. }) => {
-                        warn!(encoder = best.name(), "transcoding in software: {why}");
+                    Ok(EncoderChoice { best, complaints, .. }) => {
+                        for why in complaints {
+                            if config.transcoder.encoder == "auto" {
+                                info!("{why}");
+                            } else {
+                                warn!(encoder = best.name(), "transcoding in software: {why}");
+                            }
+                        }
+                        info!(encoder = best.name(), "this node can transcode");
                     }
-                    Ok(EncoderChoice { best, .. }) => info!(encoder = best.name(), "this node can transcode"),
                 }
                 *self.encoders.lock() = Some((config.transcoder.clone(), result));
                 tried_at = tokio::time::Instant::now();
@@ -131,8 +141,12 @@ impl Transcoders {
             let Some(((original, _), profile)) = path.split_transcoded().zip(config.transcode_profile(&path)) else {
                 continue;
             };
-            let (program, encoders) = (config.transcoder.program.clone(), encoders.clone());
-            let plan = plans.entry(original).or_insert(OriginalPlan { program, encoders, outputs: BTreeMap::new() });
+
+            let plan = plans.entry(original).or_insert(OriginalPlan {
+                settings: config.transcoder.clone(),
+                encoders: encoders.clone(),
+                outputs: BTreeMap::new(),
+            });
             plan.outputs.insert(path, profile.clone());
         }
         for path in originals.extract_if(.., |path, _| !plans.contains_key(path)).map(|(path, _)| path) {
@@ -157,6 +171,11 @@ impl Transcoders {
             .paths
             .has_transcoding()
             .then(|| TranscodeReport { slots, is_overloaded: self.status.lock().is_overloaded() })
+    }
+
+    /// The result of the trials. They run once a path has `transcode`.
+    pub fn encoder_status(&self) -> EncoderStatus {
+        self.encoder().map(EncoderStatus::from).unwrap_or_default()
     }
 
     /// Why this node cannot transcode.
@@ -206,9 +225,14 @@ impl Transcoders {
         let (init, fragment) =
             mp4::init([track]).zip(mp4::fragment(1, &[run])).ok_or("its parameters are missing or invalid")?;
         let (config, input) = (self.config.load_full(), [init, fragment].concat());
-        Ffmpeg::complete(&config.transcoder.program, &arguments::still(width, height), &input, STILL_TIMEOUT)
-            .await
-            .map(Bytes::from)
+        Ffmpeg::complete(
+            &config.transcoder.program,
+            &arguments::still(&track.codec, width, height),
+            &input,
+            STILL_TIMEOUT,
+        )
+        .await
+        .map(Bytes::from)
     }
 }
 

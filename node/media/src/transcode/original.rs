@@ -14,12 +14,12 @@ use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, sleep, sleep_until};
 use tracing::{info, warn};
 use weft_cluster::path::{Identity, ReaderRole, SessionInfo};
-use weft_cluster::stream::{Join, Start, Times, WorkerWaker};
+use weft_cluster::stream::{Join, Start, Stream, Times, WorkerWaker};
 use weft_cluster::trace::Trace;
 use weft_cluster::{Fabric, Publication, Subscription};
-use weft_config::transcode::{TRANSCODER, TranscodeProfile};
+use weft_config::transcode::{TRANSCODER, TranscodeProfile, TranscoderConfig};
 use weft_proto::id::PathName;
-use weft_proto::media::{Kind, VideoSet};
+use weft_proto::media::VideoSet;
 
 use super::Transcoders;
 use super::encoder::{Encoder, EncoderChoice};
@@ -34,6 +34,9 @@ const RETRY_LAST: Duration = Duration::from_secs(8);
 /// How often the speed is measured.
 const MEASURE_INTERVAL: Duration = Duration::from_secs(1);
 
+/// How long a backlog waits for its next frame. The encoder holds the last one while the video pauses.
+const BACKLOG_WAIT: Duration = Duration::from_millis(700);
+
 /// How often and how long the first frame waits for this node to own its path.
 const CLAIM_ATTEMPTS: u32 = 20;
 const CLAIM_RETRY: Duration = Duration::from_millis(50);
@@ -41,7 +44,7 @@ const CLAIM_RETRY: Duration = Duration::from_millis(50);
 /// The outputs of one original that are assigned to this node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct OriginalPlan {
-    pub(super) program: std::path::PathBuf,
+    pub(super) settings: TranscoderConfig,
     pub(super) encoders: EncoderChoice,
     pub(super) outputs: BTreeMap<PathName, TranscodeProfile>,
 }
@@ -70,6 +73,8 @@ struct OriginalTask {
     /// When the next process is due.
     start_at: Option<Instant>,
     retry: Duration,
+    /// When the backlogs are published even without their end.
+    backlog_due: Option<Instant>,
     /// Hardware has failed for this original, perhaps because of its size or a limit on sessions.
     uses_software: bool,
 }
@@ -119,11 +124,14 @@ async fn transcode(
         let mut woken = Vec::new();
         tokio::select! {
             biased;
-            Some(frame) = encoded.recv() => task.publish(frame).await,
+            Some(frame) = encoded.recv() => task.publish(frame, original.stream()).await,
             Ok(()) = plans.changed() => task.follow(plans.borrow_and_update().clone(), &original),
             () = waker.rung(&mut woken) => task.copy_other_tracks(&mut original),
             (index, result) = next_end(&mut task.runs) => task.run_ended(index, result),
             () = sleep_until(task.start_at.unwrap_or_else(Instant::now)), if task.start_at.is_some() => task.start(&original),
+            () = sleep_until(task.backlog_due.unwrap_or_else(Instant::now)), if task.backlog_due.is_some() => {
+                task.publish_backlogs(original.stream()).await;
+            }
             _ = ticks.tick() => task.measure(),
         }
         if let Some(reason) = original.ended() {
@@ -147,18 +155,18 @@ impl OriginalTask {
         plan: OriginalPlan,
         frames: mpsc::Sender<OutputFrame>,
     ) -> Self {
-        let (next_serial, start_at, retry, uses_software) = (0, None, RETRY_FIRST, false);
         Self {
             transcoders,
             path,
             plan,
             outputs: BTreeMap::new(),
             runs: Vec::new(),
-            next_serial,
+            next_serial: 0,
             frames,
-            start_at,
-            retry,
-            uses_software,
+            start_at: None,
+            retry: RETRY_FIRST,
+            backlog_due: None,
+            uses_software: false,
         }
     }
 
@@ -181,7 +189,9 @@ impl OriginalTask {
 
     fn start(&mut self, original: &Subscription) {
         self.start_at = None;
-        let reader = match FrameReader::new(self.fabric(), original.handle().clone()) {
+        let wants_backlog = self.outputs.values().any(|output| output.publication.is_none());
+        let from = if wants_backlog { Start::Everything } else { Start::NewestGroup };
+        let reader = match FrameReader::new(self.fabric(), original.handle().clone(), from) {
             Ok(_) if original.stream().tracks().is_some_and(|tracks| tracks.video().next().is_none()) => {
                 return self.fail("the stream has no video");
             }
@@ -194,7 +204,7 @@ impl OriginalTask {
         let encoder = software.filter(|_| self.uses_software).unwrap_or(best);
         let (outputs, profiles) =
             self.outputs.iter().map(|(path, output)| (path.clone(), output.profile.clone())).unzip();
-        let plan = RunPlan { program: self.plan.program.clone(), encoder, profiles };
+        let plan = RunPlan { settings: self.plan.settings.clone(), encoder, profiles, wants_backlog };
         let names = Vec::from_iter(plan.profiles.iter().map(|profile| profile.name.as_str())).join(", ");
         if self.retry == RETRY_FIRST {
             info!(path = %self.path, outputs = names, encoder = encoder.name(), "transcoder started");
@@ -240,7 +250,7 @@ impl OriginalTask {
         self.retry = (self.retry * 2).min(RETRY_LAST);
     }
 
-    async fn publish(&mut self, frame: OutputFrame) {
+    async fn publish(&mut self, frame: OutputFrame, original: &Stream) {
         let Some(run) = self.runs.iter_mut().find(|run| run.serial == frame.run) else { return };
         run.has_output = true;
         let Some((path, output)) =
@@ -253,14 +263,26 @@ impl OriginalTask {
             return;
         }
         if output.publication.is_none() {
-            output.publication = claim(&self.transcoders.fabric, path, output, &frame).await;
-        }
-        if output.publication.is_none() || output.push_video(frame).is_err() {
+            let is_live = !frame.is_backlog;
+            output.backlog.push(frame);
+            self.backlog_due = Some(Instant::now() + BACKLOG_WAIT);
+            if is_live {
+                begin(&self.transcoders.fabric, path, output, original).await;
+            }
+        } else if output.push_video(frame).is_err() {
             output.unpublish();
-        } else if !was_fed {
+        }
+        if !was_fed && output.run.is_some() {
             self.transcoders.status.lock().begin(path, run.encoder);
             let is_used = |serial| serial == self.next_serial || self.outputs.values().any(|it| it.run == Some(serial));
             self.runs.retain(|run| is_used(run.serial));
+        }
+    }
+
+    async fn publish_backlogs(&mut self, original: &Stream) {
+        self.backlog_due = None;
+        for (path, output) in self.outputs.iter_mut().filter(|(_, output)| !output.backlog.is_empty()) {
+            begin(&self.transcoders.fabric, path, output, original).await;
         }
     }
 
@@ -269,7 +291,7 @@ impl OriginalTask {
         while has_more {
             has_more = original.read(&mut batch).more;
         }
-        batch.retain(|it| it.entry.tracks.get(it.entry.unit.track).is_some_and(|track| track.kind() != Kind::Video));
+
         for output in self.outputs.values_mut() {
             if batch.iter().try_for_each(|delivery| output.push_other(&delivery.entry)).is_err() {
                 output.unpublish();
@@ -280,8 +302,17 @@ impl OriginalTask {
         }
     }
 
-    fn measure(&self) {
-        let Some(run) = self.runs.last().filter(|run| run.has_output) else { return };
+    fn measure(&mut self) {
+        let Some(run) = self.runs.last() else { return };
+        if run.counters.lacks_keyframe.get() {
+            self.transcoders.status.lock().explain(&run.outputs, "waiting for a keyframe of the original");
+        }
+        if !run.has_output {
+            return;
+        }
+        if run.counters.is_outdated.take() {
+            self.start_at.get_or_insert_with(Instant::now);
+        }
         let (fed, skipped) = (run.counters.fed.take(), run.counters.skipped.take());
         if self.transcoders.status.lock().measure(&run.outputs, fed, skipped) {
             warn!(path = %self.path, "the transcoder is too slow, and skips frames: lower the outputs or `transcodeSlots`");
@@ -289,9 +320,17 @@ impl OriginalTask {
     }
 }
 
+/// Publishes an output's backlog.
+async fn begin(fabric: &Fabric, path: &PathName, output: &mut Output, original: &Stream) {
+    let publication = claim(fabric, path, output).await;
+    if publication.is_none_or(|publication| output.begin(publication, original).is_err()) {
+        output.unpublish();
+    }
+}
+
 /// Starts an output's publication. In a move, this node's claim may still be on its way.
-async fn claim(fabric: &Fabric, path: &PathName, output: &Output, first: &OutputFrame) -> Option<Publication> {
-    let tracks = output.tracks(first.codec.clone())?;
+async fn claim(fabric: &Fabric, path: &PathName, output: &Output) -> Option<Publication> {
+    let tracks = output.tracks(output.backlog.first()?.codec.clone())?;
     for _ in 0..CLAIM_ATTEMPTS {
         if let Ok(publication) = fabric.publish_source(path.clone(), session_info(), tracks.clone()).await {
             publication.keep_timestamps();

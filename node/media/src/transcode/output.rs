@@ -4,8 +4,9 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use weft_cluster::Publication;
-use weft_cluster::stream::{Entry, Replaced};
+use weft_cluster::stream::{Entry, Replaced, Stream};
 use weft_config::transcode::TranscodeProfile;
+use weft_proto::id::Position;
 use weft_proto::media::{Codec, Kind, Track, TrackId, TrackTags, Tracks, Unit};
 use weft_proto::time::ClockRate;
 
@@ -31,11 +32,14 @@ pub(super) struct Output {
     /// The original's tracks, as the publication has them.
     original: Tracks,
     waiting: VecDeque<Arc<Entry>>,
+    /// The last entry that came with the backlog.
+    copied: Option<Position>,
+    /// The first frames. They are published together, so that readers start at their end.
+    pub(super) backlog: Vec<OutputFrame>,
 }
 
 impl Output {
     pub(super) const fn new(profile: TranscodeProfile, original: Tracks) -> Self {
-        let waiting = VecDeque::new();
         Self {
             profile,
             publication: None,
@@ -44,7 +48,9 @@ impl Output {
             last_ticks: None,
             codec: None,
             original,
-            waiting,
+            waiting: VecDeque::new(),
+            copied: None,
+            backlog: Vec::new(),
         }
     }
 
@@ -55,6 +61,7 @@ impl Output {
             self.successor = self.successor.max(Some(*run));
             if unit.random_access && is_new && self.successor == Some(*run) {
                 self.run = self.successor.take();
+                self.backlog.clear();
             }
         } else if Some(*run) == self.run && unit.random_access && self.successor.is_some() {
             self.run = None;
@@ -76,8 +83,33 @@ impl Output {
         Tracks::tagged([video].into_iter().chain(others)).ok()
     }
 
+    /// Publishes the backlog, with the audio that the original has stored for its time.
+    pub(super) fn begin(&mut self, publication: Publication, original: &Stream) -> Result<(), Replaced> {
+        // An earlier transcoder may have published some of it.
+        let reached = publication.reached_micros();
+        let is_new = |frame: &OutputFrame| Some(ClockRate::VIDEO.to_micros(frame.unit.pts)) > reached;
+        let first_new = self.backlog.iter().position(|frame| frame.unit.random_access && is_new(frame));
+        let start = first_new.or_else(|| self.backlog.iter().rposition(|frame| frame.unit.random_access));
+        let frames = std::mem::take(&mut self.backlog).split_off(start.unwrap_or(0));
+        if let Some(extra) = frames.iter().skip(1).rfind(|frame| is_extra_keyframe(&frame.unit, original)) {
+            publication.set_extra_keyframe(extra.unit.dts);
+        }
+        self.publication = Some(publication);
+        self.waiting = original.read_log(|log| log.from(0).filter(|entry| is_copied(entry)).cloned().collect());
+        self.copied = self.waiting.back().map(|entry| entry.position);
+        for frame in frames {
+            self.stage_video(frame)?;
+        }
+        self.flush()
+    }
+
     /// Publishes a frame that it [accepts](Self::accepts), and the audio up to its time.
-    pub(super) fn push_video(&mut self, OutputFrame { unit, codec, .. }: OutputFrame) -> Result<(), Replaced> {
+    pub(super) fn push_video(&mut self, frame: OutputFrame) -> Result<(), Replaced> {
+        self.stage_video(frame)?;
+        self.flush()
+    }
+
+    fn stage_video(&mut self, OutputFrame { unit, codec, .. }: OutputFrame) -> Result<(), Replaced> {
         let micros = ClockRate::VIDEO.to_micros(unit.pts);
         if self.codec.is_none() {
             self.waiting.retain(|entry| entry.dts_micros > micros);
@@ -90,22 +122,26 @@ impl Output {
         self.release(micros)
     }
 
-    /// Adds a unit of one of the original's other tracks.
+    /// Adds an entry of the original, unless it is video.
     pub(super) fn push_other(&mut self, entry: &Arc<Entry>) -> Result<(), Replaced> {
+        if self.publication.is_none() || !is_copied(entry) || Some(entry.position) <= self.copied {
+            return Ok(());
+        }
         self.waiting.push_back(entry.clone());
         let video_micros = self.last_ticks.map_or(i64::MIN, |ticks| ClockRate::VIDEO.to_micros(ticks));
-        self.release(video_micros.max(entry.dts_micros.saturating_sub(AUDIO_WAIT_MICROS)))
+        let excess = self.waiting.iter().rev().skip(WAITING_UNITS_MAX).map(|entry| entry.dts_micros).max();
+        let overdue = entry.dts_micros.saturating_sub(AUDIO_WAIT_MICROS).max(excess.unwrap_or(i64::MIN));
+        self.release(video_micros.max(overdue))?;
+        self.flush()
     }
 
     /// Ends the publication. The next frame starts another.
     pub(super) fn unpublish(&mut self) {
-        (self.publication, self.run, self.codec, self.last_ticks) = (None, None, None, None);
+        *self = Self::new(self.profile.clone(), self.original.clone());
     }
 
     fn release(&mut self, until_micros: i64) -> Result<(), Replaced> {
-        while self.waiting.len() > WAITING_UNITS_MAX
-            || self.waiting.front().is_some_and(|it| it.dts_micros <= until_micros)
-        {
+        while self.waiting.front().is_some_and(|it| it.dts_micros <= until_micros) {
             let Some(entry) = self.waiting.pop_front() else { break };
             if !entry.tracks.is_same_list(&self.original) {
                 self.original = entry.tracks.clone();
@@ -115,6 +151,10 @@ impl Output {
             let track = TrackId(1 + earlier.filter(|(_, track)| track.kind() != Kind::Video).count() as u8);
             self.publication.iter_mut().for_each(|it| it.push(Unit { track, ..entry.unit.clone() }));
         }
+        Ok(())
+    }
+
+    fn flush(&mut self) -> Result<(), Replaced> {
         self.publication.as_mut().map_or(Ok(()), Publication::flush)
     }
 
@@ -122,6 +162,20 @@ impl Output {
         let tracks = self.codec.clone().and_then(|codec| self.tracks(codec));
         self.publication.as_mut().zip(tracks).map_or(Ok(()), |(publication, tracks)| publication.set_tracks(tracks))
     }
+}
+
+/// Whether an output has a keyframe where the original has another frame.
+fn is_extra_keyframe(unit: &Unit, original: &Stream) -> bool {
+    let has_same_time = |entry: &Entry| {
+        let track = entry.tracks.get(entry.unit.track);
+        track.is_some_and(|track| track.clock_rate.convert(entry.unit.pts, ClockRate::VIDEO) == unit.pts)
+    };
+    unit.random_access
+        && original.read_log(|log| log.from(0).any(|entry| !entry.unit.random_access && has_same_time(entry)))
+}
+
+fn is_copied(entry: &Entry) -> bool {
+    entry.tracks.get(entry.unit.track).is_some_and(|track| track.kind() != Kind::Video)
 }
 
 #[cfg(test)]
@@ -133,11 +187,11 @@ mod tests {
 
     /// Each frame is a process, a number and whether it is a keyframe. Returns those that are published.
     fn published(frames: &[(u64, i64, bool)]) -> Vec<(u64, i64)> {
-        let profile = TranscodeProfile { name: String::new(), height: None, bitrate: None, frame_rate: None };
+        let profile = TranscodeProfile::default();
         let mut output = Output::new(profile, tracks());
         let is_published = |&&(run, pts, random_access): &&(u64, i64, bool)| {
             let (unit, codec) = (Unit { pts, random_access, ..frame(0) }, Codec::H264(H264Config::default()));
-            let frame = OutputFrame { run, index: 0, unit, codec };
+            let frame = OutputFrame { run, index: 0, unit, codec, is_backlog: false };
             output.accepts(&frame) && output.push_video(frame).is_ok()
         };
         frames.iter().filter(is_published).map(|(run, number, _)| (*run, *number)).collect()

@@ -47,7 +47,7 @@ impl Ffmpeg {
         // This fails only if it has exited already, which its pipes show.
         let _ = group.lower_priority();
         let (input, output, errors) = group.take_pipes().ok_or("ffmpeg has no pipes")?;
-        Ok((Self { group, errors: tokio::spawn(last_lines(errors)) }, input, output))
+        Ok((Self { group, errors: tokio::spawn(error_summary(errors)) }, input, output))
     }
 
     /// Explains why the process has closed a pipe.
@@ -82,14 +82,17 @@ impl Ffmpeg {
     }
 }
 
-/// Reads a pipe to its end, and returns its last lines. The cause of a failure is often not the very last.
-async fn last_lines(mut pipe: ChildStderr) -> String {
+/// Reads a pipe to its end, and returns its first line and its last three. Newer versions name the cause first.
+async fn error_summary(mut pipe: ChildStderr) -> String {
     let (mut kept, mut chunk) = (Vec::new(), [0; 1024]);
     while let Ok(count @ 1..) = pipe.read(&mut chunk).await {
         kept.extend_from_slice(&chunk[..count]);
         kept.drain(..kept.len().saturating_sub(ERRORS_BYTES_MAX));
     }
     let text = String::from_utf8_lossy(&kept);
-    let lines: Vec<&str> = text.lines().map(str::trim).filter(|line| !line.is_empty()).collect();
-    sanitize(&lines[lines.len().saturating_sub(3)..].join("; "))
+    let mut lines: Vec<&str> = text.lines().map(str::trim).filter(|line| !line.is_empty()).collect();
+    if lines.len() > 4 {
+        lines.drain(1..lines.len() - 3);
+    }
+    sanitize(&lines.join("; "))
 }

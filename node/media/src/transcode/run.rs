@@ -2,7 +2,6 @@
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
-use std::path::PathBuf;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -10,18 +9,19 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::process::{ChildStdin, ChildStdout};
 use tokio::sync::{Notify, mpsc};
 use tokio::time::{Instant, sleep, timeout};
-use weft_config::transcode::TranscodeProfile;
-use weft_proto::bitstream::h264::Sps;
+use weft_config::transcode::{TranscodeProfile, TranscoderConfig};
+use weft_proto::limits;
 use weft_proto::media::{Codec, Track, Unit};
 use weft_proto::mp4::{self, TrackRun};
 use weft_proto::time::ClockRate;
 use weft_proto::ts::TsDemuxer;
-use weft_proto::{limits, opaque};
 
-use super::arguments::{self, InputFormat};
+use super::arguments::{InputFormat, TranscodeJob};
 use super::encoder::Encoder;
 use super::input::{FrameReader, InputFrame};
 use super::process::Ffmpeg;
+use super::rates::{OriginalRates, until_outdated};
+use super::schedule::{Backlog, FINE_CLOCK, FrameSchedule, Treatment};
 
 /// Frames that have waited this long are skipped up to the next keyframe. At the start, a whole group has to be decoded.
 const WAIT_MAX: Duration = Duration::from_secs(1);
@@ -33,14 +33,16 @@ const HELD_FRAMES_MAX: usize = 20;
 /// It hangs if it holds more than that, or takes no input, for this long.
 const HANG_TIMEOUT: Duration = Duration::from_secs(4);
 
-/// A keyframe this close to the live edge is encoded. Otherwise the outputs start at the edge, with one of their own.
-const RECENT_MICROS: i64 = 300_000;
+/// The frame rate until there are two frames to measure.
+const USUAL_FRAME_RATE: f64 = 30.0;
 
 /// The settings of one process.
 pub(super) struct RunPlan {
-    pub(super) program: PathBuf,
+    pub(super) settings: TranscoderConfig,
     pub(super) encoder: Encoder,
     pub(super) profiles: Vec<TranscodeProfile>,
+    /// An output is new, so it needs the stored frames too.
+    pub(super) wants_backlog: bool,
 }
 
 /// An encoded frame, in the original's time.
@@ -50,6 +52,8 @@ pub(super) struct OutputFrame {
     pub(super) index: usize,
     pub(super) unit: Unit,
     pub(super) codec: Codec,
+    /// It was stored when the process started.
+    pub(super) is_backlog: bool,
 }
 
 /// The frames that a process has taken and skipped, since its supervisor last looked.
@@ -57,6 +61,10 @@ pub(super) struct OutputFrame {
 pub(super) struct RunCounters {
     pub(super) fed: Cell<u64>,
     pub(super) skipped: Cell<u64>,
+    /// The original's rates have changed so much that the bitrates no longer fit.
+    pub(super) is_outdated: Cell<bool>,
+    /// It has no keyframe to start with.
+    pub(super) lacks_keyframe: Cell<bool>,
 }
 
 /// The frames that ffmpeg has yet to return.
@@ -72,7 +80,7 @@ struct HeldFrames {
 enum FeedEnd {
     /// The original has ended, or needs another process.
     Changed,
-    Hung,
+    Hung(Duration),
     Closed,
 }
 
@@ -84,57 +92,113 @@ pub(super) async fn run(
     counters: Rc<RunCounters>,
     frames: mpsc::Sender<OutputFrame>,
 ) -> Result<(), String> {
-    let Some(first) = reader.next(FIRST_WAIT_MAX).await else { return Ok(()) };
-    let (track, label) = (&first.track, first.track.codec.label());
-    let (init, size) =
-        mp4::init([track]).zip(size_of(track)).ok_or_else(|| format!("cannot transcode this {label} video"))?;
-    // A whole second is exact in every clock rate.
-    let first_micros = track.clock_rate.to_micros(first.unit.dts);
-    let origin_micros = (first_micros.div_euclid(1_000_000) - 1) * 1_000_000;
-    let live_micros = reader.live_micros().filter(|live| live - first_micros > RECENT_MICROS);
-    let is_intra_only = matches!(&track.codec, Codec::Opaque(config) if opaque::is_jpeg(config));
-    let from_micros = live_micros.map_or(0, |live| live - origin_micros);
-    let input = InputFormat::Mp4 { from_micros, is_intra_only, may_be_interlaced: may_be_interlaced(&track.codec) };
-    let arguments = arguments::transcode(plan.encoder, input, size, &plan.profiles);
-    let (process, stdin, stdout) = Ffmpeg::start(&plan.program, &arguments)?;
+    let Some(mut first) = first_frame(&mut reader, &counters).await else { return Ok(()) };
+    let rates = OriginalRates::of(reader.stream());
+    let live_micros = reader.live_micros().unwrap_or(i64::MIN).max(first.place.micros);
+    let (width, height) = size_of(&first.track).unwrap_or_default();
+    let pixel_rate = f64::from(width) * f64::from(height) * rates.frames.unwrap_or(USUAL_FRAME_RATE);
+    let mut starts = Vec::from_iter([first.place.micros].into_iter().chain(reader.segment_starts()));
+    if !reader.keeps(&first.track) {
+        starts.drain(..starts.len() - 1);
+    }
+    let (backlog, from_micros) = if plan.wants_backlog {
+        Backlog::choose(&starts, live_micros, pixel_rate)
+    } else {
+        (Backlog::None, live_micros)
+    };
+    first = reader.skip_to(from_micros).unwrap_or(first);
+    let schedule = FrameSchedule::new(backlog, live_micros);
 
+    let track = Track { clock_rate: FINE_CLOCK, ..first.track.clone() };
+    let (init, size) = mp4::init([&track])
+        .zip(size_of(&track))
+        .ok_or_else(|| format!("cannot transcode this {} video", track.codec.label()))?;
+    // ffmpeg tells the encoder the rate that the video declares, or else that of the first sample.
+    let hertz = f64::from(FINE_CLOCK.hertz());
+    let frame_ticks = mp4::natural_duration(&track, &first.unit)
+        .map_or(hertz / rates.frames.unwrap_or(USUAL_FRAME_RATE), |ticks| ticks as f64);
+    let assumed_rate = (plan.encoder != Encoder::X264).then_some(hertz / frame_ticks);
+    let bitrates_for = |rates: OriginalRates| -> Vec<u32> {
+        plan.profiles.iter().map(|profile| rates.bitrate(profile, size, assumed_rate)).collect()
+    };
+    let bitrates = bitrates_for(rates);
+    let job = TranscodeJob {
+        encoder: plan.encoder,
+        gpu: plan.settings.gpu,
+        input: InputFormat::Mp4(&track.codec),
+        size,
+        profiles: &plan.profiles,
+        bitrates: &bitrates,
+    };
+    let (process, stdin, stdout) = Ffmpeg::start(&plan.settings.program, &job.arguments())?;
+
+    // A whole second is exact in every clock rate.
+    let origin_micros = (first.track.clock_rate.to_micros(first.unit.dts).div_euclid(1_000_000) - 1) * 1_000_000;
     let held = HeldFrames::default();
     let highest_rate = plan.profiles.iter().map(|profile| profile.frame_rate.unwrap_or(u16::MAX)).max().unwrap_or(1);
-    let feeder =
-        Feeder { stdin, origin_micros, live_micros, held: &held, dropped_micros: 4_000_000 / i64::from(highest_rate) };
-    let mut reading = std::pin::pin!(read_outputs(stdout, serial, origin_micros, &held, frames));
+    let feeder = Feeder {
+        stdin,
+        schedule,
+        origin_micros,
+        frame_ticks: frame_ticks as u32,
+        start_timeout: plan.encoder.start_timeout(),
+        held: &held,
+        dropped_micros: 4_000_000 / i64::from(highest_rate),
+    };
+    let stream = reader.stream().clone();
+    let reviewing = async {
+        until_outdated(&bitrates, || {
+            Some(OriginalRates::of(&stream)).filter(|rates| rates.bits.is_some()).map(bitrates_for)
+        })
+        .await;
+        counters.is_outdated.set(true);
+        std::future::pending().await
+    };
+    let mut reading =
+        std::pin::pin!(read_outputs(stdout, serial, ProcessTimes { origin_micros, live_micros }, &held, frames));
     let end = tokio::select! {
         end = feeder.feed(&init, first, &mut reader, &counters) => end,
         () = &mut reading => FeedEnd::Closed,
+        never = reviewing => never,
     };
     match end {
         // Its input is closed, so it returns the frames that it holds.
         FeedEnd::Changed => _ = timeout(WAIT_MAX / 4, reading).await,
-        FeedEnd::Hung => return Err(format!("ffmpeg has returned nothing for {} s", HANG_TIMEOUT.as_secs())),
+        FeedEnd::Hung(waited) => return Err(format!("ffmpeg has returned nothing for {} s", waited.as_secs())),
         FeedEnd::Closed => return Err(process.failure().await),
     }
     Ok(())
 }
 
-fn may_be_interlaced(codec: &Codec) -> bool {
-    match codec {
-        Codec::H264(config) => {
-            config.sps.iter().flat_map(|sps| Sps::parse(sps)).any(|sps| sps.field_flag_offset.is_some())
+async fn first_frame(reader: &mut FrameReader, counters: &RunCounters) -> Option<InputFrame> {
+    loop {
+        let first = timeout(WAIT_MAX, reader.next(FIRST_WAIT_MAX)).await;
+        counters.lacks_keyframe.set(first.is_err());
+        match first {
+            Ok(first) => return first,
+            Err(_) => reader.want_keyframe(),
         }
-        Codec::Opaque(config) => !opaque::is_jpeg(config),
-        _ => false,
     }
 }
 
 fn size_of(track: &Track) -> Option<(u16, u16)> {
-    mp4::frame_size(&track.codec).filter(|(width, height)| *width > 0 && *height > 0)
+    mp4::display_size(&track.codec).filter(|(width, height)| *width > 0 && *height > 0)
+}
+
+/// The original's time at ffmpeg's zero, and at the end of the backlog.
+#[derive(Clone, Copy)]
+struct ProcessTimes {
+    origin_micros: i64,
+    live_micros: i64,
 }
 
 struct Feeder<'a> {
     stdin: ChildStdin,
-    /// The original's time at ffmpeg's zero, and the time from which it encodes.
+    schedule: FrameSchedule,
+    /// The original's time at ffmpeg's zero.
     origin_micros: i64,
-    live_micros: Option<i64>,
+    frame_ticks: u32,
+    start_timeout: Duration,
     held: &'a HeldFrames,
     /// The span of input that may bring no output, because frames are dropped to lower the rate.
     dropped_micros: i64,
@@ -144,14 +208,15 @@ impl Feeder<'_> {
     async fn feed(
         mut self,
         init: &[u8],
-        first: InputFrame,
+        mut frame: InputFrame,
         reader: &mut FrameReader,
         counters: &RunCounters,
     ) -> FeedEnd {
-        let (known, mut frame) = (first.track.clone(), first);
+        let known = frame.track.clone();
         if let Err(end) = self.write(init).await {
             return end;
         }
+        let mut wait_max = FIRST_WAIT_MAX;
         for sequence in (1..=u32::MAX).cycle() {
             // ffmpeg would keep its first size, and stretch the video of a phone that was turned.
             if !frame.track.continues(&known) || size_of(&frame.track) != size_of(&known) {
@@ -161,7 +226,9 @@ impl Feeder<'_> {
                 return end;
             }
             counters.fed.set(counters.fed.get() + 1);
-            let wait_max = if self.held.has_output.get() { WAIT_MAX } else { FIRST_WAIT_MAX };
+            if self.held.has_output.get() && reader.has_caught_up(&frame) {
+                wait_max = WAIT_MAX;
+            }
             let Some(next) = reader.next(wait_max).await else { break };
             counters.skipped.set(counters.skipped.get() + std::mem::take(&mut reader.skipped));
             frame = next;
@@ -169,25 +236,35 @@ impl Feeder<'_> {
         FeedEnd::Changed
     }
 
-    async fn write_frame(&mut self, sequence: u32, InputFrame { unit, track, .. }: &InputFrame) -> Result<(), FeedEnd> {
+    async fn write_frame(&mut self, sequence: u32, frame: &InputFrame) -> Result<(), FeedEnd> {
         // A pipe holds seconds of small frames, so it alone would not show that ffmpeg is behind.
         let since = Instant::now();
+        let patience = self.patience();
         while self.held.is_full(self.dropped_micros) {
             tokio::select! {
                 () = self.held.changed.notified() => {}
-                () = sleep(HANG_TIMEOUT.saturating_sub(since.elapsed())) => return Err(FeedEnd::Hung),
+                () = sleep(patience.saturating_sub(since.elapsed())) => return Err(FeedEnd::Hung(patience)),
             }
         }
-        let micros = track.clock_rate.to_micros(unit.pts);
-        self.held.times.borrow_mut().extend(Some(micros).filter(|micros| Some(*micros) >= self.live_micros));
-        let (units, durations) = ([unit], mp4::durations(track, &[unit], None));
-        let run = TrackRun { number: 1, track, units: &units, durations: &durations };
+        let treatment = self.schedule.next(frame.place);
+        if treatment != Treatment::DecodeOnly {
+            self.held.times.borrow_mut().push_back(frame.place.micros);
+        }
+        let fine = |ticks| treatment.stamp(ticks, frame.track.clock_rate);
+        let unit = Unit { pts: fine(frame.unit.pts), dts: fine(frame.unit.dts), ..frame.unit.clone() };
+        let track = Track { clock_rate: FINE_CLOCK, ..frame.track.clone() };
+        let run = TrackRun { number: 1, track: &track, units: &[&unit], durations: &[self.frame_ticks] };
         self.write(&mp4::fragment_from(self.origin_micros, sequence, &[run]).unwrap_or_default()).await
     }
 
     async fn write(&mut self, bytes: &[u8]) -> Result<(), FeedEnd> {
+        let patience = self.patience();
         let written = async { self.stdin.write_all(bytes).await.and(self.stdin.flush().await) };
-        timeout(HANG_TIMEOUT, written).await.map_err(|_| FeedEnd::Hung)?.map_err(|_| FeedEnd::Closed)
+        timeout(patience, written).await.map_err(|_| FeedEnd::Hung(patience))?.map_err(|_| FeedEnd::Closed)
+    }
+
+    const fn patience(&self) -> Duration {
+        if self.held.has_output.get() { HANG_TIMEOUT } else { self.start_timeout }
     }
 }
 
@@ -208,7 +285,7 @@ impl HeldFrames {
 async fn read_outputs(
     mut stdout: ChildStdout,
     run: u64,
-    origin_micros: i64,
+    ProcessTimes { origin_micros, live_micros }: ProcessTimes,
     held: &HeldFrames,
     frames: mpsc::Sender<OutputFrame>,
 ) {
@@ -227,8 +304,9 @@ async fn read_outputs(
             *known = found.taken.codec.or(known.take()).or_else(|| Some(demuxer.tracks().nth(index)??.codec));
             let Some(codec) = known.clone() else { continue };
             let unit = Unit { pts: unit.pts + shift, dts: unit.pts + shift, ..unit };
-            held.release_until(ClockRate::VIDEO.to_micros(unit.pts));
-            if frames.send(OutputFrame { run, index, unit, codec }).await.is_err() {
+            let micros = ClockRate::VIDEO.to_micros(unit.pts);
+            held.release_until(micros);
+            if frames.send(OutputFrame { run, index, unit, codec, is_backlog: micros < live_micros }).await.is_err() {
                 return;
             }
         }

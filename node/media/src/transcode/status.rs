@@ -3,12 +3,12 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 use utoipa::ToSchema;
 use weft_proto::id::PathName;
 
-use super::encoder::Encoder;
+use super::encoder::{Encoder, EncoderChoice};
 
 /// The speed is taken over this many measurements.
 const MEASUREMENTS: usize = 10;
@@ -44,6 +44,24 @@ impl std::fmt::Display for TranscoderStatus {
             (node, Some(encoder)) => write!(f, "on {node} with {encoder}, speed {:.2}", self.speed)?,
         }
         self.last_error.iter().try_for_each(|error| write!(f, "; last error: {error}"))
+    }
+}
+
+/// The result of a node's trials of its encoders.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
+pub struct EncoderStatus {
+    /// ffmpeg's name for the encoder that the node uses. `null` if none works, or if none has been tried yet.
+    pub encoder: Option<String>,
+    /// Why each of the others that it has tried does not work.
+    pub errors: Vec<String>,
+}
+
+impl From<Result<EncoderChoice, String>> for EncoderStatus {
+    fn from(result: Result<EncoderChoice, String>) -> Self {
+        match result {
+            Ok(choice) => Self { encoder: Some(choice.best.name().to_owned()), errors: choice.complaints },
+            Err(error) => Self { encoder: None, errors: vec![error] },
+        }
     }
 }
 
@@ -100,6 +118,15 @@ impl StatusBoard {
             self.failures += u64::from(state.failing_since.is_none());
             state.failing_since.get_or_insert_with(Instant::now);
             state.last_error = Some(error.to_owned());
+        }
+    }
+
+    /// Notes why outputs have no frames, if another node would do no better.
+    pub(super) fn explain(&mut self, paths: &[PathName], reason: &str) {
+        for path in paths {
+            if let Some(state) = self.outputs.get_mut(path) {
+                state.last_error = Some(reason.to_owned());
+            }
         }
     }
 

@@ -3,9 +3,10 @@
 use weft_cluster::SubscribeError;
 use weft_config::renditions::VideoRendition;
 use weft_media::rendition::{StreamMeasure, selected_tracks};
+use weft_media::transcode::OriginalRates;
 use weft_proto::id::PathName;
 use weft_proto::media::{Codec, H264Config, Track, Tracks};
-use weft_proto::mp4::frame_size;
+use weft_proto::mp4::display_size;
 use weft_proto::query::parameter;
 use weft_proto::time::ClockRate;
 
@@ -91,8 +92,11 @@ impl Services {
                 continue;
             };
             let original = entries.first().and_then(|first| first.cost.size).unwrap_or(ASSUMED_ORIGINAL_SIZE);
-            let cost =
-                VideoCost { size: Some(profile.size(original)), bitrate: Some(profile.bitrate(original).into()) };
+            let rates = self.fabric.stream(path).map(|stream| OriginalRates::of(&stream)).unwrap_or_default();
+            let cost = VideoCost {
+                size: Some(profile.size(original)),
+                bitrate: Some(rates.bitrate(profile, original, None).into()),
+            };
             let tracks = match self.fabric.transcoder_vacancy(&rendition.path) {
                 Ok(()) => Tracks::new(vec![output_track()]).ok().map(Ok),
                 Err(lack) => Some(Err(lack.into())),
@@ -123,7 +127,7 @@ impl Services {
         let mut entry = RenditionState { rendition, tracks: None, cost: VideoCost::default() };
         let Some(stream) = self.fabric.stream(&entry.rendition.path) else { return entry };
         entry.tracks = stream.tracks().map(Ok);
-        entry.cost.size = entry.video().and_then(|video| frame_size(&video.codec)).filter(|size| size.0 > 0);
+        entry.cost.size = entry.video().and_then(|video| display_size(&video.codec)).filter(|size| size.0 > 0);
         if self.fabric.is_available(stream.path()) {
             let measure = StreamMeasure::of(&stream, self.fabric.clock().now());
             entry.cost.bitrate = measure.and_then(|measure| measure.video(entry.rendition.track)?.bitrate);

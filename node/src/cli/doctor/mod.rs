@@ -90,7 +90,7 @@ pub(super) fn run(mut api: ApiArgs, source: &LoadSource) -> Exit {
         ("certificates", certificates::check(config, &folder)),
         ("data folder", data_folder::check(&folder)),
         ("browsers", addresses::for_browsers(config)),
-        ("transcoding", transcoding::check(config)),
+        ("transcoding", transcoding::check(config, asks_node.then_some(&api))),
         ("other nodes", addresses::for_nodes(config)),
         ("cluster", running.cluster),
         ("recordings", running.recordings),

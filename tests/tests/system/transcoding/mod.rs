@@ -1,6 +1,7 @@
 //! Transcoding with a real ffmpeg: who gets an output, what becomes of its process, and where it runs.
 
 mod browser;
+mod images;
 mod outputs;
 mod placement;
 mod processes;
@@ -129,7 +130,7 @@ fn processes(node: &Process) -> Vec<u32> {
 }
 
 fn is_transcoding(process: u32) -> bool {
-    std::fs::read_to_string(format!("/proc/{process}/cmdline")).is_ok_and(|line| line.contains("-f\0mp4\0-i\0pipe:0"))
+    std::fs::read_to_string(format!("/proc/{process}/cmdline")).is_ok_and(|line| line.contains("-copyts\0-f\0mp4"))
 }
 
 fn only_process(node: &Process) -> u32 {

@@ -85,7 +85,7 @@ fn reader_stays_when_the_video_is_turned() {
     wait::until("another process", 30, || (only_process(&server.process) != first).then_some(()));
     drop(upright);
     frames(&mut reader, 200);
-    assert_eq!(video_of(&url), "h264,90,120");
+    assert_eq!(video_of(&url), "h264,120,160");
 }
 
 #[test]
@@ -207,4 +207,14 @@ fn paused_video_is_named_as_the_reason() {
     server.wait_ready(PATH);
     let (status, text) = playlist(&server, PATH, "?rendition=h264");
     assert!(status == 503 && text.contains("sending no video"), "{status}: {text}");
+}
+
+#[test]
+fn frame_rate_is_lowered_for_keyframes_only() {
+    let _limit = Deadline::seconds(90);
+    let (server, _publisher) =
+        serve(SOFTWARE, "transcode: [{name: slow, frameRate: 2}]", &media(PATTERN, &format!("{H264} -g 1")));
+    let frames = frames(&mut read(server.rtsp_address(), PATH, "slow"), 12);
+    let micros = frames[11].micros - frames[5].micros;
+    assert!(micros > 1_500_000, "six frames in {micros} microseconds");
 }

@@ -113,6 +113,10 @@ fn slow_process_skips_whole_groups() {
         let status = transcoder(&server.path(PATH)?, "120p");
         (has_error(&status, "too slow") && status["speed"].as_f64() < Some(0.9)).then_some(())
     });
+    wait::until("the problem", 60, || {
+        stall(process);
+        server.api("/cluster/problems").body.contains("ffmpeg is too slow, so").then_some(())
+    });
     assert!(metric(metrics, "weft_transcoder_skipped_frames_total") > 0.0);
     let all = frames(&mut reader, 120);
     let after_gaps = Vec::from_iter(all.windows(2).filter(|pair| pair[1].micros - pair[0].micros > 300_000));
