@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::ops::Deref;
 
-use axum::http::header::{COOKIE, ORIGIN, RANGE, REFERER, USER_AGENT};
+use axum::http::header::{ACCEPT_ENCODING, COOKIE, ORIGIN, RANGE, REFERER, USER_AGENT};
 use axum::http::{HeaderMap, Request};
 use weft_web::WebRequest;
 
@@ -20,6 +20,7 @@ pub(super) struct RequestHead {
     pub(super) by_script: bool,
     /// The request comes from the native player of an Apple device.
     pub(super) is_apple_player: bool,
+    pub(super) accepts_gzip: bool,
 }
 
 impl RequestHead {
@@ -32,7 +33,15 @@ impl RequestHead {
             keeps_cookies: cookie(headers, "cookieCheck").is_some(),
             by_script: is_by_script(headers),
             is_apple_player: is_apple_player(headers),
+            accepts_gzip: headers
+                .get(ACCEPT_ENCODING)
+                .and_then(|codings| codings.to_str().ok())
+                .is_some_and(|codings| codings.split(',').any(|coding| coding.trim() == "gzip")),
         }
+    }
+
+    pub(super) fn is_vlc(&self) -> bool {
+        self.user_agent.as_deref().is_some_and(|agent| agent.contains("LibVLC"))
     }
 }
 

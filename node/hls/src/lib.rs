@@ -12,7 +12,6 @@ mod head;
 mod limits;
 mod page;
 mod request;
-#[expect(dead_code, reason = "no HLS request is refused with 403")]
 mod respond;
 mod segments;
 mod server;

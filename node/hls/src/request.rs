@@ -10,6 +10,7 @@ use axum::http::{Method, Request};
 use weft_media::egress::reader_start::ClientLibrary;
 use weft_proto::hls::{BlockingReload, FileKind, MediaFile, Rendition};
 use weft_proto::id::PathName;
+use weft_proto::mp4;
 use weft_proto::query::parameter;
 use weft_serve::http::{self, Body};
 use weft_serve::io::telemetry::refusals::RefusedClient;
@@ -18,7 +19,7 @@ use weft_web::shown_query;
 use super::head::RequestHead;
 use super::page;
 use super::respond::{
-    CACHE_BRIEFLY, CACHE_PRIVATE, CACHE_PUBLIC, HttpError, HttpResponse, NO_CACHE, done, moved, ok, preflight,
+    CACHE_BRIEFLY, CACHE_PRIVATE, CACHE_PUBLIC, HttpError, HttpResponse, NO_CACHE, done, gzip, moved, ok, preflight,
     redirect, refusal,
 };
 use super::segments::{AudioOffer, BrowserPlayer, Muxer, MuxerKey, MuxerResponse, OpenError};
@@ -65,6 +66,9 @@ pub(super) fn answer<B>(
             &local_server.server.settings.load().rules.allow_origins,
             head.origin.as_ref(),
         );
+        if head.is_apple_player && head.accepts_gzip && response.status().is_success() && head.path.ends_with(".m3u8") {
+            return Box::pin(gzip(response)).await;
+        }
         response
     }
 }
@@ -144,13 +148,15 @@ impl RequestHead {
                 let viewer = self.viewer(server, &path).await?;
                 let muxer = open(local_server, &viewer.muxer_key(rendition)?).await?;
                 viewer.session.requests_playlist(&server.services, &viewer.target, rendition);
-                // Apple's player follows the standard strictly.
-                let exact = self.user_agent.as_deref().is_some_and(|agent| agent.starts_with("AppleCoreMedia"));
                 let playlist = made(match self.browser_player() {
                     Some(player) => {
                         Box::pin(muxer.browser_playlist(rendition, reload, player, || viewer.session.next_part())).await
                     }
-                    None => muxer.playlist(rendition, reload, exact && !muxer.has_ended()).await,
+                    // One that blocks has its playlist from an older node, and must keep that kind.
+                    None if self.is_apple_player && !viewer.is_cdn && reload.segment.is_none() => {
+                        Box::pin(muxer.apple_playlist(rendition)).await
+                    }
+                    None => muxer.playlist(rendition, reload, self.is_apple_player && !muxer.has_ended()).await,
                 })?;
                 let cache = match (viewer.is_cdn, reload.segment) {
                     (true, Some(_)) => CACHE_BRIEFLY,
@@ -210,7 +216,14 @@ impl RequestHead {
             // It may have been listed before the publisher left.
             found = rest.file(&file).await;
         }
-        let body = Body::pieces(made(found)?);
+        let mut pieces = made(found)?;
+        if self.is_vlc()
+            && !viewer.is_cdn
+            && let Some(first) = mp4::with_all_start_times(&pieces)
+        {
+            pieces[0] = first;
+        }
+        let body = Body::pieces(pieces);
         viewer.count(&muxer, body.len());
         viewer.session.watches();
         let cache = if viewer.is_cdn { CACHE_PUBLIC } else { CACHE_PRIVATE };
@@ -241,7 +254,7 @@ impl RequestHead {
         let library = ClientLibrary::from_user_agent(agent);
         let chooses = viewer.is_cdn || library == ClientLibrary::Other;
         // VLC 3 often never starts if the variants' playlists begin at different segments, and freezes at a switch.
-        let switches = chooses && (viewer.is_cdn || !agent.contains("LibVLC"));
+        let switches = chooses && (viewer.is_cdn || !self.is_vlc());
         if let Some(response) = self.group_playlist(server, &mut viewer, offer, switches).await? {
             return Ok(response);
         }

@@ -1,10 +1,14 @@
 //! HTTP responses and their common headers.
 
+use std::io::Write as _;
+
 use axum::http::header::{
-    ACCESS_CONTROL_ALLOW_HEADERS, ACCESS_CONTROL_ALLOW_METHODS, ALLOW, CACHE_CONTROL, CONTENT_TYPE, LOCATION,
-    RETRY_AFTER,
+    ACCESS_CONTROL_ALLOW_HEADERS, ACCESS_CONTROL_ALLOW_METHODS, ALLOW, CACHE_CONTROL, CONTENT_ENCODING, CONTENT_TYPE,
+    LOCATION, RETRY_AFTER, VARY,
 };
 use axum::http::{HeaderName, HeaderValue, Response, StatusCode};
+use flate2::Compression;
+use flate2::write::GzEncoder;
 use weft_cluster::SubscribeError;
 use weft_serve::auth::AuthError;
 use weft_serve::http::Body;
@@ -19,8 +23,6 @@ pub(super) enum HttpError {
     Bad(Box<str>),
     /// 401, 429 or 503.
     Auth(AuthError),
-    /// 403.
-    Forbidden(&'static str),
     /// 404.
     NotFound(&'static str),
     /// 405.
@@ -35,7 +37,6 @@ impl HttpError {
         match self {
             Self::Bad(text) => (StatusCode::BAD_REQUEST, text),
             Self::Auth(error) => (error.http_status().0, error.as_str()),
-            Self::Forbidden(text) => (StatusCode::FORBIDDEN, text),
             Self::NotFound(text) => (StatusCode::NOT_FOUND, text),
             Self::Method => (StatusCode::METHOD_NOT_ALLOWED, "method not allowed"),
             Self::RetryLater(text) => (StatusCode::SERVICE_UNAVAILABLE, text),
@@ -46,7 +47,7 @@ impl HttpError {
     pub(super) fn why(&self) -> Option<&str> {
         match self {
             Self::Bad(why) | Self::RetryLater(why) => Some(why),
-            Self::Forbidden(why) | Self::NotFound(why) => Some(why),
+            Self::NotFound(why) => Some(why),
             Self::Auth(error) => (*error != AuthError::NoCredentials).then_some(error.as_str()),
             Self::Method => None,
         }
@@ -69,6 +70,19 @@ pub(super) fn ok(content_type: &'static str, cache: &'static str, body: Body) ->
     headers.insert(CONTENT_TYPE, HeaderValue::from_static(content_type));
     headers.insert(CACHE_CONTROL, HeaderValue::from_static(cache));
     response
+}
+
+/// Compresses a playlist, as Apple requires (rule 10.1).
+pub(super) async fn gzip(response: HttpResponse) -> HttpResponse {
+    let (mut head, body) = response.into_parts();
+    let text = axum::body::to_bytes(axum::body::Body::new(body), usize::MAX).await.unwrap_or_default();
+    let mut encoder = GzEncoder::new(Vec::new(), Compression::fast());
+    let Ok(compressed) = encoder.write_all(&text).and_then(|()| encoder.finish()) else {
+        return Response::from_parts(head, Body::pieces([text]));
+    };
+    head.headers.insert(CONTENT_ENCODING, HeaderValue::from_static("gzip"));
+    head.headers.append(VARY, HeaderValue::from_static("Accept-Encoding"));
+    Response::from_parts(head, Body::pieces([compressed.into()]))
 }
 
 /// 204 No Content.
@@ -117,7 +131,7 @@ impl From<HttpError> for HttpResponse {
             HttpError::Auth(error) => error.http_status().1,
             HttpError::Method => Some((ALLOW, "OPTIONS, GET, HEAD")),
             HttpError::RetryLater(_) => Some((RETRY_AFTER, "1")),
-            HttpError::Bad(_) | HttpError::Forbidden(_) | HttpError::NotFound(_) => None,
+            HttpError::Bad(_) | HttpError::NotFound(_) => None,
         };
         let (status, text) = failure.describe();
         let mut response = ok("text/plain; charset=utf-8", NO_CACHE, Body::from(format!("{text}\n")));

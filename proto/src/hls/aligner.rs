@@ -24,8 +24,15 @@ const EARLY_MICROS_MAX: i64 = 100_000;
 /// How long a part waits for its frames. After that the track counts as stopped.
 const WAIT_MAX: Duration = Duration::from_secs(1);
 
-/// A frame lasts until the next one unless that is this far away, in microseconds.
+/// Slow video gets the time of three parts instead, up to this. A transcoder holds each frame until it has the next.
+const SLOW_WAIT_MAX: Duration = Duration::from_secs(6);
+
+/// A frame lasts until the next one unless that is this far away, or two parts if that is more, in microseconds.
 const FRAME_MICROS_MAX: i64 = 1_000_000;
+
+/// The first playlist needs a complete segment. If segments are longer than this, in microseconds, the one that this node
+/// has missed is fetched from another node, so that a viewer does not wait for a further one.
+const START_SEGMENT_MICROS_MAX: i64 = 4_000_000;
 
 /// The most video that waits for marks, in microseconds and in frames.
 const HELD_MICROS_MAX: i64 = 30_000_000;
@@ -43,8 +50,14 @@ pub struct VideoAligner {
     reached: Option<i64>,
     /// A wait has run out, and no frame has come since.
     is_silent: bool,
+    /// The duration of the last part that was added.
+    part_duration: Duration,
     /// A segment has been passed on.
     has_begun: bool,
+    /// Until then, the beginning and end of the last segment that was dropped.
+    dropped: Vec<SegmenterEvent>,
+    /// See [`Self::set_lag`].
+    lag_micros: i64,
     /// `None` while the events of a segment are dropped.
     open: Option<AlignedSegment>,
 }
@@ -54,6 +67,8 @@ struct WaitingEvent {
     event: SegmenterEvent,
     alignment: Option<Alignment>,
     since: Now,
+    wait: Duration,
+    lag_micros: i64,
 }
 
 /// Times are in microseconds of the frame's own path, here and in the aligner.
@@ -88,9 +103,19 @@ enum Filling {
 impl VideoAligner {
     /// Creates an aligner that abandons segments larger than `segment_bytes_max`.
     pub fn new(segment_bytes_max: usize) -> Self {
-        let (events, frames) = (VecDeque::new(), VecDeque::new());
-        let (is_silent, has_begun) = (false, false);
-        Self { segment_bytes_max, events, frames, whole_from: None, reached: None, is_silent, has_begun, open: None }
+        Self {
+            segment_bytes_max,
+            events: VecDeque::new(),
+            frames: VecDeque::new(),
+            whole_from: None,
+            reached: None,
+            is_silent: false,
+            part_duration: Duration::ZERO,
+            has_begun: false,
+            dropped: Vec::new(),
+            lag_micros: 0,
+            open: None,
+        }
     }
 
     /// Adds the track's next frame.
@@ -111,9 +136,22 @@ impl VideoAligner {
         (self.whole_from, self.reached) = (None, None);
     }
 
+    /// Cuts this much after the marks, from the start of the next segment on. Marks are at decode times, whereas a
+    /// transcoded output has the presentation times of its original. They differ with B-frames.
+    pub fn set_lag(&mut self, micros: i64) {
+        self.lag_micros = micros;
+        if let [.., last_part, WaitingEvent { event: SegmenterEvent::End { .. }, .. }] = self.events.make_contiguous() {
+            last_part.lag_micros = micros;
+        }
+    }
+
     /// Adds an event of the group's path. A segment that begins without an alignment is a gap.
     pub fn push_event(&mut self, event: SegmenterEvent, alignment: Option<Alignment>, now: Now) {
-        self.events.push_back(WaitingEvent { event, alignment, since: now });
+        if let SegmenterEvent::Part { duration_micros, .. } = event {
+            self.part_duration = Duration::from_micros(duration_micros.unsigned_abs());
+        }
+        let wait = (self.part_duration * 3).clamp(WAIT_MAX, SLOW_WAIT_MAX);
+        self.events.push_back(WaitingEvent { event, alignment, since: now, wait, lag_micros: self.lag_micros });
     }
 
     /// The payload bytes that wait for their part.
@@ -124,8 +162,10 @@ impl VideoAligner {
     /// Passes on the events whose frames have come or are overdue.
     pub fn take(&mut self, now: Now, out: &mut Vec<SegmenterEvent>) {
         while let Some(next) = self.events.front() {
-            let is_complete = self.awaited_micros(next).is_none_or(|micros| self.reached >= Some(micros));
-            if !is_complete && !self.is_silent && now.since(next.since) < WAIT_MAX {
+            let is_complete = self
+                .awaited_micros(next)
+                .is_none_or(|micros| self.reached >= Some(micros.saturating_add(next.lag_micros)));
+            if !is_complete && !self.is_silent && now.since(next.since) < next.wait {
                 return;
             }
             self.is_silent |= !is_complete;
@@ -155,12 +195,17 @@ impl VideoAligner {
     }
 
     fn pass_next(&mut self, is_complete: bool, out: &mut Vec<SegmenterEvent>) {
-        let Some(WaitingEvent { event, alignment, .. }) = self.events.pop_front() else { return };
+        let Some(WaitingEvent { event, alignment, lag_micros, .. }) = self.events.pop_front() else { return };
         match (event, &mut self.open) {
-            (event @ SegmenterEvent::Begin { .. }, _) => self.begin(event, alignment.filter(|_| is_complete), out),
+            (event @ SegmenterEvent::Begin { .. }, _) => {
+                self.begin(event, alignment.filter(|_| is_complete), lag_micros, out);
+            }
+            (end @ SegmenterEvent::End { duration_micros: START_SEGMENT_MICROS_MAX.., .. }, None) => {
+                self.dropped.push(end);
+            }
             (_, None) => {}
             (SegmenterEvent::Part { mark, duration_micros, .. }, _) => {
-                self.part(mark, duration_micros, is_complete, out);
+                self.part(mark, duration_micros, lag_micros, is_complete, out);
             }
             (SegmenterEvent::End { duration_micros, cut_short, .. }, Some(open)) => {
                 if matches!(open.filling, Filling::Stopped) && open.frames > 0 {
@@ -182,11 +227,19 @@ impl VideoAligner {
         keyframe.map(|frame| frame.micros).or_else(|| (self.whole_from? <= *near.start()).then_some(mark_micros))
     }
 
-    fn begin(&mut self, event: SegmenterEvent, alignment: Option<Alignment>, out: &mut Vec<SegmenterEvent>) {
+    fn begin(
+        &mut self,
+        event: SegmenterEvent,
+        alignment: Option<Alignment>,
+        lag_micros: i64,
+        out: &mut Vec<SegmenterEvent>,
+    ) {
         let SegmenterEvent::Begin { epoch, mark, start_micros, tracks, .. } = event else { return };
-        let from = alignment.map(|alignment| self.boundary(start_micros.saturating_sub(alignment.before)));
+        let from = alignment
+            .map(|alignment| self.boundary(start_micros.saturating_sub(alignment.before).saturating_add(lag_micros)));
         if from == Some(None) && !self.has_begun {
             // This node started reading within the segment.
+            self.dropped = vec![SegmenterEvent::Begin { epoch, mark, start_micros, tracks, inits: Vec::new() }];
             return;
         }
         self.has_begun = true;
@@ -201,6 +254,13 @@ impl VideoAligner {
             Some(track) => Filling::With(track),
             None => Filling::Stopped,
         };
+        if let Ok([SegmenterEvent::Begin { epoch, mark, start_micros, .. }, end]) =
+            <[_; 2]>::try_from(core::mem::take(&mut self.dropped))
+        {
+            let begin =
+                SegmenterEvent::Begin { epoch, mark, start_micros, tracks: tracks.clone(), inits: vec![init.clone()] };
+            out.extend([begin, SegmenterEvent::Broken, end]);
+        }
         out.push(SegmenterEvent::Begin { epoch, mark, start_micros, tracks, inits: vec![init] });
         out.extend(matches!(filling, Filling::Abandoned).then_some(SegmenterEvent::Broken));
         let offset_micros = alignment.unwrap_or_default().offset;
@@ -209,10 +269,18 @@ impl VideoAligner {
         self.open = Some(AlignedSegment { offset_micros, mark_micros, from_micros, filling, bytes: 0, frames: 0 });
     }
 
-    fn part(&mut self, mark: PartMark, duration_micros: i64, is_complete: bool, out: &mut Vec<SegmenterEvent>) {
+    fn part(
+        &mut self,
+        mark: PartMark,
+        duration_micros: i64,
+        lag_micros: i64,
+        is_complete: bool,
+        out: &mut Vec<SegmenterEvent>,
+    ) {
         let Some(mut open) = self.open.take() else { return };
         open.mark_micros = open.mark_micros.saturating_add(duration_micros);
-        let to_micros = self.boundary(open.mark_micros).unwrap_or(open.mark_micros);
+        let cut_micros = open.mark_micros.saturating_add(lag_micros);
+        let to_micros = self.boundary(cut_micros).unwrap_or(cut_micros);
         let count = self.frames.iter().take_while(|frame| frame.micros < to_micros).count();
         if let Filling::With(track) = &open.filling {
             let fits = |frame: &HeldFrame| frame.tracks.get(frame.unit.track).is_some_and(|own| own.continues(track));
@@ -229,7 +297,7 @@ impl VideoAligner {
             Filling::With(track) => {
                 let independent = self.frames.range(..count).any(|frame| frame.unit.random_access);
                 open.frames += count as u32;
-                (self.fragment(mark.number, count, track, open.offset_micros), independent)
+                (self.fragment(mark.number, count, track, open.offset_micros, duration_micros), independent)
             }
             _ => (None, false),
         };
@@ -242,10 +310,18 @@ impl VideoAligner {
     }
 
     /// Takes the first `count` frames, and moves them to the group's time.
-    fn fragment(&mut self, number: u64, count: usize, track: &Track, offset_micros: i64) -> Option<Bytes> {
+    fn fragment(
+        &mut self,
+        number: u64,
+        count: usize,
+        track: &Track,
+        offset_micros: i64,
+        part_micros: i64,
+    ) -> Option<Bytes> {
         let shift = track.clock_rate.from_micros(offset_micros);
         let last_micros = self.frames.get(count.checked_sub(1)?)?.micros;
-        let next = self.frames.get(count).filter(|next| next.micros.saturating_sub(last_micros) < FRAME_MICROS_MAX);
+        let longest = FRAME_MICROS_MAX.max(part_micros.saturating_mul(2));
+        let next = self.frames.get(count).filter(|next| next.micros.saturating_sub(last_micros) < longest);
         let next_dts = next.map(|next| next.unit.dts.saturating_add(shift));
         let moved = |HeldFrame { unit, .. }| Unit {
             pts: unit.pts.saturating_add(shift),

@@ -106,7 +106,8 @@ fn put_head(text: &mut PlaylistTemplate, playlist: &MediaPlaylist<'_>, first: Op
     if playlist.variant == Variant::LowLatency {
         // Rounded up to a millisecond: no part may be longer.
         let part = (playlist.window.part_target_micros() + 999) / 1_000 * 1_000;
-        let hold_back = (playlist.window.usual_part_micros() * HOLD_BACK_PARTS).max(part * HOLD_BACK_PARTS_MIN);
+        let has_paused = part > playlist.window.usual_part_micros() * 2;
+        let hold_back = part * if has_paused { HOLD_BACK_PARTS_MIN } else { HOLD_BACK_PARTS };
         text.line(format_args!(
             "#EXT-X-SERVER-CONTROL:CAN-BLOCK-RELOAD=YES,PART-HOLD-BACK={},CAN-SKIP-UNTIL={}",
             Seconds(hold_back),
@@ -133,7 +134,7 @@ pub(super) fn put_map(text: &mut PlaylistTemplate, file: &MediaFile) {
 }
 
 /// Writes the tags that precede a segment's parts, and adds the segment to the outline.
-fn put_segment_head(
+pub(super) fn put_segment_head(
     text: &mut PlaylistTemplate,
     playlist: &MediaPlaylist<'_>,
     segment: &Segment,
@@ -196,8 +197,19 @@ fn put_segment(text: &mut PlaylistTemplate, playlist: &MediaPlaylist<'_>, segmen
             outline.parts_end = end;
         }
     }
-    let Some(duration) = segment.duration_micros else { return };
-    if gap {
+    if let Some(duration) = segment.duration_micros {
+        put_whole_segment(text, playlist, segment, duration);
+    }
+}
+
+pub(super) fn put_whole_segment(
+    text: &mut PlaylistTemplate,
+    playlist: &MediaPlaylist<'_>,
+    segment: &Segment,
+    duration: i64,
+) {
+    let rendition = playlist.renditions[playlist.index];
+    if segment.is_gap(playlist.index) {
         text.line(format_args!("#EXT-X-GAP"));
     }
     text.line(format_args!("#EXTINF:{},", Seconds(duration)));

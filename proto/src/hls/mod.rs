@@ -3,7 +3,8 @@
 //! - [`Rendition`] groups tracks into playlists, and [`Variant`] selects the segment format.
 //! - [`Segmenter`] builds parts and segments. [`Window`] stores the recent ones and resolves requests for them.
 //! - [`media_playlist`] and [`multivariant_playlist`] render playlists; [`MediaFile`] and [`BlockingReload`] parse
-//!   requests. [`browser_playlist`] adapts a media playlist to one viewer in a browser.
+//!   requests. [`browser_playlist`] adapts a media playlist to one viewer in a browser, and [`apple_playlist`] is
+//!   for Apple's players.
 //! - A path with `renditions` is a group, whose [members](GroupMember) are made separately. [`VideoAligner`] cuts their
 //!   video at the path's marks, and [`group_playlist`] lists them.
 //! - [`RemotePlaylist`] parses the playlists of other servers.
@@ -26,6 +27,7 @@
 
 mod aligner;
 mod alignment;
+mod apple;
 mod browser;
 mod file;
 mod group;
@@ -41,6 +43,7 @@ mod window;
 
 pub use aligner::VideoAligner;
 pub use alignment::{Alignment, AlignmentHistory};
+pub use apple::apple_playlist;
 pub use browser::{BrowserRequest, browser_playlist};
 pub use file::{BlockingReload, FileKind, MediaFile, ReloadError, init_id};
 pub use group::{BitRates, GroupFacts, GroupMember, MemberFacts, PlannedVideo, group_playlist};

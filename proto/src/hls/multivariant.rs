@@ -255,7 +255,9 @@ fn audio_names(rendition: Rendition, TrackTags { language, role, .. }: TrackTags
     };
     let code = language.map(|language| format!(" {language}")).unwrap_or_default();
     let mut names = format!("NAME=\"{rendition}{code}{purpose}\"");
-    names.extend(language.map(|language| format!(",LANGUAGE=\"{}\"", language.shortest())));
+    // Apple's rule 8.10 requires the attribute.
+    let code = language.map_or_else(|| "und".to_owned(), |language| language.shortest().to_string());
+    names.extend([",LANGUAGE=\"", &code, "\""]);
     names.extend(characteristic.map(|name| format!(",CHARACTERISTICS=\"public.accessibility.{name}\"")));
     names
 }

@@ -188,7 +188,10 @@ fn multiple_audio_tracks_get_separate_playlists() {
     let chosen = renditions(Variant::LowLatency, &own);
     assert_eq!(chosen, [Rendition::Video, Rendition::Audio(0), Rendition::Audio(1)]);
     let (text, streams) = variants(&own);
-    assert!(text.contains("NAME=\"audio1\",DEFAULT=YES") && text.contains("URI=\"audio2_stream.m3u8\""), "{text}");
+    assert!(
+        text.contains("NAME=\"audio1\",LANGUAGE=\"und\",DEFAULT=YES") && text.contains("URI=\"audio2_stream.m3u8\""),
+        "{text}"
+    );
     let video_uri = "video1_stream.m3u8";
     assert_eq!(streams, [["avc1.64001e,mp4a.40.2", "mp4a", video_uri], ["avc1.64001e,opus", "opus", video_uri]]);
     assert_eq!(renditions(Variant::Mpegts, &own), [Rendition::Main]);

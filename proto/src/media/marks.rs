@@ -194,6 +194,9 @@ const HYSTERESIS: f64 = 0.75;
 /// Players stay three target durations behind live, and keyframe intervals above 10 s are rare.
 const SETTLED_SECONDS_MAX: u32 = 10;
 
+/// The most that the next unit is expected to be late. Half a second would split every group of very slow video.
+const JITTER_MICROS_MAX: i64 = 250_000;
+
 impl Stamper {
     /// Creates a stamper for a new epoch. Set `discontinuity` if it follows another epoch.
     pub const fn new(cadence: Cadence, next: Numbers, discontinuity: bool) -> Self {
@@ -284,7 +287,8 @@ impl Stamper {
         let long = micros(self.cadence.part).max(step).saturating_mul(3) / 2;
         let is_part = open.part_units >= count || part + step > long.saturating_add(step / 2);
         // Cut now if the next opportunity would exceed the target.
-        let last = elapsed + step / 2 + if is_part { part.max(step) } else { step } > self.longest();
+        let last =
+            elapsed + (step / 2).min(JITTER_MICROS_MAX) + if is_part { part.max(step) } else { step } > self.longest();
         if lead.random_access && (self.due || long_enough) || last || self.divided {
             if long_enough && !self.next.settled {
                 let wanted = seconds(micros(self.cadence.segment) + 499_999);

@@ -218,3 +218,8 @@ proptest! {
         prop_assert!(shortest as f64 >= 0.85 * longest as f64, "{shortest} of {longest}");
     }
 }
+
+#[test]
+fn groups_of_slow_video_stay_whole() {
+    assert_eq!(segments(&stamp_ticks(8, 2, 90_000)), [(0, 7), (2, 8), (4, 9), (6, 10)]);
+}

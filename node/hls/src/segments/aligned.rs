@@ -1,5 +1,6 @@
 //! Feeds the [`VideoAligner`] of a group's video: a track of the path, or the video of another path.
 
+use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -28,6 +29,8 @@ pub(super) struct AlignedVideo {
     track: u8,
     other: Option<OtherPath>,
     aligner: VideoAligner,
+    /// For a transcoded output: the reordering delay at the start of each new segment, by that time. Both are in microseconds.
+    delays: BTreeMap<i64, i64>,
 }
 
 /// The reader of a rendition that is a path of its own.
@@ -65,13 +68,18 @@ impl AlignedVideo {
             track: rendition.track,
             other,
             aligner: VideoAligner::new(segment_bytes_max),
+            delays: BTreeMap::new(),
         })
     }
 
     /// Notes an entry of the group's path.
     pub(super) fn push(&mut self, entry: &Entry) {
-        if self.other.is_none() {
-            push_frame(&mut self.aligner, self.track, entry);
+        let Some(other) = &self.other else { return push_frame(&mut self.aligner, self.track, entry) };
+        if entry.marks.is_some_and(|marks| marks.segment.is_some())
+            && other.name.is_transcoded()
+            && let Some(track) = entry.tracks.get(entry.unit.track)
+        {
+            self.delays.insert(entry.dts_micros, track.clock_rate.to_micros(entry.unit.pts) - entry.dts_micros);
         }
     }
 
@@ -94,6 +102,7 @@ impl AlignedVideo {
         for event in events.drain(..) {
             let alignment = match (&event, &self.other) {
                 (SegmenterEvent::Begin { start_micros, .. }, Some(other)) => {
+                    self.aligner.set_lag(self.delays.get(start_micros).copied().unwrap_or(0));
                     let (path, other) = (self.path.clone(), other.name.clone());
                     self.muxers.groups.alignment(AlignmentRequest { path, other, start_micros: *start_micros }).await
                 }
@@ -101,6 +110,7 @@ impl AlignedVideo {
             };
             self.aligner.push_event(event, alignment, clock.now());
         }
+        self.delays.clear();
         if let Some(other) = &mut self.other {
             other.read(&self.muxers, &mut self.aligner);
         }

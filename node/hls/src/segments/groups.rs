@@ -15,12 +15,13 @@ use weft_config::audio::AudioTarget;
 use weft_config::renditions::VideoRendition;
 use weft_media::convert;
 use weft_media::rendition::StreamMeasure;
+use weft_media::transcode::OriginalRates;
 use weft_proto::hls::{
     Alignment, AlignmentHistory, BitRates, GroupFacts, GroupMember, MemberFacts, PlannedVideo, Variant,
 };
 use weft_proto::id::PathName;
 use weft_proto::media::{Kind, TrackId, Tracks, VideoSet};
-use weft_proto::mp4::frame_size;
+use weft_proto::mp4::display_size;
 use weft_proto::wire::from_bytes;
 use weft_proto::wire::group::{AlignmentRequest, decode_facts};
 use weft_proto::wire::window::HlsRequest;
@@ -191,9 +192,13 @@ impl Groups {
                 None => sleep(POLL_INTERVAL).await,
             }
         };
-        let (original_size, tracks) = (frame_size(&original.codec)?, Tracks::new(vec![original.clone()]).ok()?);
-        let (size, level, bitrate) =
-            (profile.size(original_size), profile.level(original_size), profile.bitrate(original_size));
+        let (original_size, tracks) = (display_size(&original.codec)?, Tracks::new(vec![original.clone()]).ok()?);
+        let (size, level) = (profile.size(original_size), profile.level(original_size));
+        // A young stream has no bitrate yet, and the original's own survey takes as long.
+        while OriginalRates::of(own).bits.is_none() && began.elapsed() < START_WAIT {
+            sleep(POLL_INTERVAL).await;
+        }
+        let bitrate = OriginalRates::of(own).bitrate(profile, original_size, None);
         let is_smaller = size.1 < original_size.1 & !1 || profile.bitrate.is_some() || profile.frame_rate.is_some();
         let is_best_output = self.services.config.load().transcoded_fallback(own.path()).as_ref() == Some(rendition);
         (is_smaller || is_best_output && !is_common_h264(&original.codec)).then_some(())?;
@@ -203,7 +208,9 @@ impl Groups {
         let rates = BitRates { peak: peak as u32, average: bitrate, units };
         let (member, planned) = (member_of(own.path(), rendition), Some(PlannedVideo { size, level }));
         self.with_known(own.path(), member, |known| {
-            let earlier = known.facts.take().filter(|facts| facts.planned == planned && facts.rates.average == bitrate);
+            let earlier = known.facts.take().filter(|facts| {
+                facts.planned == planned && profile.bitrate.is_none_or(|set| facts.rates.average == set)
+            });
             let rates = earlier.map_or(rates, |earlier| earlier.rates.updated(rates));
             Some(known.facts.insert(MemberFacts { member, tracks, rates, planned }).clone())
         })

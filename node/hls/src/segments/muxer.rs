@@ -11,8 +11,9 @@ use tokio::time::timeout;
 use weft_cluster::Clock;
 use weft_cluster::stream::{Holder, Stream};
 use weft_proto::hls::{
-    BlockingReload, FileLookup, MediaFile, MediaPlaylist, PlaylistEdge, PlaylistTemplate, ReloadDecision, Rendition,
-    SegmenterEvent, Variant, Window, WindowSnapshot, media_playlist, multivariant_playlist, multivariant_playlist_with,
+    BlockingReload, FileLookup, GroupMember, MediaFile, MediaPlaylist, PlaylistEdge, PlaylistTemplate, ReloadDecision,
+    Rendition, SegmenterEvent, Variant, Window, WindowSnapshot, apple_playlist, media_playlist, multivariant_playlist,
+    multivariant_playlist_with,
 };
 use weft_proto::id::PathName;
 use weft_proto::time::Now;
@@ -235,6 +236,16 @@ impl Muxer {
         answer.unwrap_or_else(|| MuxerResponse::Here(self.state.read().playlists[index][0].clone()))
     }
 
+    /// Returns the media playlist for Apple's players. It is rendered on request, because they ask only once per segment.
+    pub(crate) async fn apple_playlist(&self, rendition: Rendition) -> MuxerResponse<Arc<PlaylistTemplate>> {
+        let Some(index) = self.index(rendition) else { return MuxerResponse::NotFound };
+        self.wait(|state| {
+            let is_final = state.is_ready && (state.window.held_back().is_none() || self.has_ended());
+            is_final.then(|| MuxerResponse::Here(Arc::new(apple_playlist(&self.outline(&state.window, index)))))
+        })
+        .await
+    }
+
     /// Whether there is anything to list.
     pub(super) fn has_playlists(&self) -> bool {
         self.state.read().is_ready
@@ -276,7 +287,7 @@ impl Muxer {
     pub(super) async fn wait<T>(&self, read: impl Fn(&State) -> Option<MuxerResponse<T>>) -> MuxerResponse<T> {
         let at_once = {
             let state = self.state.read();
-            read(&state).ok_or_else(|| longest_wait(&state))
+            read(&state).ok_or_else(|| longest_wait(&state, &self.key()))
         };
         let longest = match at_once {
             Ok(found) => return found,
@@ -356,11 +367,21 @@ impl Muxer {
         }
     }
 
+    fn outline<'a>(&'a self, window: &'a Window, index: usize) -> MediaPlaylist<'a> {
+        MediaPlaylist {
+            window,
+            renditions: &self.listed,
+            index,
+            variant: self.variant,
+            born: self.stream.origin().wall(),
+            skip: false,
+        }
+    }
+
     fn write(&self, window: &Window, index: usize) -> [Arc<PlaylistTemplate>; 2] {
-        let (renditions, variant, born) = (&self.listed[..], self.variant, self.stream.origin().wall());
-        let whole = MediaPlaylist { window, renditions, index, variant, born, skip: false };
+        let whole = self.outline(window, index);
         let full = Arc::new(media_playlist(&whole));
-        let short = match variant {
+        let short = match self.variant {
             Variant::LowLatency => Arc::new(media_playlist(&MediaPlaylist { skip: true, ..whole })),
             _ => full.clone(),
         };
@@ -435,9 +456,11 @@ impl Drop for Muxer {
 
 /// Three target durations (RFC 8216bis section 6.2.5.2), capped because players time out after ten seconds. Before the
 /// first playlist, it is long enough for the first segment of a stream with sparse keyframes.
-fn longest_wait(state: &State) -> Duration {
+fn longest_wait(state: &State, key: &MuxerKey) -> Duration {
+    // Another path may have started just after a segment of its group.
+    let segments = if matches!(key.member(), Some(GroupMember::Path(_))) { 2 } else { 1 };
     let three = Duration::from_secs(u64::from(state.window.target_seconds()) * 3);
-    if state.is_ready { three.min(HLS_RELOAD_WAIT_MAX) } else { three.clamp(HLS_WAIT_MIN, HLS_WAIT_MIN * 3) }
+    if state.is_ready { three.min(HLS_RELOAD_WAIT_MAX) } else { three.clamp(HLS_WAIT_MIN * segments, HLS_WAIT_MIN * 3) }
 }
 
 /// How long a reload blocks before it gets the current playlist, per second of target duration.

@@ -70,6 +70,8 @@ impl Window {
             return;
         }
         let (Some(at), Some(duration)) = (self.position(segment.mark.number), segment.duration_micros) else { return };
+        self.part_target_micros =
+            segment.parts.iter().map(|part| part.duration_micros).fold(self.part_target_micros, i64::max);
         let known = &mut self.segments[at];
         if known.broken {
             *known = Segment { place: known.place, ..segment };

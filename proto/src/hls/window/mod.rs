@@ -247,6 +247,11 @@ impl Window {
         self.target_seconds
     }
 
+    /// The number of complete segments that are listed once there are enough.
+    pub(super) const fn listed_min(&self) -> usize {
+        self.limits.listed
+    }
+
     /// Returns the duration of the longest part in microseconds.
     pub const fn part_target_micros(&self) -> i64 {
         self.part_target_micros
