@@ -26,7 +26,9 @@ RUN mkdir -p /state/weft/recordings
 
 # The same image with ffmpeg and a shell, for transcoding and the commands of hooks.
 FROM ${FFMPEG_BASE} AS ffmpeg
-RUN apt-get update && apt-get install -y --no-install-recommends ca-certificates ffmpeg && rm -rf /var/lib/apt/lists/*
+# va-driver-all has the drivers for Intel and AMD. NVIDIA's runtime adds its own, as the variable asks.
+RUN apt-get update && apt-get install -y --no-install-recommends ca-certificates ffmpeg va-driver-all && rm -rf /var/lib/apt/lists/*
+ENV NVIDIA_DRIVER_CAPABILITIES=compute,video,utility
 # The rest repeats the stage below, because a stage has only one base.
 COPY --from=build /src/target/release/weft /usr/local/bin/weft
 COPY --from=build --chown=10554:10554 /state/ /var/lib/

@@ -19,8 +19,9 @@ def stages() -> dict[str, list[str]]:
 
 
 def test_variants_differ_only_in_packages() -> None:
-    install, *rest = stages()["ffmpeg"]
+    install, variable, *rest = stages()["ffmpeg"]
     assert "apt-get install" in install and rest == stages()["minimal"]
+    assert "va-driver-all" in install and "NVIDIA_DRIVER_CAPABILITIES" in variable
     assert list(stages())[-1] == "minimal"
 
 
@@ -47,3 +48,16 @@ def test_compose_selects_the_variant(variable: str, target: str) -> None:
     for compose in compose_programs():
         config = run("env", f"WEFT_TARGET={variable}", compose, f"--file={DEPLOY}/compose/docker-compose.yml", "config")
         assert yaml.safe_load(config)["services"]["a"]["build"]["target"] == target
+
+
+@pytest.mark.parametrize(("file", "expected"), [("gpu.yml", "/dev/dri"), ("nvidia.yml", "driver: nvidia")])
+def test_compose_passes_a_gpu(file: str, expected: str) -> None:
+    files = [f"--file={DEPLOY}/compose/{name}" for name in ("docker-compose.yml", file)]
+    for compose in compose_programs():
+        services = yaml.safe_load(run("env", "RENDER_GROUP=109", compose, *files, "config"))["services"]
+        assert all(expected in yaml.dump(services[name]) for name in "abc")
+
+
+def test_chart_passes_a_gpu() -> None:
+    pod = render("StatefulSet", "--set=supplementalGroups={109},runtimeClassName=nvidia")["spec"]["template"]["spec"]
+    assert pod["securityContext"]["supplementalGroups"] == [109] and pod["runtimeClassName"] == "nvidia"

@@ -148,6 +148,10 @@ tolerations: []
 priorityClassName: ""
 podAnnotations: {}
 
+# For a GPU: the id of the host's group `render`, or NVIDIA's runtime class. Request the GPU itself in `resources`.
+supplementalGroups: []
+runtimeClassName: ""
+
 # Added to the pod as written. For traces, set OTEL_EXPORTER_OTLP_ENDPOINT, and OTEL_SERVICE_NAME to $(POD_NAME).
 env: []
 volumes: []

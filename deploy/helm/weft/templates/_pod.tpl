@@ -18,6 +18,12 @@ spec:
   # The drain, then 5 s for closing sessions, and a margin.
   terminationGracePeriodSeconds: {{ add .Values.drainSeconds 15 }}
   securityContext: {{- include "weft.podSecurity" . | nindent 4 }}
+    {{- with .Values.supplementalGroups }}
+    supplementalGroups: {{ toJson . }}
+    {{- end }}
+  {{- with .Values.runtimeClassName }}
+  runtimeClassName: {{ quote . }}
+  {{- end }}
   {{- if and $recordings.enabled $recordings.moveImage }}
   # The new volume is mounted over the old folder, which would hide its files and keep their space in use.
   initContainers:
