@@ -1,4 +1,4 @@
-//! Tests the checkers of the generated matrix of feeds, paths and readers in `tests/matrix`, which `tests/CLIENTS.md` describes.
+//! Runs the generated matrix of feeds, paths and readers in `tests/matrix`, which `tests/CLIENTS.md` describes.
 
 use std::process::Command;
 
@@ -12,6 +12,42 @@ const LIMIT_SECONDS: u64 = 460;
 #[test]
 fn checkers_find_faults() {
     run(python(&["-m", "unittest", "--quiet"]));
+}
+
+#[test]
+fn gate_sample() {
+    run_plan("gate", &[]);
+}
+
+#[test]
+fn long_plain() {
+    run_plan("long", &["*/plain"]);
+}
+
+#[test]
+fn long_on_demand() {
+    run_plan("long", &["*/on-demand"]);
+}
+
+#[test]
+fn long_sub_stream() {
+    run_plan("long", &["*/sub-stream"]);
+}
+
+#[test]
+fn long_transcoded() {
+    run_plan("long", &["*/transcoded"]);
+}
+
+#[test]
+fn long_vlc_and_mpv() {
+    run_plan("players", &[]);
+}
+
+fn run_plan(plan: &str, arguments: &[&str]) {
+    let mut command = python(&["run.py"]);
+    command.arg(std::path::absolute(tools::weft()).unwrap()).arg(plan).args(arguments);
+    run(command);
 }
 
 fn python(arguments: &[&str]) -> Command {
