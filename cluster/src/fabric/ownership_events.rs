@@ -74,6 +74,10 @@ impl OwnershipEvents for Inner {
         self.directory.policy.sources()
     }
 
+    fn device_paths(&self, path: &PathName) -> Vec<PathName> {
+        self.directory.policy.device_paths(path)
+    }
+
     fn source_rule(&self, path: &PathName) -> Option<SourceRule> {
         self.directory.policy.source_rule(path).filter(|_| self.directory.is_clustered())
     }

@@ -96,6 +96,11 @@ pub trait Policy: Send + Sync + 'static {
         Arc::default()
     }
 
+    /// The paths that are pulled from the same device as this one, sorted and including it. They are kept on one node.
+    fn device_paths(&self, _: &PathName) -> Vec<PathName> {
+        Vec::new()
+    }
+
     /// Where a path's source, command or filler may run; `None` if it has none.
     fn source_rule(&self, _: &PathName) -> Option<SourceRule> {
         None

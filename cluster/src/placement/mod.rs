@@ -14,6 +14,6 @@ mod viewers;
 pub use copies::{CopyCandidate, place_copy};
 pub use plan::{PlacementCandidate, Source, place, spread};
 pub(crate) use plan::{mix, spread_evenly};
-pub use rebalance::{SourceGroup, SourceMove, Tolerance, rebalance};
+pub use rebalance::{SourceGroup, SourceMove, Tolerance, rebalance, rebalance_weighted};
 pub(crate) use transcoders::{TranscoderNode, better_transcoder, place_transcoder};
 pub use viewers::{ViewerCandidate, is_busy, rank_for_viewer};

@@ -60,19 +60,20 @@ pub fn spread(sources: &[Source], candidates: &[PlacementCandidate], cost: f64) 
 }
 
 /// Picks a node for each source from its own candidates, among those that have nearly the fewest paths. `owned` gives
-/// a node's paths so far. A fully loaded node counts as having twice as many.
+/// a node's paths so far. A fully loaded node counts as having twice as many. `candidates` also gets the nodes of
+/// the earlier sources.
 pub(crate) fn spread_evenly<'a>(
     sources: &[Source],
-    candidates: impl Fn(&Source) -> Vec<&'a PlacementCandidate>,
+    candidates: impl Fn(&Source, &[Option<NodeId>]) -> Vec<&'a PlacementCandidate>,
     owned: impl Fn(NodeId) -> usize,
 ) -> Vec<Option<NodeId>> {
     let mut placed = BTreeMap::<NodeId, usize>::new();
-    let mut place_one = |source| {
+    let mut place_one = |source, earlier: &[Option<NodeId>]| {
         let paths = |candidate: &PlacementCandidate| {
             let count = owned(candidate.node) + placed.get(&candidate.node).copied().unwrap_or(0);
             count as f64 * (1.0 + candidate.load)
         };
-        let candidates = candidates(source);
+        let candidates = candidates(source, earlier);
         let fewest = candidates.iter().map(|candidate| paths(candidate)).reduce(f64::min)?;
         let limit = fewest + (fewest * SLACK_SHARE).max(SLACK_MIN);
         let eligible = candidates.into_iter().filter(|candidate| paths(candidate) <= limit);
@@ -80,7 +81,11 @@ pub(crate) fn spread_evenly<'a>(
         *placed.entry(node).or_default() += 1;
         Some(node)
     };
-    sources.iter().map(&mut place_one).collect()
+    let mut nodes = Vec::with_capacity(sources.len());
+    for source in sources {
+        nodes.push(place_one(source, &nodes));
+    }
+    nodes
 }
 
 fn place_with<'a>(
@@ -168,7 +173,7 @@ mod tests {
 
     fn spread_over(count: usize, loads: &[f64], owned: &[usize]) -> Vec<usize> {
         let nodes = nodes(loads);
-        let placed = spread_evenly(&sources(count), |_| nodes.iter().collect(), |node| owned[node.0 as usize - 1]);
+        let placed = spread_evenly(&sources(count), |_, _| nodes.iter().collect(), |node| owned[node.0 as usize - 1]);
         nodes.iter().map(|it| placed.iter().filter(|node| **node == Some(it.node)).count()).collect()
     }
 

@@ -1,6 +1,6 @@
 //! Plans the moves that even out the number of paths on the nodes.
 //!
-//! Every move goes from a node to one with at least two paths fewer. That lowers the sum of the squared counts, so a
+//! Every move goes from a node to one that lacks more paths than are moved. That lowers the sum of the squared counts, so a
 //! sequence of plans ends, and cannot return to an earlier layout.
 
 use std::cmp::Reverse;
@@ -61,20 +61,32 @@ pub fn rebalance(
     tolerance: Tolerance,
     moves_max: usize,
 ) -> Vec<SourceMove> {
+    rebalance_weighted(counts, groups, |_| 1, tolerance, moves_max)
+}
+
+/// Like [`rebalance`], for sources that take others along. `weight` gives the number of paths that move in all.
+pub fn rebalance_weighted(
+    counts: &BTreeMap<NodeId, usize>,
+    groups: &[SourceGroup],
+    weight: impl Fn(&PathName) -> usize,
+    tolerance: Tolerance,
+    moves_max: usize,
+) -> Vec<SourceMove> {
     let (mut counts, mut moved, mut moves) = (counts.clone(), vec![0; groups.len()], Vec::new());
     while moves.len() < moves_max {
         let option = |(index, group): (usize, &SourceGroup)| {
-            group.paths.get(moved[index])?;
+            let weight = weight(group.paths.get(moved[index])?);
             let fuller = *counts.get(&group.owner)?;
             let (emptier, to) = group.targets.iter().filter_map(|node| Some((*counts.get(node)?, *node))).min()?;
-            tolerance.is_exceeded(fuller, emptier).then(|| (Reverse(fuller - emptier), index, to))
+            let helps = tolerance.is_exceeded(fuller, emptier) && fuller - emptier > weight;
+            helps.then(|| (Reverse(fuller - emptier), index, to, weight))
         };
-        let Some((_, index, to)) = groups.iter().enumerate().filter_map(option).min() else { break };
+        let Some((_, index, to, weight)) = groups.iter().enumerate().filter_map(option).min() else { break };
         let SourceGroup { owner, paths, .. } = &groups[index];
         moves.push(SourceMove { path: paths[moved[index]].clone(), from: *owner, to });
         moved[index] += 1;
-        counts.entry(*owner).and_modify(|count| *count -= 1);
-        counts.entry(to).and_modify(|count| *count += 1);
+        counts.entry(*owner).and_modify(|count| *count -= weight);
+        counts.entry(to).and_modify(|count| *count += weight);
     }
     moves
 }
@@ -126,6 +138,15 @@ mod tests {
         let groups = [group(0, &[1, 9], 40), group(2, &[], 40)];
         assert_eq!(apply(&[40, 20, 40, 0], &groups, Tolerance::FINISH).0, [30, 30, 40, 0]);
         assert_eq!(apply(&[40, 0], &[group(0, &[1], 3)], Tolerance::FINISH).0, [37, 3], "the others cannot move");
+    }
+
+    #[test]
+    fn device_moves_only_if_that_helps() {
+        let moves = |devices: usize| {
+            let counts = [(NodeId(0), devices * 8), (NodeId(1), 0)].into();
+            rebalance_weighted(&counts, &[group(0, &[1], devices)], |_| 8, Tolerance::FINISH, 9).len()
+        };
+        assert_eq!([1, 2, 3, 4].map(moves), [0, 1, 1, 2]);
     }
 
     #[test]

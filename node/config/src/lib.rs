@@ -16,6 +16,7 @@ mod build;
 mod check;
 pub mod command_words;
 mod compatibility;
+mod devices;
 pub mod docs;
 mod document;
 mod draft;

@@ -29,3 +29,6 @@ pub(crate) const LOGIN_BYTES_MAX: usize = 1024;
 
 /// The length of a path's title.
 pub(crate) const TITLE_CHARS_MAX: usize = 100;
+
+/// The most paths of one ONVIF device that are kept on one node. An address with more is a gateway, whose paths are spread.
+pub(crate) const DEVICE_PATHS_MAX: usize = 128;

@@ -12,6 +12,7 @@ use weft_proto::id::{PathKind, PathName};
 
 use super::auth::StoredSecret;
 use super::build::{self, PathDefaults};
+use super::devices::DeviceIndex;
 use super::hooks::HookKind;
 use super::model::PathConfig;
 use super::names::ADDED_IN;
@@ -47,6 +48,7 @@ pub struct Paths {
     rendition_paths: PathMap<Vec<PathName>>,
     /// The entries that have `transcode`.
     transcoding: PathMap<()>,
+    devices: DeviceIndex,
     /// On an edge, no other path has an entry.
     scope: Option<PathScope>,
 }
@@ -126,6 +128,7 @@ impl Paths {
         stored_keys::set(&mut self.rendition_paths, name, Some(others).filter(|others| !others.is_empty()));
         stored_keys::set(&mut self.transcoding, name, config.and_then(|config| config.transcoded.as_ref()).map(drop));
         let Some(name) = plain_name(name) else { return };
+        self.devices.set(&name, config.filter(|config| !config.is_disabled).and_then(PathConfig::pulled));
         let is_placed = config.is_some_and(PathConfig::is_always_placed);
         let has_init = config.is_some_and(|path| !path.is_disabled && path.hooks.get(HookKind::Init).is_some());
         for (set, belongs) in
@@ -179,6 +182,14 @@ impl Paths {
     /// The named paths that have `sourceZone` or `sourceNodes`.
     pub fn node_rules(&self) -> impl Iterator<Item = (PathName, &SourceRule)> {
         self.node_rules.iter().filter_map(|(name, rule)| Some((plain_name(name)?, rule)))
+    }
+
+    /// The named paths that are pulled from the same ONVIF device as this path or profile, in order.
+    pub fn of_same_device(&self, name: &PathName) -> Vec<PathName> {
+        match name.kind() {
+            PathKind::Plain | PathKind::Profile(_) => self.devices.paths_with(&name.original()),
+            _ => Vec::new(),
+        }
     }
 
     /// Whether any entry has `transcode`.

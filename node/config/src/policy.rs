@@ -137,6 +137,10 @@ impl Policy for ConfigPolicy {
         self.config.load().path(path).is_some_and(|(_, found)| !found.renditions.is_empty())
     }
 
+    fn device_paths(&self, path: &PathName) -> Vec<PathName> {
+        self.config.load().paths.of_same_device(path)
+    }
+
     fn source_rule(&self, path: &PathName) -> Option<SourceRule> {
         let config = self.config.load();
         let (_, found) = config.path(path)?;

@@ -45,8 +45,14 @@ impl<T: Transport> Member<T> {
     fn puller_of(&self, path: &PathName) -> Option<NodeId> {
         let state = self.consensus().state().read();
         let rule = self.shared.rules.of(path);
-        let found = state.source_find(path).map(|find| find.node).filter(|node| !self.shared.loads.is_stalled(*node));
-        let found = found.filter(|node| state.members().is_serving(*node) && rule.permits_path(&state, *node, path));
+        let siblings = self.shared.rules.siblings(path);
+        let with_device = siblings.iter().filter_map(|sibling| state.paths().get(sibling)?.owner_node());
+        let mut preferred = state.source_find(path).map(|find| find.node).into_iter().chain(with_device);
+        let found = preferred.find(|node| {
+            !self.shared.loads.is_stalled(*node)
+                && state.members().is_serving(*node)
+                && rule.permits_path(&state, *node, path)
+        });
         // A node that has only just joined does not know its own record yet.
         let is_permitted = rule.permits_path(&state, self.id(), path) || state.members().get(self.id()).is_none();
         let all = || candidates(&state, None, Some(&self.shared.loads));

@@ -30,6 +30,11 @@ pub trait OwnershipEvents: Send + Sync + 'static {
         Arc::default()
     }
 
+    /// The paths that are pulled from the same device as this one, sorted and including it. They are kept on one node.
+    fn device_paths(&self, _: &PathName) -> Vec<PathName> {
+        Vec::new()
+    }
+
     /// Where a path's source may run, or `None` if it has no source.
     fn source_rule(&self, _: &PathName) -> Option<SourceRule> {
         None

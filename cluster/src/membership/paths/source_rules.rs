@@ -1,5 +1,6 @@
 //! Applies the paths' restrictions, and the record of who reached a source, when sources are placed.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
@@ -23,6 +24,13 @@ impl SourceRules {
 
     pub(crate) fn of(&self, path: &PathName) -> SourceRule {
         self.0.as_ref().and_then(|(events, _)| events.source_rule(path)).unwrap_or_default()
+    }
+
+    /// The other paths that are pulled from the same device.
+    pub(crate) fn siblings(&self, path: &PathName) -> Vec<PathName> {
+        let mut paths = self.0.as_ref().map(|(events, _)| events.device_paths(path)).unwrap_or_default();
+        paths.retain(|other| other != path);
+        paths
     }
 
     /// The paths with always-on sources.
@@ -84,17 +92,34 @@ impl SourceRules {
             .filter(|path| !path.is_transcoded())
             .map(|path| Source { path: (*path).clone(), zone: String::new() })
             .collect();
-        let permitted = |source: &Source| {
+        let positions: BTreeMap<&PathName, usize> = sources.iter().map(|source| &source.path).zip(0..).collect();
+        let permitted = |source: &Source, earlier: &[Option<NodeId>]| {
             let rule = self.of(&source.path);
             let mut permitted: Vec<_> =
                 candidates.iter().filter(|it| rule.permits_path(state, it.node, &source.path)).collect();
             let found = state.source_find(&source.path).map(|find| find.node);
-            if permitted.iter().any(|it| Some(it.node) == found) {
-                permitted.retain(|it| Some(it.node) == found);
+            prefer(&mut permitted, |node| Some(node) == found);
+            // A device goes where all of its paths may run, and then to the node that has one of them.
+            let siblings = self.siblings(&source.path);
+            for sibling in &siblings {
+                let rule = self.of(sibling);
+                prefer(&mut permitted, |node| rule.permits_path(state, node, sibling));
+            }
+            for sibling in &siblings {
+                let planned = positions.get(sibling).and_then(|position| *earlier.get(*position)?);
+                let home = planned.or_else(|| state.paths().get(sibling)?.owner_node());
+                prefer(&mut permitted, |node| Some(node) == home);
             }
             permitted
         };
         spread_evenly(&sources, permitted, |node| state.paths().owned_count(node))
+    }
+}
+
+/// Keeps only the preferred candidates, if there are any.
+fn prefer(candidates: &mut Vec<&PlacementCandidate>, is_preferred: impl Fn(NodeId) -> bool) {
+    if candidates.iter().any(|it| is_preferred(it.node)) {
+        candidates.retain(|it| is_preferred(it.node));
     }
 }
 

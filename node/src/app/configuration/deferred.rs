@@ -92,6 +92,10 @@ impl OwnershipEvents for DeferredOwnershipEvents {
         self.host.get().map(|host| host.sources()).unwrap_or_default()
     }
 
+    fn device_paths(&self, path: &PathName) -> Vec<PathName> {
+        self.host.get().map(|host| host.device_paths(path)).unwrap_or_default()
+    }
+
     fn source_rule(&self, path: &PathName) -> Option<SourceRule> {
         self.host.get()?.source_rule(path)
     }

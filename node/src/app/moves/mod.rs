@@ -2,8 +2,10 @@
 //!
 //! [`SourceMoves`] is each node's part: it takes sources over, and lists those of its own that may move. `exclusive`
 //! hands over a source that tolerates only one connection, and `drain_queue` paces the moves of a drain. `rebalancer`
-//! runs on the leader, and `schedule` decides when it starts. `transcoders` moves transcoded outputs.
+//! runs on the leader, and `schedule` decides when it starts. `transcoders` moves transcoded outputs, and
+//! `devices` keeps the paths of one device together.
 
+mod devices;
 mod drain_queue;
 mod exclusive;
 mod rebalancer;
@@ -55,6 +57,9 @@ pub(super) enum MoveQuery {
 struct MovableGroup {
     targets: Vec<u64>,
     paths: Vec<String>,
+    /// The first path of each device that has several. An older leader would not count the others, and ignores these.
+    #[serde(default)]
+    devices: Vec<String>,
 }
 
 /// This node's part in moves.
@@ -82,7 +87,11 @@ impl SourceMoves {
         offers: Arc<SourceOffers>,
     ) -> Arc<Self> {
         let (pins, grants, control) = (Mutex::default(), Mutex::default(), actix_rt::Arbiter::current());
-        Arc::new(Self { cluster, fabric, sources, policy, offers, pins, grants, control })
+        let moves = Arc::new(Self { cluster, fabric, sources, policy, offers, pins, grants, control });
+        if moves.cluster.identity().is_some() {
+            actix_rt::spawn(moves.clone().gather_devices());
+        }
+        moves
     }
 
     /// Starts taking over a source, for a drain or an operator. Returns whether this node may pull it.
@@ -153,19 +162,29 @@ impl SourceMoves {
         let assignments = self.fabric.assignments().borrow().clone();
         let mut by_targets = BTreeMap::<_, MovableGroup>::new();
         let mut listed = 0;
-        for assignment in &assignments {
-            let targets = self.targets(&assignment.path);
-            let new = || MovableGroup { targets: targets.clone(), paths: Vec::new() };
+        let by_path: BTreeMap<_, _> = assignments.iter().map(|assignment| (&assignment.path, assignment)).collect();
+        for Assignment { path, .. } in &assignments {
+            let together = self.moving_with(path);
+            if together[0] != *path {
+                continue;
+            }
+            let mut targets = self.targets(path);
+            for permitted in together[1..].iter().map(|other| self.targets(other)) {
+                targets.retain(|node| permitted.contains(node));
+            }
+            let new = || MovableGroup { targets: targets.clone(), paths: Vec::new(), devices: Vec::new() };
             let group = by_targets.entry(targets.clone()).or_insert_with(new);
-            if !group.targets.is_empty() && group.paths.len() < GROUP_PATHS_MAX && self.is_movable(assignment) {
-                group.paths.push(assignment.path.to_string());
+            let list = if together.len() > 1 { &mut group.devices } else { &mut group.paths };
+            let is_movable = |path| by_path.get(path).is_some_and(|assignment| self.is_movable(assignment));
+            if !targets.is_empty() && list.len() < GROUP_PATHS_MAX && together.iter().all(is_movable) {
+                list.push(path.to_string());
                 listed += 1;
             }
             if listed == LISTED_PATHS_MAX {
                 break;
             }
         }
-        by_targets.into_values().filter(|group| !group.paths.is_empty()).collect()
+        by_targets.into_values().filter(|group| !group.paths.is_empty() || !group.devices.is_empty()).collect()
     }
 
     fn targets(&self, path: &PathName) -> Vec<u64> {

@@ -15,7 +15,7 @@ use tokio::time::sleep;
 use tracing::{info, warn};
 use weft_admin::api::{ClusterError, PlannedMove, PlannedNode, RebalanceView};
 use weft_cluster::ownership::NodeId;
-use weft_cluster::placement::{SourceGroup, SourceMove, Tolerance, is_busy, rebalance};
+use weft_cluster::placement::{SourceGroup, SourceMove, Tolerance, is_busy, rebalance_weighted};
 use weft_proto::id::PathName;
 
 use super::schedule::RebalanceSchedule;
@@ -102,15 +102,19 @@ impl Rebalancer {
         if starts && !steps.is_empty() {
             self.is_requested.store(true, Ordering::Relaxed);
         }
+        let with_device = |(SourceMove { path, from, to }, _)| {
+            self.moves.moving_with(&path).into_iter().map(move |path| SourceMove { path, from, to })
+        };
+        let steps: Vec<SourceMove> = steps.into_iter().flat_map(with_device).collect();
         let state = self.moves.cluster.state().read();
         let node = |(node, paths): (NodeId, usize)| {
             let [gained, lost] = [|it: &SourceMove| it.to, |it: &SourceMove| it.from]
-                .map(|end| steps.iter().filter(|(step, _)| end(step) == node).count());
+                .map(|end| steps.iter().filter(|step| end(step) == node).count());
             PlannedNode { name: label(&state, node), paths, planned: paths + gained - lost }
         };
         let mut nodes: Vec<_> = counts.into_iter().map(node).collect();
         nodes.sort_by(|a, b| a.name.cmp(&b.name));
-        let moves = steps.iter().map(|(SourceMove { path, from, to }, _)| PlannedMove {
+        let moves = steps.iter().map(|SourceMove { path, from, to }| PlannedMove {
             path: path.to_string(),
             from: label(&state, *from),
             to: label(&state, *to),
@@ -195,10 +199,11 @@ impl Rebalancer {
     /// Makes one move, if it still helps. Returns whether the source has moved.
     async fn perform(&self, step: &SourceMove, epoch: u64, purpose: PlanPurpose) -> bool {
         let (cluster, SourceMove { path, from, to }) = (&self.moves.cluster, step);
+        let weight = self.moves.moving_with(path).len();
         let (helps, [from_name, to_name]) = {
             let state = cluster.state().read();
             let is_same = state.paths().get(path).is_some_and(|record| record.epoch.0 == epoch);
-            let is_fuller = state.paths().owned_count(*from) > state.paths().owned_count(*to) + 1;
+            let is_fuller = state.paths().owned_count(*from) > state.paths().owned_count(*to) + weight;
             (is_same && is_fuller, [from, to].map(|node| label(&state, *node)))
         };
         if !helps || !self.may_receive(*to, purpose) {
@@ -252,12 +257,19 @@ impl Rebalancer {
             self.moves.offers.owner(path) == Some(owner)
                 && (purpose == PlanPurpose::Preview || self.schedule.lock().may_move(path))
         };
-        let groups = listed.into_iter().flatten().map(|(owner, group)| SourceGroup {
-            owner,
-            targets: group.targets.into_iter().map(NodeId).filter(|node| targets.contains_key(node)).collect(),
-            paths: group.paths.iter().flat_map(|path| PathName::new(path)).filter(|it| may_move(it, owner)).collect(),
-        });
-        let moves = rebalance(&counts, &groups.collect::<Vec<_>>(), tolerance, moves_max);
+        let mut groups = Vec::new();
+        for (owner, group) in listed.into_iter().flatten() {
+            let targets: Vec<_> =
+                group.targets.into_iter().map(NodeId).filter(|node| targets.contains_key(node)).collect();
+            // Each device is a group, so that one that is too large to help does not hold up the others.
+            for names in group.devices.chunks(1).chain([&group.paths[..]]) {
+                let paths = names.iter().flat_map(|path| PathName::new(path)).filter(|it| may_move(it, owner));
+                groups.push(SourceGroup { owner, targets: targets.clone(), paths: paths.collect() });
+            }
+        }
+        let paths = groups.iter().flat_map(|group| &group.paths);
+        let weights: BTreeMap<_, _> = paths.map(|path| (path, self.moves.moving_with(path).len())).collect();
+        let moves = rebalance_weighted(&counts, &groups, |path| weights[path], tolerance, moves_max);
         let state = cluster.state().read();
         let with_epoch = |step: SourceMove| {
             let record = state.paths().get(&step.path).filter(|record| record.owner_node() == Some(step.from))?;
