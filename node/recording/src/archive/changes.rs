@@ -31,6 +31,11 @@ impl Archive {
         self.event_on(&self.core_nodes(), path, EventCommand::Start(start)).await.map(drop)
     }
 
+    /// Records a path of this node for a while, because its camera's events are down. That leaves no mark on the timeline.
+    pub fn record_fallback(&self, path: &PathName, length: Duration) {
+        self.recorders.extend_fallback(path, length);
+    }
+
     async fn event_on(
         &self,
         nodes: &Audience,

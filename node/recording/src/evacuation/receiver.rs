@@ -159,6 +159,7 @@ impl IncomingSegment {
         file.set_modified(from_unix_micros(*modified_micros))?;
         file.sync_all()?;
         drop(file);
+        files.set_fallback(&self.template, &self.partial, self.segment.is_fallback)?;
         let (name, start) = free_name(self.names())?;
         let series = files.current_places(&self.config).series_of_file(&self.path, &name)?;
         retention

@@ -37,6 +37,8 @@ pub(super) struct OfferedSegment {
     pub(super) modified_micros: i64,
     pub(super) bytes: u64,
     pub(super) is_protected: bool,
+    #[serde(default)]
+    pub(super) is_fallback: bool,
     pub(super) terms: SegmentTerms,
 }
 
@@ -75,6 +77,7 @@ impl Evacuations {
             modified_micros: unix_micros(local.modified),
             bytes: local.bytes,
             is_protected: local.is_protected,
+            is_fallback: local.is_fallback,
             terms: self.retention.terms_of(&series, &local),
             file: local.summary.file,
         })))

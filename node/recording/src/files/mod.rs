@@ -48,6 +48,8 @@ pub(crate) struct FoundSegment {
     pub(crate) file: String,
     /// Whether the search reached it through a symbolic link below the root.
     pub(crate) is_linked: bool,
+    /// Whether the search has seen a mark with [`FALLBACK_SUFFIX`] beside it.
+    pub(crate) is_fallback: bool,
 }
 
 impl FoundSegment {
@@ -62,3 +64,6 @@ impl FoundSegment {
 pub(crate) fn mark_of(file: &str) -> String {
     format!("{file}.protected")
 }
+
+/// The end of the name of the mark for a segment that was recorded only because its camera's events were down.
+pub(crate) const FALLBACK_SUFFIX: &str = ".fallback";

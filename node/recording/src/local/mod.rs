@@ -7,7 +7,7 @@
 //! | `index`, `search` | Find segments by their names, in one place and in all |
 //! | `lists` | Lists them in pages |
 //! | `placing` | Gives an existing file its name as a segment |
-//! | `protection` | Marks that keep segments from being deleted |
+//! | `protection`, `fallback` | Marks that keep segments from being deleted; that have them deleted first |
 //! | `event_log` | The times of past events |
 //! | `ledger` | The files that are finished, being uploaded, or safe in the second storage |
 //! | `memory` | What the data folder remembers about the places of recordings |
@@ -16,6 +16,7 @@
 
 mod disks;
 mod event_log;
+mod fallback;
 mod holder;
 mod index;
 mod ledger;
@@ -34,7 +35,7 @@ use std::fs;
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Instant;
 
 use arc_swap::ArcSwap;
@@ -44,6 +45,7 @@ use weft_proto::id::PathName;
 use weft_proto::recording::FileTemplate;
 
 pub(crate) use self::event_log::EventLog;
+pub(crate) use self::fallback::is_fallback;
 pub(crate) use self::holder::LocalHolder;
 pub(crate) use self::index::FileChange;
 use self::index::SegmentIndex;
@@ -71,6 +73,8 @@ pub(crate) struct LocalFiles {
     pub(crate) noted: Mutex<BTreeMap<FileTemplate, BTreeSet<PathName>>>,
     /// Set when the retention has something new to note, such as the first file of a path.
     pub(crate) needs_survey: AtomicBool,
+    /// How many segments of fallback footage this process has completed.
+    pub(crate) fallbacks_completed: AtomicU64,
     /// When another node last read media from here.
     pub(crate) served_at: Arc<Mutex<Option<Instant>>>,
     /// The last places, and when they were made.
@@ -106,6 +110,7 @@ impl LocalFiles {
             begun: Mutex::default(),
             noted: Mutex::default(),
             needs_survey: AtomicBool::new(false),
+            fallbacks_completed: AtomicU64::new(0),
             served_at: Arc::default(),
             places: Mutex::default(),
         }
@@ -141,6 +146,8 @@ impl LocalFiles {
     /// Deletes a segment and any folders below the template's root that become empty.
     pub(crate) fn remove(&self, template: &FileTemplate, file: &str) -> io::Result<()> {
         self.index.change(template, file, FileChange::Remove, || fs::remove_file(file))?;
+        // A mark that stays behind takes no space.
+        let _ = self.set_fallback(template, file, false);
         remove_empty_folders(template, file);
         Ok(())
     }

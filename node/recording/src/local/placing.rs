@@ -9,7 +9,7 @@ use weft_proto::id::PathName;
 use weft_proto::recording::{FileTemplate, RecordingFormat, copy_name, is_copy};
 use weft_proto::time::WallClock;
 
-use super::{LocalFiles, Series};
+use super::{LocalFiles, Series, is_fallback};
 use crate::files::NAME_ATTEMPTS;
 
 /// The names that a segment may get, in order, and the start that each states. They have the format of the file `like`,
@@ -42,7 +42,13 @@ impl LocalFiles {
         if is_protected {
             self.set_protected(template, name, true)?;
         }
+        let is_fallback = is_fallback(file);
+        self.set_fallback(template, name, is_fallback)?;
         fs::rename(file, name)?;
+        if is_fallback {
+            self.set_fallback(template, file, false)?;
+            self.count_fallback();
+        }
         self.note_place(template, &series.path);
         self.ledger.offer(&series.path, name);
         self.set_protected(template, file, false)

@@ -22,12 +22,16 @@ pub(crate) fn is_protected(file: &str) -> bool {
 impl LocalFiles {
     /// Creates or removes a segment's mark.
     pub(crate) fn set_protected(&self, template: &FileTemplate, file: &str, is_protected: bool) -> io::Result<()> {
-        let mark = mark_of(file);
-        let (changed, already) = if is_protected {
-            let create = || sys::fs::private_file().create_new(true).open(&mark).map(drop);
-            (self.index.change(template, &mark, FileChange::Create, create), ErrorKind::AlreadyExists)
+        self.set_mark(template, &mark_of(file), is_protected)
+    }
+
+    /// Creates or removes an empty file beside a segment.
+    pub(super) fn set_mark(&self, template: &FileTemplate, mark: &str, exists: bool) -> io::Result<()> {
+        let (changed, already) = if exists {
+            let create = || sys::fs::private_file().create_new(true).open(mark).map(drop);
+            (self.index.change(template, mark, FileChange::Create, create), ErrorKind::AlreadyExists)
         } else {
-            (self.index.change(template, &mark, FileChange::Remove, || fs::remove_file(&mark)), ErrorKind::NotFound)
+            (self.index.change(template, mark, FileChange::Remove, || fs::remove_file(mark)), ErrorKind::NotFound)
         };
         match changed {
             Err(error) if error.kind() != already => Err(io::Error::new(error.kind(), format!("{mark}: {error}"))),

@@ -8,7 +8,7 @@ use weft_base::sys::time_zone;
 use weft_proto::id::PathName;
 use weft_proto::recording::{SegmentSummary, StoredSegment};
 
-use super::{LocalFiles, Places, is_protected};
+use super::{LocalFiles, Places, is_fallback, is_protected};
 use crate::files::{FoundSegment, zone};
 
 /// A local file as the storage would know it.
@@ -21,6 +21,7 @@ pub(crate) struct LocalSegment {
     pub(crate) bytes: u64,
     pub(crate) modified: SystemTime,
     pub(crate) is_protected: bool,
+    pub(crate) is_fallback: bool,
 }
 
 impl LocalSegment {
@@ -30,7 +31,7 @@ impl LocalSegment {
         let named = template.and_then(|template| template.parse(file, Some(path), time_zone::offset_seconds));
         let (template, named) = template.zip(named).ok_or(ErrorKind::NotFound)?;
         let (metadata, file) = (File::open(file).and(fs::metadata(file))?, file.to_owned());
-        let mut found = FoundSegment { start: named.start, file: file.clone(), is_linked: false };
+        let mut found = FoundSegment { start: named.start, file: file.clone(), is_linked: false, is_fallback: false };
         zone::correct(template, &mut found);
         let (listed_micros, is_protected) = (found.start.unix_micros(), is_protected(&file));
         let unplayable =
@@ -43,6 +44,7 @@ impl LocalSegment {
         let key = StoredSegment::key(path, listed_micros, &summary);
         Ok(Self {
             path: path.clone(),
+            is_fallback: is_fallback(&summary.file),
             summary,
             listed_micros,
             key,

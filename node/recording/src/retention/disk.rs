@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use futures_util::{StreamExt as _, stream};
@@ -27,7 +28,7 @@ use crate::bucket::Lookup;
 use crate::files::verify::is_damaged;
 use crate::local::{LocalSegment, Safety, UploadLedger};
 use crate::problems::DISKS;
-use crate::write::{SpaceRequest, SpaceRequests};
+use crate::write::{SpaceRequest, SpaceRequests, WriterPriority};
 
 const CHECKS_AT_ONCE: usize = 8;
 
@@ -45,6 +46,8 @@ pub(super) struct SpareCandidates {
     candidates: Vec<Candidate>,
     config: Arc<Config>,
     found_at: Instant,
+    /// The count of fallback segments before the search. A later one must go before these.
+    fallbacks: u64,
 }
 
 impl Retention {
@@ -125,7 +128,11 @@ impl Retention {
     /// Returns the segments to give up, and the bytes that are missing. Blocks.
     fn choose(&self, request: &SpaceRequest) -> io::Result<(Vec<Candidate>, u64, Arc<Config>)> {
         let need = &request.need;
-        let highest = if need.deletes_oldest { EvictionRank::NotUploaded } else { EvictionRank::Held };
+        let highest = match need.priority {
+            WriterPriority::Fallback => EvictionRank::Fallback,
+            WriterPriority::Stop => EvictionRank::Held,
+            WriterPriority::DeleteOldest => EvictionRank::NotUploaded,
+        };
         let take = |candidates: &mut Vec<Candidate>| {
             let free = sys::resources::volume(&need.folder)?.free_bytes;
             let [missing, wanted] = [need.needed, need.wanted].map(|bytes| bytes.saturating_sub(free));
@@ -133,7 +140,8 @@ impl Retention {
         };
         let key = (request.device, highest);
         let config = self.files.config.load_full();
-        let earlier = self.spares.lock().remove(&key);
+        let fallbacks = self.files.fallbacks_completed.load(Ordering::Relaxed);
+        let earlier = self.spares.lock().remove(&key).filter(|spares| spares.fallbacks == fallbacks);
         if let Some(mut spares) =
             earlier.filter(|it| Arc::ptr_eq(&it.config, &config) && it.found_at.elapsed() < SPARES_LIFETIME)
         {
@@ -152,9 +160,10 @@ impl Retention {
         if is_large {
             // These may be uploaded meanwhile, and others then go first.
             candidates.retain(|candidate| candidate.rank < EvictionRank::NotUploaded);
-            self.spares
-                .lock()
-                .insert(key, SpareCandidates { candidates, config: config.clone(), found_at: Instant::now() });
+            self.spares.lock().insert(
+                key,
+                SpareCandidates { candidates, config: config.clone(), found_at: Instant::now(), fallbacks },
+            );
         }
         Ok((chosen, missing, config))
     }
@@ -181,6 +190,7 @@ impl Retention {
         let Amount { segments, bytes } = done.total();
         let kind = match rank {
             EvictionRank::Expired => "which had expired",
+            EvictionRank::Fallback => "which were recorded while their camera's events were down",
             EvictionRank::Held => "which were held",
             EvictionRank::Oldest => "by `deleteOldest`",
             EvictionRank::NotUploaded => {

@@ -416,6 +416,8 @@ impl<'a> World<'a> {
         }
         let is_allowed = match rank {
             EvictionRank::Expired => has_expired(tier),
+            // No segment of the model has that mark.
+            EvictionRank::Fallback => false,
             // Only a release and a full disk pass this rank.
             EvictionRank::Held => wall - segment.date >= self.in_force[tier],
             EvictionRank::Oldest | EvictionRank::NotUploaded => deletes_oldest,

@@ -59,6 +59,8 @@ pub(super) struct SegmentFacts {
     /// It is protected, or being written.
     pub(super) is_pinned: bool,
     pub(super) is_linked: bool,
+    /// It was recorded only because its camera's events were down.
+    pub(super) is_fallback: bool,
     /// The second storage has confirmed it.
     pub(super) is_uploaded: bool,
 }
@@ -84,6 +86,8 @@ pub(super) enum HoldCause {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum EvictionRank {
     Expired,
+    /// Nobody has asked for this footage, so it goes whatever the settings, and even before its upload.
+    Fallback,
     Held,
     /// By `deleteOldest`.
     Oldest,
@@ -129,6 +133,7 @@ impl SeriesRules {
         let is_ordinary = || clock.is_misdated(segment.date) || self.retention.is_inherited(segment.date);
         match self.judge(segment, clock) {
             SegmentFate::Delete => Some(EvictionRank::Expired),
+            _ if segment.is_fallback && !segment.is_pinned => Some(EvictionRank::Fallback),
             SegmentFate::Held(HoldCause::Clock | HoldCause::EarlierRetention) if !is_ordinary() => {
                 Some(EvictionRank::Held)
             }

@@ -23,7 +23,7 @@ use super::{Release, Retention};
 use crate::amount::Amount;
 use crate::files::zone::{self, ZONE_ERROR_MICROS_MAX};
 use crate::files::{FoundSegment, NOTES_FILE, json};
-use crate::local::{PlaceUsers, Places, Reach, Series, UploadLedger, is_protected};
+use crate::local::{PlaceUsers, Places, Reach, Series, UploadLedger, is_fallback, is_protected};
 use crate::problems::{DISKS, ProblemKind};
 
 /// What a survey looks for.
@@ -125,7 +125,7 @@ impl Retention {
             candidates.push(candidate);
         });
         candidates.retain(|candidate| match candidate.rank {
-            EvictionRank::Expired | EvictionRank::Held => true,
+            EvictionRank::Expired | EvictionRank::Fallback | EvictionRank::Held => true,
             EvictionRank::Oldest => !shortlist.excludes(candidate.age),
             EvictionRank::NotUploaded => !shortlist.is_full(),
         });
@@ -192,9 +192,10 @@ impl Retention {
         let named = segment.start.unix_micros();
         surveyed.oldest = surveyed.oldest.min(named);
         surveyed.newest = surveyed.newest.max(named);
-        let takes_young = matches!(goal, SurveyGoal::Space(_, rank, _) if rank >= EvictionRank::Oldest)
+        let is_among_oldest = matches!(goal, SurveyGoal::Space(_, rank, _) if rank >= EvictionRank::Oldest)
             && rules.options.deletes_oldest
             && !shortlist.excludes(clock.likely_age(named));
+        let takes_young = is_among_oldest || segment.is_fallback && matches!(goal, SurveyGoal::Space(..));
         // No time zone can make a much younger segment expire.
         if !takes_young && rules.is_young(named.saturating_sub(ZONE_ERROR_MICROS_MAX), clock) {
             return None;
@@ -202,7 +203,9 @@ impl Retention {
         if !rules.options.uses_capture_time {
             zone::correct(&series.place.template, &mut segment);
         }
-        let FoundSegment { start, file, is_linked } = segment;
+        let FoundSegment { start, file, is_linked, is_fallback: was_marked } = segment;
+        // The index may be older than the removal of a mark.
+        let is_fallback = was_marked && is_fallback(&file);
         let date = start.unix_micros();
         if !takes_young && rules.is_young(date, clock) {
             return None;
@@ -212,7 +215,14 @@ impl Retention {
             SurveyGoal::Expired(_) => self.files.ledger.safety(storage, &file).is_some(),
             SurveyGoal::Space(..) => self.files.ledger.is_confirmed(storage, &file),
         });
-        let facts = SegmentFacts { date, misdated_as: None, is_pinned: self.is_pinned(&file), is_linked, is_uploaded };
+        let facts = SegmentFacts {
+            date,
+            misdated_as: None,
+            is_pinned: self.is_pinned(&file),
+            is_linked,
+            is_fallback,
+            is_uploaded,
+        };
         let bytes = fs::metadata(&file).ok()?.len();
         let verdict = match (rules.judge(&facts, clock), goal) {
             (SegmentFate::Held(_), SurveyGoal::Expired(Some(release))) if release.covers(&series.path) => {

@@ -324,3 +324,18 @@ fn moved_footage_keeps_its_age() {
         |hours: u64| rules.judge(&rules::SegmentFacts::default(), &clock(hours * 3600)) == rules::SegmentFate::Delete;
     assert_eq!([22, 48].map(is_deleted), [false, true]);
 }
+
+#[actix::test]
+async fn fallback_footage_goes_first_even_under_stop() {
+    let disk = Disk::new("paths: {cam: {recordDeleteAfter: 2d}, yard: {record: yes, recordWhenFull: deleteOldest}}");
+    let [old, clip, extra, kept] =
+        ["r/yard/1799990000.mp4", "r/cam/1799990000.mp4", "r/cam/1800000000.mp4", "r/cam/1800000001.mp4"];
+    let marks = [format!("{extra}.fallback"), format!("{kept}.fallback"), format!("{kept}.protected")];
+    [old, clip, extra, kept].into_iter().for_each(|name| disk.touch(name));
+    marks.iter().for_each(|name| disk.touch(name));
+    assert_eq!(disk.evictable(60), [(extra.into(), EvictionRank::Fallback), (old.into(), EvictionRank::Oldest)]);
+    disk.clean(60).await;
+    assert!(disk.has(extra), "it has its path's retention");
+    disk.clean(3 * DAY_SECONDS).await;
+    assert!(!disk.has(extra) && !disk.has(&marks[0]) && disk.has(kept));
+}

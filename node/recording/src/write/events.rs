@@ -30,6 +30,8 @@ pub(super) struct EventWindow {
     pub(super) is_protected: bool,
     /// The time of the latest request, which tells a new event from one that has been recorded.
     pub(super) requested: Now,
+    /// Nothing has happened, but the camera's events are down. Only the path's owner knows of such an interval.
+    pub(super) is_fallback: bool,
 }
 
 /// The newest units of a path, in whole groups.
@@ -62,7 +64,7 @@ impl EventWindow {
         let before = request.before_micros.map_or(config.pre_roll, Duration::from_micros).min(available);
         let from = Now::from_micros(now.micros().saturating_sub(before.as_micros() as u64));
         let until = now.after(Duration::from_micros(request.after_micros).min(RECORDING_EVENT_MAX));
-        let new = Self { from, until, is_protected: request.is_protected, requested: now };
+        let new = Self { from, until, is_protected: request.is_protected, requested: now, is_fallback: false };
         current.filter(|current| now < current.until).map_or(new, |current| Self {
             // What precedes a running clip is no longer in memory.
             from: if config.enabled { from.min(current.from) } else { current.from },

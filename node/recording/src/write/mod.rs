@@ -32,7 +32,7 @@ use weft_serve::hooks::Hooks;
 pub(crate) use self::recorders::Recorders;
 use self::space::SpaceReadings;
 pub(crate) use self::space::volume_of;
-pub(crate) use self::space_requests::{SpaceNeed, SpaceRequest, SpaceRequests};
+pub(crate) use self::space_requests::{SpaceNeed, SpaceRequest, SpaceRequests, WriterPriority};
 #[cfg(test)]
 pub(crate) use self::writer::{SegmentWriter, WriteError};
 use crate::local::LocalFiles;

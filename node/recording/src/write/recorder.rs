@@ -77,6 +77,8 @@ pub(super) struct Recorder {
     event: SharedEvent,
     pre_roll: PreRoll<DatedEntry>,
     clip: ClipState,
+    /// Whether the open clip is recorded only because the camera's events are down.
+    is_fallback: bool,
     protected: ProtectedSegments,
     has_warned_of_memory: bool,
 }
@@ -122,6 +124,7 @@ impl Recorder {
             event,
             pre_roll,
             clip: ClipState::Closed(None),
+            is_fallback: false,
             protected: ProtectedSegments::default(),
             has_warned_of_memory: false,
         }
@@ -273,6 +276,16 @@ impl Recorder {
     /// Records a unit if a clip is open, or else holds it. A clip ends before a keyframe, so that the next pre-roll
     /// continues it without a missing frame.
     async fn push_for_event(&mut self, entry: Arc<Entry>, zero: WallClock, event: Option<EventWindow>) {
+        match event {
+            // The clip of an event ends before the fallback footage begins.
+            Some(event) if event.is_fallback && !self.is_fallback && entry.group_start => self.close_clip(None).await,
+            // The open segment has the event's pre-roll, so it becomes ordinary footage, which may find space again.
+            Some(event) if !event.is_fallback && self.is_fallback => {
+                self.is_fallback = false;
+                self.retry_at = self.retry_at.map(|_| Instant::now());
+            }
+            _ => {}
+        }
         self.open_clip(event);
         let is_over = event.is_none_or(|event| entry.arrived > event.until);
         if event.is_none() || is_over && entry.group_start {
@@ -297,6 +310,7 @@ impl Recorder {
             return;
         }
         info!(path = %self.path, protected = event.is_protected, "clip started");
+        self.is_fallback = event.is_fallback;
         let held = self.pre_roll.take(event.from);
         self.clip = ClipState::Open { needs_keyframe: held.is_empty() };
         held.iter().for_each(|(entry, zero)| self.push(entry, *zero, event.is_protected));
@@ -307,6 +321,7 @@ impl Recorder {
         if let ClipState::Open { .. } = self.clip {
             self.clip = ClipState::Closed(served.map(|event| event.requested));
             self.end_run().await;
+            self.is_fallback = false;
             info!(path = %self.path, "clip ended");
         }
     }
@@ -336,6 +351,7 @@ impl Recorder {
     async fn write(&mut self) {
         let events = std::mem::take(&mut self.events);
         let Some(mut writer) = self.writer.take_if(|_| !events.is_empty()) else { return };
+        writer.set_fallback(self.is_fallback);
         let (config, path, protected) = (self.config.clone(), self.path.clone(), self.protected.due(&events));
         let mut job = tokio::task::spawn_blocking(move || {
             let Ok(template) = &config.template else { return (writer, Ok(())) };

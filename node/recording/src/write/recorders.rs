@@ -23,7 +23,7 @@ use weft_media::convert::Conversions;
 use weft_media::rendition::Renditions;
 use weft_proto::id::PathName;
 use weft_proto::recording::PublisherId;
-use weft_proto::wire::recording::{CopyLease, EventCommand, EventStatus};
+use weft_proto::wire::recording::{CopyLease, EventCommand, EventStart, EventStatus};
 use weft_serve::session::Services;
 
 use super::WriteContext;
@@ -39,6 +39,9 @@ const FINISH_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// How long a copy is recorded after its owner's last request. A copy that moves overlaps its successor by this much.
 const LEASE: Duration = Duration::from_secs(6);
+
+/// How long after an event the fallback recording continues. The pre-roll bridges that.
+const FALLBACK_DELAY: Duration = Duration::from_millis(500);
 
 /// The recorders of one node.
 pub(crate) struct Recorders {
@@ -139,7 +142,8 @@ impl Recorders {
         let (config, clock) = (self.config.load(), self.fabric.clock());
         let settings = &config.path(path).ok_or_else(|| io::Error::other("the path is not configured"))?.1.record;
         let (mut publishers, mut events) = (self.publishers.lock(), self.events.lock());
-        let (current, now) = (events.get(path).copied(), clock.now());
+        let current = events.get(path).copied().filter(|event| !event.is_fallback);
+        let now = clock.now();
         let event = match (command, current) {
             (EventCommand::Start(_), None) if events.len() >= RECORDING_EVENTS_MAX => {
                 return Err(io::Error::other("too many events at a time"));
@@ -148,6 +152,32 @@ impl Recorders {
             (EventCommand::Stop, Some(current)) if now < current.until => EventWindow { until: now, ..current },
             (EventCommand::Stop, _) => return Ok(None),
         };
+        let is_recording = self.set_event(path, event, &mut publishers, &mut events);
+        Ok(Some(event.status(now, clock.wall(), is_recording)))
+    }
+
+    /// Records a path as fallback footage for this long, unless it has an event.
+    pub(crate) fn extend_fallback(self: &Arc<Self>, path: &PathName, length: Duration) {
+        let mut publishers = self.publishers.lock();
+        let mut events = self.events.lock();
+        let now = self.fabric.clock().now();
+        // The recorder gets its units a moment late, and must see the end of the event first.
+        if events.get(path).is_some_and(|event| !event.is_fallback && now < event.until.after(FALLBACK_DELAY)) {
+            return;
+        }
+        let request = EventStart { before_micros: None, after_micros: length.as_micros() as u64, is_protected: false };
+        let event = EventWindow::start(None, &request, self.config.load().record(path), now);
+        self.set_event(path, EventWindow { is_fallback: true, ..event }, &mut publishers, &mut events);
+    }
+
+    /// Returns whether this node records the event.
+    fn set_event(
+        self: &Arc<Self>,
+        path: &PathName,
+        event: EventWindow,
+        publishers: &mut BTreeMap<PathName, Vec<Publisher>>,
+        events: &mut BTreeMap<PathName, EventWindow>,
+    ) -> bool {
         if events.insert(path.clone(), event).is_none() {
             self.thread.spawn(self.clone().expire_event(path.clone()));
         }
@@ -157,7 +187,7 @@ impl Recorders {
             self.apply(path, publisher, Start::NewestGroup);
             is_recording |= publisher.recorder.is_some() && !publisher.recorded.is_copy();
         }
-        Ok(Some(event.status(now, clock.wall(), is_recording)))
+        is_recording
     }
 
     /// The paths whose publisher is on this node.

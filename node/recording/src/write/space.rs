@@ -13,7 +13,7 @@ use weft_base::sys::resources::Volume;
 use weft_proto::id::PathName;
 
 use super::writer::WriteError;
-use super::{SpaceNeed, WriteContext};
+use super::{SpaceNeed, WriteContext, WriterPriority};
 
 /// Resuming needs some headroom above the reserve, and deleting frees as much, to avoid a new file or a search for
 /// every part. The headroom is this fraction of the usable space, up to a maximum.
@@ -44,6 +44,8 @@ pub(super) struct SpaceGuard {
     context: Arc<WriteContext>,
     is_stopped: bool,
     segment_bytes_max: u64,
+    /// Whether the recorder writes fallback footage now.
+    pub(super) is_fallback: bool,
 }
 
 impl SpaceReadings {
@@ -57,7 +59,7 @@ impl SpaceReadings {
 impl SpaceGuard {
     pub(super) fn new(path: PathName, context: Arc<WriteContext>) -> Self {
         let id = context.readings.next_id.fetch_add(1, Ordering::Relaxed);
-        Self { id, path, context, is_stopped: false, segment_bytes_max: u64::MAX }
+        Self { id, path, context, is_stopped: false, segment_bytes_max: u64::MAX, is_fallback: false }
     }
 
     /// The size at which the open segment should end early.
@@ -78,12 +80,15 @@ impl SpaceGuard {
         let headroom = (usable / HEADROOM_SHARE).min(HEADROOM_BYTES_MAX);
         // A stopped recorder needs the headroom before it creates a file, so that the file gets more than one part.
         let needed = needed.saturating_add(if self.is_stopped && bytes == 0 { headroom } else { 0 });
-        let need = || SpaceNeed {
-            folder: folder.to_owned(),
-            needed,
-            wanted: needed.saturating_add(headroom),
-            deletes_oldest: settings.deletes_oldest,
+        // Fallback footage leaves a margin, so that no other recorder runs short while it is open and cannot be deleted.
+        let needed = needed.saturating_add(if self.is_fallback { 2 * headroom } else { 0 });
+        let priority = match settings.deletes_oldest {
+            _ if self.is_fallback => WriterPriority::Fallback,
+            true => WriterPriority::DeleteOldest,
+            false => WriterPriority::Stop,
         };
+        let need =
+            || SpaceNeed { folder: folder.to_owned(), needed, wanted: needed.saturating_add(headroom), priority };
         let requests = &self.context.space_requests;
         let fits = if volume.free_bytes >= needed {
             // Asking early leaves time to check with the second storage before files are deleted.
@@ -102,9 +107,12 @@ impl SpaceGuard {
             .lock()
             .insert(self.id, SpaceSample { free_bytes: volume.free_bytes, is_stopped: self.is_stopped });
         let shares = OPEN_SHARE * self.context.files.open.lock().len().max(1) as u64;
-        self.segment_bytes_max = if settings.deletes_oldest { usable / shares } else { u64::MAX };
+        self.segment_bytes_max = if priority != WriterPriority::Stop { usable / shares } else { u64::MAX };
         if fits {
             return Ok(());
+        }
+        if self.is_fallback {
+            return Err(WriteError::FullForFallback { folder: folder.display().to_string() });
         }
         let (folder, deletes_oldest) = (folder.display().to_string(), settings.deletes_oldest);
         Err(WriteError::Full { folder, free_bytes: volume.free_bytes, reserve, deletes_oldest })

@@ -30,15 +30,25 @@ pub(crate) struct SpaceNeed {
     pub(crate) needed: u64,
     /// With this much, the next request is a while away.
     pub(crate) wanted: u64,
-    /// The writer's path has `deleteOldest`. Otherwise only expired and held footage may go.
-    pub(crate) deletes_oldest: bool,
+    pub(crate) priority: WriterPriority,
+}
+
+/// What may be deleted for a writer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum WriterPriority {
+    /// It writes fallback footage, for which only expired footage and its like may go.
+    Fallback,
+    /// Its path has `recordWhenFull: stop`, so held footage may go too.
+    Stop,
+    /// Its path has `deleteOldest`.
+    DeleteOldest,
 }
 
 /// The open requests of all writers.
 #[derive(Default)]
 pub(crate) struct SpaceRequests {
-    /// By device and [`SpaceNeed::deletes_oldest`].
-    disks: Mutex<BTreeMap<(u64, bool), Arc<SpaceRequest>>>,
+    /// By device and [`SpaceNeed::priority`].
+    disks: Mutex<BTreeMap<(u64, WriterPriority), Arc<SpaceRequest>>>,
     queue: Mutex<Vec<Arc<SpaceRequest>>>,
     has_queued: Notify,
 }
@@ -80,7 +90,7 @@ impl SpaceRequests {
             if !may_borrow {
                 request.is_urgent.notify_one();
             }
-            let is_hopeful = may_borrow && need.deletes_oldest;
+            let is_hopeful = may_borrow && need.priority == WriterPriority::DeleteOldest;
             match request.wait(may_borrow, if is_hopeful { request.made + SEARCH_WAIT } else { deadline }) {
                 SpaceProgress::Searching if is_hopeful => return true,
                 SpaceProgress::Promised => return may_borrow,
@@ -102,7 +112,7 @@ impl SpaceRequests {
     /// Returns the open request of this kind for the disk, or makes one.
     fn request(&self, need: SpaceNeed) -> Option<Arc<SpaceRequest>> {
         let device = sys::fs::device(&need.folder)?;
-        let key = (device, need.deletes_oldest);
+        let key = (device, need.priority);
         let mut disks = self.disks.lock();
         if let Some(open) = disks.get(&key).filter(|request| request.is_open()) {
             return Some(open.clone());

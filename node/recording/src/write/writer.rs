@@ -25,6 +25,9 @@ const NOTHING_TO_DELETE: &str = "free some space, because the recordings that ma
                                  in a linked folder need `recordDeleteThroughLinks`, and those with a \
                                  `recordUploadPath` must be uploaded first, or need `recordDeleteBeforeUpload`)";
 
+/// Fallback footage has short segments, because only closed ones can be deleted, and an event keeps the open one.
+const FALLBACK_SEGMENT_MICROS: i64 = 60_000_000;
+
 /// The reason why a segment ended early.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum WriteError {
@@ -37,6 +40,10 @@ pub(crate) enum WriteError {
         if *deletes_oldest { NOTHING_TO_DELETE } else { FREE_SPACE }
     )]
     Full { folder: String, free_bytes: u64, reserve: u64, deletes_oldest: bool },
+    #[error(
+        "{folder}: No space left for recording while the camera's events are down: no other footage is deleted for it"
+    )]
+    FullForFallback { folder: String },
     #[error("{file} was deleted while it was being written: a new segment begins")]
     Deleted { file: String },
 }
@@ -62,6 +69,8 @@ struct OpenSegment {
     duration_micros: Option<i64>,
     /// Exists from the first part on.
     marker: Option<OpenMarker>,
+    /// Whether it is marked as fallback footage.
+    is_fallback: bool,
 }
 
 impl SegmentWriter {
@@ -73,6 +82,11 @@ impl SegmentWriter {
     /// Makes it write copies.
     pub(crate) const fn write_copies(&mut self) {
         self.is_copy = true;
+    }
+
+    /// Sets whether the open segment and the following ones are fallback footage.
+    pub(crate) const fn set_fallback(&mut self, is_fallback: bool) {
+        self.space.is_fallback = is_fallback;
     }
 
     /// The names that a segment may get, in the order in which they are tried.
@@ -88,14 +102,19 @@ impl SegmentWriter {
 
     /// Whether the open segment should end early because it takes too much of the disk.
     pub(crate) fn is_oversized(&self) -> bool {
-        self.open.as_ref().is_some_and(|open| open.length > self.space.segment_bytes_max())
+        let Some(open) = &self.open else { return false };
+        open.length > self.space.segment_bytes_max()
+            || open.is_fallback && open.duration_micros >= Some(FALLBACK_SEGMENT_MICROS)
     }
 
     /// After an error the open segment is complete as far as it was written, and the remaining events are dropped.
     pub(crate) fn write(&mut self, template: &FileTemplate, events: Vec<RecordingEvent>) -> Result<(), WriteError> {
         let written = events.into_iter().try_for_each(|event| match event {
             RecordingEvent::Begin { start, header } => self.begin(template, start, &header),
-            RecordingEvent::Part { bytes, duration_micros } => self.append_part(&bytes, duration_micros),
+            RecordingEvent::Part { bytes, duration_micros } => {
+                let appended = self.append_part(&bytes, duration_micros);
+                self.update_mark(template).and(appended)
+            }
             RecordingEvent::End { duration_micros } => {
                 self.close(Some(duration_micros));
                 Ok(())
@@ -131,6 +150,7 @@ impl SegmentWriter {
             length: 0,
             duration_micros: None,
             marker: None,
+            is_fallback: false,
         };
         self.open.insert(open).append(header, &self.context)
     }
@@ -156,6 +176,19 @@ impl SegmentWriter {
         Ok(())
     }
 
+    /// A segment without a part gets no mark, because it will be removed.
+    fn update_mark(&mut self, template: &FileTemplate) -> Result<(), WriteError> {
+        let is_fallback = self.space.is_fallback;
+        if let Some(open) =
+            self.open.as_mut().filter(|open| open.is_fallback != is_fallback && open.duration_micros.is_some())
+        {
+            let marked = self.context.files.set_fallback(template, &open.name, is_fallback);
+            marked.map_err(|error| WriteError::Io { file: open.name.clone(), error })?;
+            open.is_fallback = is_fallback;
+        }
+        Ok(())
+    }
+
     /// Closes the open segment, or removes it if it has no part. `None` uses the duration of the written parts.
     fn close(&mut self, duration_micros: Option<i64>) {
         let Some(mut open) = self.open.take() else { return };
@@ -169,9 +202,12 @@ impl SegmentWriter {
         if let Err(error) = closed {
             debug!(path = %self.path, file = open.name, "cannot complete a segment: {error}");
         }
-        let OpenSegment { name, file, marker, .. } = open;
+        let OpenSegment { name, file, marker, is_fallback, .. } = open;
         drop((file, marker));
         self.context.files.open.lock().remove(&name);
+        if is_fallback {
+            self.context.files.count_fallback();
+        }
         self.context.metrics.open_segments.dec();
         if let Some(micros) = duration_micros.filter(|_| !is_deleted) {
             self.context.metrics.segments.inc();

@@ -4,7 +4,7 @@
 //! of the file system's clock, and on some FUSE mounts. A folder that was read within such a tick is therefore read
 //! again. Small folders are also read again after some seconds, and large ones are [audited](audit) in the background.
 
-use std::collections::{BTreeMap, HashMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::fs::{self, DirEntry};
 use std::hash::{DefaultHasher, Hasher as _};
 use std::io;
@@ -18,8 +18,8 @@ use weft_proto::recording::{FileTemplate, NamedSegment};
 use weft_proto::time::WallClock;
 
 use super::FileChange;
-use crate::files::FoundSegment;
 use crate::files::zone::{self, ZONE_ERROR_MICROS_MAX};
+use crate::files::{FALLBACK_SUFFIX, FoundSegment};
 use crate::limits::RECORDING_SEARCH_ENTRIES_MAX;
 
 /// A folder with more entries is large. Reading a smaller one takes a few milliseconds.
@@ -57,6 +57,8 @@ pub(super) struct IndexedFolder {
     subfolders: Vec<Subfolder>,
     /// Sorted, and never empty.
     segments: BTreeMap<PathName, VecDeque<IndexedSegment>>,
+    /// The names of the segments that are marked as fallback footage.
+    fallbacks: BTreeSet<Box<str>>,
 }
 
 /// The attributes of a folder that change with its entries.
@@ -105,6 +107,7 @@ impl IndexedFolder {
             needs_audit: false,
             subfolders: Vec::new(),
             segments: BTreeMap::new(),
+            fallbacks: BTreeSet::new(),
         }
     }
 
@@ -215,6 +218,12 @@ impl IndexedFolder {
             FileChange::Create => (self.entries + 1, self.digest.wrapping_add(hash(name.as_bytes()))),
             FileChange::Remove => (self.entries - 1, self.digest.wrapping_sub(hash(name.as_bytes()))),
         };
+        if let Some(marked) = name.strip_suffix(FALLBACK_SUFFIX) {
+            match kind {
+                FileChange::Create => self.fallbacks.insert(marked.into()),
+                FileChange::Remove => self.fallbacks.remove(marked),
+            };
+        }
         let Some((path, segment)) = self.parse(name.into()) else { return };
         let segments = self.segments.entry(path.clone()).or_default();
         // A segment with a zone error is not at the position of its name.
@@ -241,6 +250,7 @@ impl IndexedFolder {
             known.extend(segments.into_iter().map(|mut it| (std::mem::take(&mut it.name), (path.clone(), it))));
         }
         (self.stamp, self.entries, self.digest, self.subfolders) = (None, 0, 0, Vec::new());
+        self.fallbacks.clear();
         for entry in listing {
             let entry = entry?;
             let name = entry.file_name();
@@ -248,6 +258,8 @@ impl IndexedFolder {
             let (Ok(kind), Ok(name)) = (entry.file_type(), name.into_string()) else { continue };
             if kind.is_dir() || kind.is_symlink() {
                 self.subfolders.push(Subfolder { name, is_link: kind.is_symlink() });
+            } else if let Some(marked) = name.strip_suffix(FALLBACK_SUFFIX) {
+                self.fallbacks.insert(marked.into());
             } else if kind.is_file() {
                 let kept = known.remove_entry(name.as_str());
                 let kept = kept.map(|(name, (path, segment))| (path, IndexedSegment { name, ..segment }));
@@ -275,7 +287,8 @@ impl IndexedFolder {
 
     fn found(&self, segment: &IndexedSegment, start_micros: i64, is_linked: bool) -> FoundSegment {
         let file = [self.name.as_str(), &segment.name].concat();
-        FoundSegment { start: WallClock::from_unix_micros(start_micros), file, is_linked }
+        let is_fallback = self.fallbacks.contains(&segment.name);
+        FoundSegment { start: WallClock::from_unix_micros(start_micros), file, is_linked, is_fallback }
     }
 }
 
