@@ -306,6 +306,8 @@ rtspAuthMethods: [basic]
 rtspTrustedProxies: []
 # Whether those proxies send a PROXY header. With `optional`, it is read if it is there.
 rtspProxyHeader: optional
+# Listen address for ONVIF cameras that can only push their events.
+onvifEventAddress: ''
 
 ###############################################
 # RTMP
@@ -607,6 +609,8 @@ pathDefaults:
   rtspUDPSourcePortRange: [32768, 60999]
   # The events of an `onvif://` source that start clips and reach webhooks. With `[]`, Weft does not subscribe.
   onvifEvents: [motion, person, vehicle, animal, doorbell, sound, tamper, input, rule]
+  # Record a path with `recordPreRoll` all the time while its camera's events, which once worked, are down.
+  onvifRecordFallback: yes
 
   ###############################################
   # WebRTC

@@ -1,5 +1,8 @@
-//! A client's response to a password challenge, as text that another node can check.
+//! A client's response to a password challenge, as text that another node can check, or as an HTTP header.
 
+mod http;
+
+pub use self::http::HttpChallenge;
 use crate::rtmp::{AdobeLogin, AdobeResponse};
 use crate::rtsp::Method;
 use crate::rtsp::auth::Credentials;

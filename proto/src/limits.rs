@@ -124,5 +124,8 @@ pub const XML_NODES_MAX: usize = 100_000;
 /// Maximum nesting of its elements.
 pub const XML_DEPTH_MAX: usize = 32;
 
-/// Maximum number of events that are tracked for one camera.
-pub const CAMERA_EVENTS_MAX: usize = 64;
+/// Maximum number of events that are tracked for one device, which may be a recorder with 64 channels.
+pub const CAMERA_EVENTS_MAX: usize = 512;
+
+/// Maximum number of objects that are tracked for one of those events.
+pub const CAMERA_EVENT_OBJECTS_MAX: usize = 16;

@@ -15,7 +15,7 @@ const LAYERS: &[&str] = &[
     "config",
     "media",
     "serve",
-    "web",
+    "web onvif",
     "rtsp rtmp hls webrtc srt socket-source recording",
     "admin",
     "node",
@@ -197,7 +197,7 @@ fn node_modules_use_only_lower_layers() {
         &["limits", "convert transcode", "egress filler ingress inspect rendition snapshot srtp"],
     );
     let serve = [
-        "limits retry uplink",
+        "limits logins retry uplink",
         "io::client",
         "io::telemetry io::worker",
         "auth",

@@ -1,7 +1,11 @@
 //! The RTSP server's settings.
 
+use std::net::SocketAddr;
+
 use weft_config::Config;
 use weft_config::value::Ipv4Range;
+use weft_onvif::PushReceiver;
+use weft_serve::server::Sockets;
 
 /// The server's settings.
 #[derive(Clone, Debug)]
@@ -22,10 +26,12 @@ pub struct Settings {
     pub(super) multicast_rtp_port: u16,
     /// The maximum RTP packet size in bytes, including the header.
     pub(super) packet_bytes_max: usize,
+    /// Where cameras may push their events.
+    pub(super) event_address: Option<SocketAddr>,
 }
 
 impl Settings {
-    pub(super) fn of(config: &Config) -> Self {
+    pub(super) fn of(config: &Config, sockets: &Sockets) -> Self {
         let keys = &config.protocol_keys;
         Self {
             tcp: keys.lists("rtspTransports", "tcp"),
@@ -36,6 +42,7 @@ impl Settings {
             multicast_groups: keys.multicast("multicastIPRange"),
             multicast_rtp_port: keys.port("multicastRTPPort"),
             packet_bytes_max: config.udp_max_payload_size,
+            event_address: sockets.local_addr(PushReceiver::KEY),
         }
     }
 }

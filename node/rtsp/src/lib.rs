@@ -2,7 +2,7 @@
 //!
 //! Start with `server`, the state shared by all sessions. `session` runs one connection, and `request` handles its
 //! requests. `publish` receives media and `play` sends it. `api` lists sessions. `source` is the client that pulls
-//! cameras, and controls them over ONVIF. `forward` publishes to other servers with the same client. `tunnel` carries a session over HTTP or
+//! cameras, whose streams `weft_onvif` may find. `forward` publishes to other servers with the same client. `tunnel` carries a session over HTTP or
 //! WebSocket, `keying` exchanges its SRTP keys, and `srtp` holds them.
 
 mod api;

@@ -9,9 +9,10 @@ use weft_config::Config;
 use weft_config::protocols::rtsp::SECTION;
 use weft_config::section::ProtocolSection;
 use weft_media::egress::rtp::{PacketRetention, RtpEgresses};
+use weft_onvif::OnvifDevices;
 use weft_proto::rtsp::Ports;
 use weft_proto::rtsp::machine::ServerCapabilities;
-use weft_serve::camera::DiscoveredCamera;
+use weft_serve::camera::{DeviceReport, DiscoveredCamera};
 use weft_serve::forward::ForwardClient;
 use weft_serve::io::worker::Worker;
 use weft_serve::io::worker::udp::UdpPort;
@@ -44,6 +45,8 @@ pub struct RtspServer {
     pub(super) routers: RtspRouters,
     /// Multicast groups in use.
     pub(super) groups: MulticastGroups,
+    /// The devices behind `onvif://` sources.
+    devices: OnvifDevices,
 }
 
 /// The server on one worker.
@@ -68,11 +71,13 @@ impl ProtocolServer for RtspServer {
 
     type Settings = Settings;
 
-    fn prepare(config: &Config, _: &Sockets) -> Result<Settings, ServerError> {
-        Ok(Settings::of(config))
+    fn prepare(config: &Config, sockets: &Sockets) -> Result<Settings, ServerError> {
+        Ok(Settings::of(config, sockets))
     }
 
     fn new(services: Arc<Services>, settings: Settings) -> Result<Self, ServerError> {
+        let devices = OnvifDevices::default();
+        devices.receiver.set_address(settings.event_address);
         Ok(Self {
             services,
             settings: ArcSwap::from_pointee(settings),
@@ -82,10 +87,12 @@ impl ProtocolServer for RtspServer {
             tunnels: HttpTunnels::default(),
             routers: RtspRouters::default(),
             groups: MulticastGroups::default(),
+            devices,
         })
     }
 
     fn commit(&self, settings: Settings) {
+        self.devices.receiver.set_address(settings.event_address);
         self.settings.store(Arc::new(settings));
     }
 
@@ -99,6 +106,7 @@ impl ProtocolServer for RtspServer {
             });
             rtp.zip(rtcp).map(|(rtp, rtcp)| Rc::new(UdpPair { rtp, rtcp }))
         });
+        self.devices.receiver.listen(&mut listeners, &self.services);
         let local = Rc::new(LocalServer { server: self.clone(), worker, udp, secure_udp });
         for key in ["rtspAddress", "rtspsAddress"] {
             let local = local.clone();
@@ -121,11 +129,19 @@ impl ProtocolServer for RtspServer {
 
 impl ProtocolClient for RtspServer {
     fn pull<'a>(&'a self, pull: &'a PullContext) -> LocalBoxFuture<'a, SourceEnd> {
-        Box::pin(camera::pull(&self.services, pull))
+        Box::pin(camera::pull(&self.services, &self.devices, pull))
+    }
+
+    fn describe_device<'a>(&'a self, pull: &'a PullContext) -> Option<LocalBoxFuture<'a, DeviceReport>> {
+        if pull.config.is_onvif() { Some(Box::pin(self.devices.describe(pull))) } else { None }
+    }
+
+    fn channels(&self, pull: &PullContext) -> Vec<String> {
+        if pull.config.is_onvif() { self.devices.channels(pull) } else { Vec::new() }
     }
 
     fn discover(&self) -> Option<BoxFuture<'static, std::io::Result<Vec<DiscoveredCamera>>>> {
-        Some(Box::pin(camera::discovery::discover()))
+        Some(Box::pin(weft_onvif::discover()))
     }
 }
 

@@ -3,6 +3,8 @@
 //! A source that can control its camera [registers](Cameras::register) while it is connected. Any node can then
 //! [send](Cameras::send) it a command, which crosses the mesh as a query if another node owns the path.
 
+mod status;
+
 use std::collections::HashMap;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -15,6 +17,8 @@ use utoipa::ToSchema;
 use weft_cluster::Fabric;
 use weft_cluster::membership::Cluster;
 use weft_proto::id::PathName;
+
+pub use self::status::{CameraEventState, CameraEvents, DeviceReport, EventHistory, WorkingEvents};
 
 /// How long a camera has for a command, and how much longer another node has.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(8);
@@ -107,12 +111,23 @@ pub struct DiscoveredCamera {
     pub model: String,
 }
 
+/// Why a camera's path is recorded for a while.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ClipCause {
+    /// The camera has detected something.
+    Event,
+    /// Its events are down, so anything may be happening.
+    Fallback,
+}
+
 /// Records a clip of a path until this time has passed.
-type ClipRecorder = Box<dyn Fn(PathName, Duration) + Send + Sync>;
+type ClipRecorder = Box<dyn Fn(PathName, ClipCause, Duration) + Send + Sync>;
 
 /// The cameras that this node is connected to, and the way to those of other nodes.
 #[derive(Default)]
 pub struct Cameras {
+    /// The paths whose events have ever worked.
+    pub history: EventHistory,
     connected: Mutex<HashMap<PathName, mpsc::Sender<CameraRequest>>>,
     node: OnceLock<(Cluster, ClipRecorder)>,
 }
@@ -127,7 +142,7 @@ pub struct CameraInbox {
 
 impl Cameras {
     /// Connects to the other nodes and to the recorder. `record` is called on workers, and must not block.
-    pub fn start(&self, cluster: Cluster, record: impl Fn(PathName, Duration) + Send + Sync + 'static) {
+    pub fn start(&self, cluster: Cluster, record: impl Fn(PathName, ClipCause, Duration) + Send + Sync + 'static) {
         self.node.get_or_init(|| (cluster, Box::new(record)));
     }
 
@@ -137,8 +152,8 @@ impl Cameras {
     }
 
     /// Starts or extends a path's clip.
-    pub fn record_clip(&self, path: &PathName, length: Duration) {
-        self.node.get().inspect(|(_, record)| record(path.clone(), length));
+    pub fn record_clip(&self, path: &PathName, cause: ClipCause, length: Duration) {
+        self.node.get().inspect(|(_, record)| record(path.clone(), cause, length));
     }
 
     /// Takes over the commands for a path.

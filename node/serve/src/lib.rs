@@ -3,7 +3,7 @@
 //! Start with [`server`]: a protocol implements its `ProtocolServer`, and builds its sessions from the parts in
 //! [`session`]. [`view`] decides what a reader gets, [`http`] serves players, [`pull`] runs sources, [`forward`] sends
 //! streams to other servers, and [`ptz`] moves cameras. They rest on [`io`] (workers, sockets, logs), [`camera`], [`auth`],
-//! [`audit`] and [`hooks`], which on an edge use its [`uplink`].
+//! [`logins`], [`audit`] and [`hooks`], which on an edge use its [`uplink`].
 
 pub mod audit;
 pub mod auth;
@@ -13,6 +13,7 @@ pub mod hooks;
 pub mod http;
 pub mod io;
 pub mod limits;
+pub mod logins;
 pub mod ptz;
 pub mod pull;
 mod retry;

@@ -173,6 +173,7 @@ impl NodeApi {
             inbound_frames_in_error: path.inbound_units_in_error,
             trouble: self.failure(&path.name),
             record_state: self.recording.recorder(&path.name),
+            camera_events: self.sources.events(&path.name),
             node: path.node.clone(),
         }
     }
@@ -217,6 +218,7 @@ impl NodeApi {
             inbound_frames_in_error: 0,
             trouble: self.failure(name),
             record_state: self.recording.recorder(name),
+            camera_events: None,
             node: String::new(),
         }
     }

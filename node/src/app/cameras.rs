@@ -13,7 +13,7 @@ use weft_base::text::sanitize;
 use weft_cluster::membership::Cluster;
 use weft_proto::id::PathName;
 use weft_recording::archive::Archive;
-use weft_serve::camera::{Cameras, DiscoveredCamera};
+use weft_serve::camera::{Cameras, ClipCause, DiscoveredCamera};
 
 use super::sources::ProtocolClients;
 
@@ -40,14 +40,16 @@ pub(super) struct CameraFinder {
 /// Lets cameras start clips and take commands from other nodes. Call it on the control thread.
 pub(super) fn start(cameras: &Cameras, cluster: &Cluster, archive: Archive) {
     let control_thread = actix_rt::Arbiter::current();
-    cameras.start(cluster.clone(), move |path, length| {
+    cameras.start(cluster.clone(), move |path, cause, length| {
         let archive = archive.clone();
-        control_thread.spawn_fn(move || drop(actix_rt::spawn(record_clip(archive, path, length))));
+        control_thread.spawn_fn(move || drop(actix_rt::spawn(record_clip(archive, path, cause, length))));
     });
 }
 
-async fn record_clip(archive: Archive, path: PathName, length: Duration) {
-    if let Err(error) = archive.camera_event(&path, length).await {
+async fn record_clip(archive: Archive, path: PathName, cause: ClipCause, length: Duration) {
+    if cause == ClipCause::Fallback {
+        archive.record_fallback(&path, length);
+    } else if let Err(error) = archive.camera_event(&path, length).await {
         warn!(%path, "a camera's event is not recorded: {error}");
     }
 }

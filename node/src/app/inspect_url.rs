@@ -4,6 +4,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use futures_util::future::OptionFuture;
 use tokio_util::sync::CancellationToken;
 use weft_admin::api::SourceTrial;
 use weft_cluster::ownership::{ClaimFuture, OwnershipClient};
@@ -18,21 +19,38 @@ use weft_proto::id::{Epoch, PathName};
 use weft_proto::media::Kind;
 use weft_serve::audit::AuditTrail;
 use weft_serve::auth::AuthManager;
+use weft_serve::camera::DeviceReport;
 use weft_serve::hooks::Hooks;
 use weft_serve::http::{HealthProbes, PlaybackLink, PlayerLink};
 use weft_serve::pull::{PullContext, SourceRegistry};
+use weft_serve::server::ProtocolClient;
 use weft_serve::session::Services;
 use weft_serve::session::capacity::NodeCapacity;
 use weft_serve::session::token::TokenSigner;
 
 use super::servers::PROTOCOLS;
 
-/// Inspects the source that `config` has for `path`. The error says why it cannot be pulled.
-pub(crate) fn inspect_source(config: &Config, path: PathName, duration: Duration) -> Result<StreamReport, String> {
+/// Inspects the source that `config` has for `path`, and its device if it has one. The error says why it cannot be pulled.
+pub(crate) fn inspect_source(
+    config: &Config,
+    path: PathName,
+    duration: Duration,
+) -> (Option<DeviceReport>, Result<StreamReport, String>) {
+    let inspect = async |source: &LoneSource| {
+        let device = OptionFuture::from(source.client.describe_device(&source.pull)).await;
+        match device.as_ref().and_then(|device| device.error.clone()) {
+            Some(error) => (device, Err(error)),
+            None => (device, inspect_stream(source, duration).await),
+        }
+    };
+    with_source(config, path, inspect).unwrap_or_else(|error| (None, Err(error)))
+}
+
+async fn inspect_stream(source: &LoneSource, duration: Duration) -> Result<StreamReport, String> {
     let watch = async |services: &Services, path: &PathName| {
         inspect::watch(&services.fabric, &services.conversions, path.clone(), duration).await
     };
-    match pull_while(config, path, READY_TIMEOUTS, watch)? {
+    match pull_while(source, READY_TIMEOUTS, watch).await? {
         (report, None) => report.map_err(|error| error.to_string()),
         (report, Some(why)) => {
             report.ok().filter(|report| report.seconds > 0.0).map(|report| report.ended_early(&why)).ok_or(why)
@@ -59,22 +77,25 @@ pub(super) fn try_source(config: &Config, path: PathName) -> SourceTrial {
         }
         trial
     };
-    match pull_while(config, path, TRIAL_READY_TIMEOUTS, look) {
-        Ok((mut trial, ended)) => {
-            trial.error = ended.or(trial.error);
-            trial
-        }
-        Err(why) => SourceTrial::failed(why),
-    }
+    let run = async |source: &LoneSource| {
+        let pulled = pull_while(source, TRIAL_READY_TIMEOUTS, look).await;
+        let (mut trial, ended) = pulled.unwrap_or_else(|why| (SourceTrial::default(), Some(why)));
+        trial.error = ended.or(trial.error);
+        trial.channels = source.client.channels(&source.pull);
+        trial
+    };
+    with_source(config, path, run).unwrap_or_else(SourceTrial::failed)
 }
 
-/// Runs `work` once the source is ready. Also returns why the source has ended meanwhile, if it has.
-fn pull_while<T>(
-    config: &Config,
-    path: PathName,
-    read_timeouts: u32,
-    work: impl AsyncFnOnce(&Services, &PathName) -> T,
-) -> Result<(T, Option<String>), String> {
+/// A source with services of its own.
+struct LoneSource {
+    services: Arc<Services>,
+    client: Arc<dyn ProtocolClient>,
+    pull: PullContext,
+}
+
+/// Runs `work` on a new runtime. Blocks.
+fn with_source<T>(config: &Config, path: PathName, work: impl AsyncFnOnce(&LoneSource) -> T) -> Result<T, String> {
     const NO_CLIENT: &str = "this version has no client for such URLs";
     let Some(PathSource::Pulled(source)) = config.path(&path).map(|(_, path)| path.source.clone()) else {
         return Err(NO_CLIENT.into());
@@ -86,29 +107,38 @@ fn pull_while<T>(
         let (stop, fabric) = (CancellationToken::new(), services.fabric.clone());
         let (url, record) = (source.url.clone(), SourceRegistry::default().record(&path, &source.url));
         let pull = PullContext { path, url, config: *source, read_timeout: config.read_timeout, fabric, stop, record };
-        let mut pulling = client.pull(&pull);
-        let deadline = Instant::now() + config.read_timeout * read_timeouts;
-        while !pull.fabric.is_online_here(&pull.path) {
-            if let Ok(end) = tokio::time::timeout(POLL_INTERVAL, &mut pulling).await {
-                return Err(pull.record.fail(&end));
-            } else if Instant::now() > deadline {
-                return Err("timed out: the source sends no usable media".into());
-            }
-        }
-        let mut working = pin!(work(&services, &pull.path));
-        tokio::select! {
-            end = &mut pulling => {
-                pull.fabric.shut_down();
-                Ok((working.await, Some(pull.record.fail(&end))))
-            }
-            result = &mut working => {
-                // Cameras allow few sessions, and free one promptly only after a clean teardown.
-                pull.stop.cancel();
-                let _ = tokio::time::timeout(TEARDOWN_TIMEOUT, pulling).await;
-                Ok((result, None))
-            }
-        }
+        Ok(work(&LoneSource { services, client, pull }).await)
     })
+}
+
+/// Runs `work` once the source is ready. Also returns why the source has ended meanwhile, if it has.
+async fn pull_while<T>(
+    LoneSource { services, client, pull }: &LoneSource,
+    read_timeouts: u32,
+    work: impl AsyncFnOnce(&Services, &PathName) -> T,
+) -> Result<(T, Option<String>), String> {
+    let mut pulling = client.pull(pull);
+    let deadline = Instant::now() + pull.read_timeout * read_timeouts;
+    while !pull.fabric.is_online_here(&pull.path) {
+        if let Ok(end) = tokio::time::timeout(POLL_INTERVAL, &mut pulling).await {
+            return Err(pull.record.fail(&end));
+        } else if Instant::now() > deadline {
+            return Err("timed out: the source sends no usable media".into());
+        }
+    }
+    let mut working = pin!(work(services, &pull.path));
+    tokio::select! {
+        end = &mut pulling => {
+            pull.fabric.shut_down();
+            Ok((working.await, Some(pull.record.fail(&end))))
+        }
+        result = &mut working => {
+            // Cameras allow few sessions, and free one promptly only after a clean teardown.
+            pull.stop.cancel();
+            let _ = tokio::time::timeout(TEARDOWN_TIMEOUT, pulling).await;
+            Ok((result, None))
+        }
+    }
 }
 
 fn services(config: &Config) -> Arc<Services> {

@@ -3,6 +3,7 @@
 
 mod access;
 mod api;
+mod camera_news;
 mod cameras;
 pub(crate) mod certificates;
 mod cluster;

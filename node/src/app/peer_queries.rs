@@ -23,6 +23,7 @@ use weft_serve::camera::CameraQuery;
 use weft_serve::hooks::{Hooks, WebhookDelegation};
 use weft_serve::server::PeerResponder;
 
+use super::camera_news::CameraNewsQuery;
 use super::cameras::DiscoveryRequest;
 use super::cluster_api::label;
 use super::configuration::{FormationQuery, TrialRequest};
@@ -49,6 +50,7 @@ enum PeerQuery {
     Login(AuthDelegation),
     Webhook(WebhookDelegation),
     Camera(CameraQuery),
+    CameraNews(CameraNewsQuery),
     Discovery(DiscoveryRequest),
     Trial(TrialRequest),
     Formation(FormationQuery),
@@ -62,6 +64,7 @@ impl PeerQuery {
             |path| cluster.state().read().paths().get(&path).is_some_and(|it| it.owner_node() == Some(edge.node));
         let is_permitted = match &self {
             Self::Api(_) | Self::Console(_) => true,
+            Self::CameraNews(news) => news.paths().all(|path| edge.scope.contains(path)),
             Self::Hooks(request) => request.path().is_some_and(owns),
             Self::History(_) | Self::Auth(AuthPeerRequest::AuthCounters) => !edge.scope.is_empty(),
             Self::Login(_) | Self::Webhook(_) => !cluster.is_edge(),
@@ -159,6 +162,7 @@ pub(super) fn answer(
                 Some(edge) => query.and_then(|query| query.for_edge(&cluster, edge)),
                 None => query,
             };
+            let is_from_edge = edge.is_some();
             let scope = edge.map_or_else(|| PathScope::all().clone(), |edge| edge.scope);
             let answer = match query {
                 Some(PeerQuery::Login(request)) => {
@@ -213,6 +217,7 @@ pub(super) fn answer(
                     continue;
                 }
                 Some(PeerQuery::Audit(request)) => request.answer(&source.services.audit),
+                Some(PeerQuery::CameraNews(news)) => news.answer(&source.services, is_from_edge),
                 Some(PeerQuery::Acme(query)) => acme.answer(query),
                 Some(PeerQuery::Hooks(request)) => super::hooks::answer(&hooks, &request),
                 Some(PeerQuery::Auth(request)) => api::answer_auth(&auth, request),

@@ -105,6 +105,7 @@ impl Node {
         let playback = PlaybackHandler::new(services.clone(), recording.archive().clone());
         let playback = PlaybackServer::start(config, playback, playback_sockets);
         cameras::start(&services.cameras, &cluster, recording.archive().clone());
+        super::camera_news::start(&services, &cluster);
         services.playback.connect(PageServer::of(&playback));
         actix_rt::spawn(token_key::share(services.clone(), cluster.clone()));
         let servers = PROTOCOLS

@@ -5,8 +5,11 @@ use std::time::Duration;
 use clap::Args;
 use weft_base::exit::Exit;
 use weft_config::{Config, LoadSource, Override, OverrideValue};
-use weft_media::inspect::{ConversionReport, RenditionReport, SECONDS_DEFAULT, SECONDS_MAX, StreamReport, TrackReport};
+use weft_media::inspect::{
+    ConversionReport, Finding, RenditionReport, SECONDS_DEFAULT, SECONDS_MAX, StreamReport, TrackReport,
+};
 use weft_proto::id::PathName;
+use weft_serve::camera::DeviceReport;
 
 use super::client::{ApiClient, ApiClientError};
 use super::table::{bit_rate, wrapped};
@@ -24,8 +27,37 @@ pub(super) struct InspectArgs {
 }
 
 pub(super) fn run(args: &InspectArgs, api: &ApiClient, source: &LoadSource) -> Exit {
-    let report = if args.stream.contains("://") { of_url(args, source) } else { of_path(args, api) };
-    finish(report.map(|report| say(&if api.json { serde_json::json!(report).to_string() } else { describe(&report) })))
+    let inspected = if args.stream.contains("://") { of_url(args, source) } else { Ok((None, of_path(args, api))) };
+    finish(inspected.and_then(|(device, stream)| print(device.as_ref(), stream, api.json)))
+}
+
+/// The device behind a URL, if there is one, and the stream.
+type InspectedSource = (Option<DeviceReport>, Result<StreamReport, ApiClientError>);
+
+/// The device is described even if its stream fails, because a bug report needs that most.
+fn print(
+    device: Option<&DeviceReport>,
+    stream: Result<StreamReport, ApiClientError>,
+    is_json: bool,
+) -> Result<(), ApiClientError> {
+    if let Some(device) = device
+        && !is_json
+    {
+        let lines = device.facts.iter().map(|(label, text)| format!("{label:<9}{text}\n"));
+        say(&format!("weft     {}\n{}", env!("CARGO_PKG_VERSION"), lines.collect::<String>()));
+    }
+    let mut report = stream?;
+    report.findings.extend(device.and_then(|device| device.event_error.as_ref()).map(|error| Finding {
+        audience: "Clips and webhooks".into(),
+        problem: format!("the camera's events cannot be read: {error}"),
+        fix: "allow them in the camera, or set `onvifEventAddress` if it can only push them".into(),
+    }));
+    let mut json = serde_json::json!(report);
+    if let Some(device) = device {
+        json["device"] = serde_json::json!(device);
+    }
+    say(&if is_json { json.to_string() } else { describe(&report) });
+    Ok(())
 }
 
 fn of_path(args: &InspectArgs, api: &ApiClient) -> Result<StreamReport, ApiClientError> {
@@ -35,13 +67,14 @@ fn of_path(args: &InspectArgs, api: &ApiClient) -> Result<StreamReport, ApiClien
 }
 
 /// Inspects a URL directly. The configuration file is ignored; only `--set` applies.
-fn of_url(args: &InspectArgs, source: &LoadSource) -> Result<StreamReport, ApiClientError> {
+fn of_url(args: &InspectArgs, source: &LoadSource) -> Result<InspectedSource, ApiClientError> {
     let url =
         Override { flag: "URL".into(), change: OverrideValue::Set("paths.url.source".into(), args.stream.clone()) };
     let overrides = source.overrides.iter().cloned().chain([url]).collect();
     let loaded = Config::load(&LoadSource { overrides, ..LoadSource::default() });
     let config = loaded.map_err(|errors| ApiClientError::Wrong(errors.to_string()))?.config;
-    app::inspect_source(&config, path_name("url")?, Duration::from_secs(args.seconds)).map_err(ApiClientError::Refused)
+    let (device, stream) = app::inspect_source(&config, path_name("url")?, Duration::from_secs(args.seconds));
+    Ok((device, stream.map_err(ApiClientError::Refused)))
 }
 
 fn path_name(name: &str) -> Result<PathName, ApiClientError> {

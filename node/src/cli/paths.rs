@@ -27,10 +27,15 @@ pub(super) struct PathFilter {
 pub(super) fn run(filter: &PathFilter, api: &ApiClient) -> Result<(), ApiClientError> {
     let mut list = ItemList::fetch(api, "paths")?;
     let wanted = filter.state.as_deref().unwrap_or_default();
-    list.items.retain(|path| filter.common.matches(path, "name") && state(path).starts_with(wanted));
+    list.items.retain(|path| filter.common.matches(path, "name") && is_in_state(path, wanted));
     let details = if api.json { String::new() } else { details(&list.items, api) };
     list.print(api.json, |paths| render(paths) + &details);
     Ok(())
+}
+
+/// A camera whose events fail is both online and failing.
+fn is_in_state(path: &Value, wanted: &str) -> bool {
+    state(path).starts_with(wanted) || wanted == "failing" && path["cameraEvents"]["state"] == "failing"
 }
 
 /// Formats the recordings and the problems of the listed paths, and the problems that may affect any path.

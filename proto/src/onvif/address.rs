@@ -9,6 +9,8 @@ pub struct ReportedAddress {
     pub port: u16,
     /// The path and query. It begins with `/`.
     pub target: String,
+    /// The user and the password, as the URL spells them.
+    pub login: Option<(String, String)>,
 }
 
 impl ReportedAddress {
@@ -21,6 +23,10 @@ impl ReportedAddress {
         let (authority, target) = rest.split_at(rest.find(['/', '?']).unwrap_or(rest.len()));
         let port = authority.rsplit_once(':').and_then(|(_, port)| port.parse().ok()).filter(|port| *port != 0);
         let target = format!("/{}", target.strip_prefix('/').unwrap_or(target));
-        Some(Self { scheme, port: port.unwrap_or(default_port), target })
+        let login = authority.rsplit_once('@').map(|(login, _)| {
+            let (user, password) = login.split_once(':').unwrap_or((login, ""));
+            (user.to_owned(), password.to_owned())
+        });
+        Some(Self { scheme, port: port.unwrap_or(default_port), target, login })
     }
 }

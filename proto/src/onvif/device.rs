@@ -1,7 +1,7 @@
 //! The device service: the camera's time, and the addresses of its other services.
 
-use super::{ReportedAddress, SoapRequest, XmlElement, events, media, ptz};
-use crate::time::{CivilTime, WallClock};
+use super::{ReportedAddress, SoapRequest, XmlElement, events, media, ptz, shown};
+use crate::time::{CivilTime, WallClock, parse_iso8601};
 
 const NAMESPACE: &str = "http://www.onvif.org/ver10/device/wsdl";
 
@@ -37,6 +37,25 @@ pub fn read_time(response: &XmlElement) -> Option<WallClock> {
         CivilTime { year: year?, month: month?, day: day?, hour: hour?, minute: minute?, second: second?, micros: 0 }
             .as_utc()
     })
+}
+
+/// Reads an HTTP `Date` (RFC 9110 section 5.6.7), for a camera that does not answer [`get_time`].
+pub fn read_http_date(value: &str) -> Option<WallClock> {
+    const MONTHS: [&str; 12] = ["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"];
+    let words: Vec<&str> = value.split_whitespace().take(6).collect();
+    let [_, day, month, year, time, "GMT"] = words[..] else { return None };
+    let month = MONTHS.iter().position(|name| *name == month)? + 1;
+    parse_iso8601(&format!("{year}-{month:02}-{day:0>2}T{time}Z"))
+}
+
+/// Asks what the device is.
+pub fn get_information() -> SoapRequest {
+    SoapRequest::new(NAMESPACE, "GetDeviceInformation", "")
+}
+
+/// Reads the manufacturer, the model and the version of the firmware.
+pub fn read_information(response: &XmlElement) -> [String; 3] {
+    ["Manufacturer", "Model", "FirmwareVersion"].map(|name| shown(response.find_text(name).unwrap_or_default()))
 }
 
 /// Asks for the services.

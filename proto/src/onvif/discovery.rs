@@ -46,7 +46,8 @@ impl ProbeMatch {
     /// Reads a datagram. Computers and printers that answer every probe give `None`.
     pub fn read(datagram: &[u8], sender: IpAddr) -> Option<Self> {
         let response = read_response(datagram).ok()?;
-        let found = response.child("ProbeMatch")?;
+        // ipycam 1.3.0 leaves out the enclosing `ProbeMatches`.
+        let found = if response.name() == "ProbeMatch" { &response } else { response.child("ProbeMatch")? };
         let [types, scopes, urls] = ["Types", "Scopes", "XAddrs"].map(|name| found.find_text(name).unwrap_or_default());
         (types.contains("NetworkVideoTransmitter") || scopes.contains("onvif://")).then_some(())?;
         let own = format!("//{sender}");

@@ -6,6 +6,9 @@ use quick_xml::escape::escape;
 
 use super::{ReportedAddress, SoapRequest, XmlElement, shown};
 
+/// The most profiles that are read: four for each channel of a large recorder.
+const PROFILES_MAX: usize = 512;
+
 /// One of the two media services.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MediaVersion {
@@ -28,8 +31,9 @@ pub struct MediaProfile {
     pub has_ptz: bool,
     /// The tokens of its lens or channel, and of the configuration of that. Events name either.
     source_tokens: [String; 2],
-    is_jpeg: bool,
-    pixels: u64,
+    encoding: String,
+    width: u64,
+    height: u64,
 }
 
 impl MediaVersion {
@@ -61,7 +65,7 @@ impl MediaVersion {
 
 /// Reads the profiles of either service, in the camera's order.
 pub fn read_profiles(response: &XmlElement) -> Vec<MediaProfile> {
-    response.all("Profiles").filter_map(MediaProfile::read).collect()
+    response.all("Profiles").filter_map(MediaProfile::read).take(PROFILES_MAX).collect()
 }
 
 /// Reads the address of a stream.
@@ -69,20 +73,35 @@ pub fn read_stream(response: &XmlElement) -> Option<ReportedAddress> {
     ReportedAddress::parse(response.find_text("Uri")?).filter(|address| address.scheme.starts_with("rtsp"))
 }
 
-/// The profiles of one lens, best first. `main` is the token or name of the first; by default, it is the best profile of
+/// The profiles of one lens, best first. `main` is the token, name or position from 0 of the first; by default, it is the best profile of
 /// the first lens. Empty if there is no such profile.
 pub fn ranked<'a>(profiles: &'a [MediaProfile], main: Option<&str>) -> Vec<&'a MediaProfile> {
     let first = match main {
         Some(main) => {
-            profiles.iter().find(|it| it.token == main).or_else(|| profiles.iter().find(|it| it.name == main))
+            let by_name = || profiles.iter().find(|it| it.name == main);
+            let by_position = || profiles.get(main.parse::<usize>().ok()?);
+            profiles.iter().find(|it| it.token == main).or_else(by_name).or_else(by_position)
         }
         None => profiles.iter().find(|profile| profile.has_video).or(profiles.first()),
     };
     let Some(first) = first else { return Vec::new() };
     let mut ranked: Vec<_> =
         profiles.iter().filter(|it| *it == first || it.has_video && it.has_lens_of(first)).collect();
-    ranked.sort_by_key(|it| (main.is_none() || *it != first, it.is_jpeg, Reverse(it.pixels)));
+    ranked.sort_by_key(|it| (main.is_none() || *it != first, it.rank()));
     ranked
+}
+
+/// The best profile of each lens or channel, in the camera's order.
+pub fn channels(profiles: &[MediaProfile]) -> Vec<&MediaProfile> {
+    let mut best: Vec<&MediaProfile> = Vec::new();
+    for profile in profiles.iter().filter(|profile| profile.has_video) {
+        match best.iter_mut().find(|known| known.has_lens_of(profile)) {
+            Some(known) if profile.rank() < known.rank() => *known = profile,
+            Some(_) => {}
+            None => best.push(profile),
+        }
+    }
+    best
 }
 
 impl MediaProfile {
@@ -100,14 +119,29 @@ impl MediaProfile {
             has_ptz: part("PTZ").is_some(),
             source_tokens: source_tokens.map(|token| token.unwrap_or_default().to_owned()),
             has_video: encoder.is_some(),
-            is_jpeg: encoder.and_then(|encoder| encoder.find_text("Encoding")) == Some("JPEG"),
-            pixels: size("Width").zip(size("Height")).map_or(0, |(width, height)| width * height),
+            encoding: shown(encoder.and_then(|encoder| encoder.find_text("Encoding")).unwrap_or_default()),
+            width: size("Width").unwrap_or(0),
+            height: size("Height").unwrap_or(0),
         })
     }
 
-    /// Its token or name, for people.
+    /// Its token and name, for people. A recorder repeats the names on each channel.
     pub fn label(&self) -> String {
-        if self.name.is_empty() { shown(&self.token) } else { self.name.clone() }
+        let token = shown(&self.token);
+        if self.name.is_empty() || self.name == token { token } else { format!("{token} ({})", self.name) }
+    }
+
+    /// Its label, its video and its lens, for a bug report.
+    pub fn describe(&self) -> String {
+        let Self { encoding, width, height, .. } = self;
+        let video = if self.has_video { format!("{encoding} {width}x{height}") } else { "no video".to_owned() };
+        let ptz = if self.has_ptz { ", PTZ" } else { "" };
+        format!("{}: {}, source {}{ptz}", self.label(), video.trim(), shown(&self.source_tokens.join(" ")))
+    }
+
+    /// The lowest is the best.
+    fn rank(&self) -> (bool, Reverse<u64>) {
+        (self.encoding == "JPEG", Reverse(self.width * self.height))
     }
 
     /// The tokens that belong only to other lenses or channels of the same device.

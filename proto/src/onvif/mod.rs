@@ -2,7 +2,7 @@
 //!
 //! Each service has a module with functions that build a [`SoapRequest`] and others that read the [`XmlElement`] of its
 //! response: [`device`], [`media`], [`events`] and [`ptz`]. [`discovery`] finds cameras, and [`tracker`] turns their
-//! notifications into events with a start and an end.
+//! notifications into events with a start and an end, by what `meaning` reads in each.
 //!
 //! Cameras get namespaces wrong, so elements are found by their local names.
 
@@ -10,6 +10,7 @@ mod address;
 pub mod device;
 pub mod discovery;
 pub mod events;
+mod meaning;
 pub mod media;
 pub mod ptz;
 mod soap;

@@ -10,6 +10,7 @@ use super::xml::{XmlElement, XmlError, local};
 use crate::time::{CivilTime, WallClock};
 
 pub(super) const ENVELOPE: &str = "http://www.w3.org/2003/05/soap-envelope";
+pub(super) const ADDRESSING: &str = "http://www.w3.org/2005/08/addressing";
 
 /// The namespace of ONVIF's types.
 pub(super) const SCHEMA: &str = "http://www.onvif.org/ver10/schema";
@@ -22,6 +23,7 @@ pub struct SoapRequest {
     /// The name of the operation.
     pub operation: &'static str,
     pub(super) action: String,
+    /// The headers of WS-Addressing, which only the event service needs.
     pub(super) headers: String,
     body: String,
 }
@@ -74,9 +76,12 @@ impl SoapRequest {
         format!(r#"application/soap+xml; charset=utf-8; action="{}""#, self.action)
     }
 
-    /// The body of the HTTP request.
-    pub fn envelope(&self, token: Option<UsernameToken<'_>>) -> String {
-        let headers = token.map(UsernameToken::header).unwrap_or_default() + &self.headers;
+    /// The body of the HTTP request. `id` is a new UUID.
+    pub fn envelope(&self, token: Option<UsernameToken<'_>>, id: &str) -> String {
+        let mut headers = token.map(UsernameToken::header).unwrap_or_default() + &self.headers;
+        if !self.headers.is_empty() {
+            headers += &format!(r#"<a:MessageID xmlns:a="{ADDRESSING}">urn:uuid:{id}</a:MessageID>"#);
+        }
         let header = if headers.is_empty() { headers } else { format!("<s:Header>{headers}</s:Header>") };
         format!(
             r#"<?xml version="1.0" encoding="UTF-8"?><s:Envelope xmlns:s="{ENVELOPE}">{header}<s:Body>{}</s:Body></s:Envelope>"#,
@@ -135,11 +140,23 @@ impl SoapFault {
     /// Whether the login is refused.
     pub fn is_login(&self) -> bool {
         self.mentions(&["authoriz", "authentic", "security", "password", "messageexpired"])
+            || self.is_locked() && self.mentions(&["account", "login"])
+    }
+
+    /// Whether the camera says that it has locked the client out.
+    pub fn is_locked(&self) -> bool {
+        self.has_word(&["lock", "locked", "lockout", "blocked"])
     }
 
     /// Whether the camera blames the time of the login.
     pub fn is_clock(&self) -> bool {
-        self.is_login() && self.mentions(&["expired", "time", "clock", "created"])
+        let names_time = self.mentions(&["expired", "timestamp", "clock", "created"]) || self.has_word(&["time"]);
+        self.is_login() && !self.is_locked() && names_time
+    }
+
+    fn has_word(&self, words: &[&str]) -> bool {
+        let text = format!("{} {}", self.code, self.reason).to_ascii_lowercase();
+        text.split(|char: char| !char.is_ascii_alphabetic()).any(|word| words.contains(&word))
     }
 
     fn mentions(&self, words: &[&str]) -> bool {

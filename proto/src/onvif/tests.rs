@@ -2,18 +2,17 @@ use core::time::Duration;
 
 use super::device::CameraServices;
 use super::discovery::ProbeMatch;
-use super::events::{Notification, PullPoint};
+use super::events::EventSubscription;
 use super::ptz::PtzVelocity;
-use super::tracker::{EventPhase, EventTracker};
 use super::*;
-use crate::limits::{CAMERA_EVENTS_MAX, XML_BYTES_MAX, XML_DEPTH_MAX, XML_NODES_MAX};
-use crate::time::{Now, parse_iso8601};
+use crate::limits::{XML_BYTES_MAX, XML_DEPTH_MAX, XML_NODES_MAX};
+use crate::time::parse_iso8601;
 
 fn envelope(body: &str) -> String {
     format!("<e:Envelope xmlns:dom='urn:dom'><e:Header/><e:Body>{body}</e:Body></e:Envelope>")
 }
 
-fn response(content: &str) -> XmlElement {
+pub(super) fn response(content: &str) -> XmlElement {
     read_response(envelope(&format!("<x:Response>{content}</x:Response>")).as_bytes()).unwrap()
 }
 
@@ -76,7 +75,7 @@ fn password_is_sent_as_digest() {
     let nonce = base64::engine::general_purpose::STANDARD.decode("LKqI6G/AikKCQrN0zqZFlg==").unwrap();
     let created = parse_iso8601("2010-09-16T07:50:45Z").unwrap();
     let token = UsernameToken { user: "a<b", password: "userpassword", nonce: nonce.try_into().unwrap(), created };
-    let sent = XmlElement::parse(device::get_services().envelope(Some(token)).as_bytes()).unwrap();
+    let sent = XmlElement::parse(device::get_services().envelope(Some(token), "").as_bytes()).unwrap();
     assert_eq!(sent.find_text("Password"), Some("tuOSpGlFlIXsozq4HFNeeGeFLEI="));
     assert_eq!(sent.find_text("Username"), Some("a<b"));
 }
@@ -91,6 +90,8 @@ fn faults_tell_login_from_clock() {
     assert_eq!(fault(&code("NotAuthorized")), ("NotAuthorized".into(), true, false));
     assert_eq!(fault(&code("ActionNotSupported")), ("ActionNotSupported".into(), false, false));
     assert_eq!(fault("<faultcode>wsse:MessageExpired</faultcode>"), ("MessageExpired".into(), true, true));
+    let locked = code("NotAuthorized") + "<Text>Device locked: wrong password too many times. Wait some time.</Text>";
+    assert_eq!(fault(&locked), ("NotAuthorized".into(), true, false));
     assert_eq!(read_response(b"<html><Body/></html>"), Err(SoapError::NotSoap));
 }
 
@@ -139,6 +140,11 @@ fn profiles_are_ranked_within_their_lens() {
     assert_eq!(ranked(None), ["main", "sub", "still"]);
     assert_eq!(ranked(Some("sub stream")), ["sub", "main", "still"]);
     assert_eq!(ranked(Some("next")), ["next"]);
+    assert_eq!(ranked(Some("4")), ["next"], "a number is a position");
+    assert_eq!(
+        Vec::from_iter(media::channels(&profiles).iter().map(|it| it.label())),
+        ["main (main stream)", "next (next stream)"]
+    );
     assert!(ranked(Some("absent")).is_empty());
     assert_eq!(profiles[1].foreign_tokens(&profiles), ["b", "config-b"]);
 }
@@ -158,96 +164,21 @@ fn subscription_is_renewed_at_four_fifths() {
         "",
     ];
     assert_eq!(ends.map(delay), [480, 48, 8, 480, 480, 480]);
-    assert!(events::subscribe().envelope(None).contains("InitialTerminationTime>PT600S<"));
+    assert!(events::subscribe("").envelope(None, "").contains("InitialTerminationTime>PT600S<"));
 }
 
 #[test]
 fn reference_parameters_are_sent_back() {
     let reference = "<SubscriptionReference><Address>http://a/events?id=1&amp;b</Address>\
                      <ReferenceParameters><dom:SubscriptionId>7</dom:SubscriptionId></ReferenceParameters></SubscriptionReference>";
-    let sent = PullPoint::read(&response(reference)).unwrap().pull(Duration::from_secs(8)).envelope(None);
+    let sent = EventSubscription::read(&response(reference)).unwrap().pull(Duration::from_secs(8)).envelope(None, "");
     let sent = XmlElement::parse(sent.as_bytes()).unwrap();
     let id = sent.find("SubscriptionId").unwrap();
+    assert_eq!(id.attribute("IsReferenceParameter"), Some("true"));
     assert_eq!(
         (id.text(), id.namespace(&[]), sent.find_text("To")),
         ("7", Some("urn:dom"), Some("http://a/events?id=1&b"))
     );
-}
-
-fn notification(topic: &str, operation: &str, (name, value): (&str, &str)) -> Notification {
-    let message = format!(
-        "<NotificationMessage><Topic>{topic}</Topic><Message><tt:Message PropertyOperation='{operation}'>\
-         <Source><SimpleItem Name='VideoSourceToken' Value='a'/></Source><Data><SimpleItem Name='{name}' Value='{value}'/></Data>\
-         </tt:Message></Message></NotificationMessage>"
-    );
-    events::read_notifications(&response(&message)).remove(0)
-}
-
-fn tracker() -> EventTracker {
-    let kinds = "motion person vehicle animal doorbell sound tamper input rule";
-    EventTracker::new(kinds.split(' ').map(str::to_owned).collect(), Vec::new())
-}
-
-const fn at(seconds: u64) -> Now {
-    Now::from_micros(seconds * 1_000_000)
-}
-
-#[test]
-fn topics_have_their_kind_whatever_the_prefix() {
-    for (topic, item, kind) in [
-        ("tns1:VideoSource/MotionAlarm", ("State", "true"), Some("motion")),
-        ("ns7:RuleEngine/CellMotionDetector/Motion", ("IsMotion", "1"), Some("motion")),
-        ("RuleEngine/MotionRegionDetector/Motion//.", ("State", "True"), Some("motion")),
-        ("tns1:VideoAnalytics/tnssamsung:MotionDetection", ("Motion", "1"), Some("motion")),
-        ("tns1:RuleEngine/CellMotionDetector/People", ("IsPeople", "true"), Some("person")),
-        ("tns1:RuleEngine/TPSmartEventDetector/TPSmartEvent", ("IsVehicle", "true"), Some("vehicle")),
-        ("tns1:RuleEngine/MyRuleDetector/Visitor", ("State", "true"), Some("doorbell")),
-        ("tns1:Device/Trigger/DigitalInput", ("LogicalState", "active"), Some("input")),
-        ("tns1:RuleEngine/FieldDetector/ObjectsInside", ("IsInside", "true"), Some("rule")),
-        ("tns1:Monitoring/ProcessorUsage", ("Value", "1"), None),
-        ("tns1:Media/ConfigurationChanged/MotionConfiguration", ("State", "true"), None),
-    ] {
-        let change = tracker().push(notification(topic, "Changed", item), at(0));
-        assert_eq!(change.map(|it| (it.kind, it.phase)), kind.map(|kind| (kind, EventPhase::Start)), "{topic}");
-    }
-}
-
-#[test]
-fn lost_end_of_motion_times_out() {
-    let (mut tracker, motion) =
-        (tracker(), |state| notification("tns1:VideoSource/MotionAlarm", "Changed", ("State", state)));
-    let phase =
-        |tracker: &mut EventTracker, state, seconds| tracker.push(motion(state), at(seconds)).map(|it| it.phase);
-    assert_eq!([0, 20].map(|seconds| phase(&mut tracker, "true", seconds)), [Some(EventPhase::Start), None]);
-    assert_eq!([49, 50].map(|seconds| tracker.expire(at(seconds)).len()), [0, 1]);
-    assert!(!tracker.is_running());
-    // A camera that reports ends gets longer.
-    assert_eq!(
-        ["true", "false", "false"].map(|state| phase(&mut tracker, state, 60)),
-        [Some(EventPhase::Start), Some(EventPhase::End), None]
-    );
-    phase(&mut tracker, "true", 100);
-    assert_eq!([399, 400].map(|seconds| tracker.expire(at(seconds)).len()), [0, 1]);
-}
-
-#[test]
-fn initial_state_starts_only_motion() {
-    let starts = |topic, item| tracker().push(notification(topic, "Initialized", item), at(0)).is_some();
-    assert!(starts("VideoSource/MotionAlarm", ("State", "true")));
-    assert!(!starts("Device/Trigger/DigitalInput", ("LogicalState", "true")));
-    assert!(!starts("RuleEngine/LineDetector/Crossed", ("ObjectId", "1")));
-}
-
-#[test]
-fn events_are_bounded_and_those_of_other_lenses_ignored() {
-    let crossed = || notification("RuleEngine/LineDetector/Crossed", "Changed", ("ObjectId", "0"));
-    let mut tracker = tracker();
-    assert_eq!([0, 0, 1].map(|seconds| tracker.push(crossed(), at(seconds)).is_some()), [true, false, true]);
-    for rule in 0..1000 {
-        tracker.push(notification(&format!("RuleEngine/{rule}"), "Changed", ("State", "true")), at(2));
-    }
-    assert_eq!(tracker.end_all().len(), CAMERA_EVENTS_MAX);
-    assert_eq!(EventTracker::new(vec!["rule".into()], vec!["a".into()]).push(crossed(), at(0)), None);
 }
 
 #[test]
@@ -272,4 +203,25 @@ fn probe_match_prefers_the_address_of_its_sender() {
         read("tds:Device", "onvif://www.onvif.org/name/Front%20door%0A onvif://www.onvif.org/hardware/C1").unwrap();
     assert_eq!((found.address.port, found.name.as_str(), found.model.as_str()), (8000, "Front door", "C1"));
     assert_eq!(read("wsdp:Device pub:Computer", ""), None);
+}
+
+#[test]
+fn probe_match_needs_no_list_around_it() {
+    let found = envelope("<ProbeMatch><Scopes>onvif://a</Scopes><XAddrs>http://a/b</XAddrs></ProbeMatch>");
+    assert!(ProbeMatch::read(found.as_bytes(), [10, 0, 0, 7].into()).is_some());
+}
+
+#[test]
+fn subscribing_uses_ws_addressing() {
+    for request in [events::subscribe("http://a/e"), events::subscribe_pushed("http://a/e", "http://b/")] {
+        let sent = XmlElement::parse(request.envelope(None, "7").as_bytes()).unwrap();
+        assert_eq!(["To", "MessageID"].map(|name| sent.find_text(name)), [Some("http://a/e"), Some("urn:uuid:7")]);
+        assert!(sent.find_text("Action").unwrap().ends_with(&format!("/{}Request", request.operation)));
+    }
+}
+
+#[test]
+fn http_date_tells_the_time() {
+    assert_eq!(device::read_http_date("Sun, 6 Nov 1994 08:49:37 GMT"), parse_iso8601("1994-11-06T08:49:37Z"));
+    assert_eq!(device::read_http_date("Sun Nov 6 08:49:37 1994"), None);
 }

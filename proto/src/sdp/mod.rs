@@ -21,6 +21,8 @@ use crate::media::{Kind, Track};
 pub struct SessionDescription {
     /// The session's name (`s=`), may be empty.
     pub title: String,
+    /// The program that has written the description (`a=tool`).
+    pub tool: Option<String>,
     /// The aggregate control URI (`a=control` of the session, RFC 2326 appendix C.1.1), often `*`.
     pub control: Option<String>,
     /// The media sections in order; one to [`crate::limits::TRACKS_MAX`].
@@ -60,6 +62,8 @@ pub struct MediaDescription {
     pub payload_type: u8,
     /// All payload types that the section lists.
     pub formats: Vec<u8>,
+    /// For a back channel, the payload types that the client may choose from, with their tracks.
+    pub choices: Vec<(u8, Track)>,
     /// How AAC access units are packed; meaningless for other codecs.
     pub au_headers: AuHeaderLengths,
     /// The control URI of the track (`a=control`), absolute or relative.

@@ -5,6 +5,7 @@ use sdp_types::{Attribute, Media};
 use super::media::MediaFormat;
 use super::repair::repair;
 use super::{Direction, MediaDescription, SessionDescription, names};
+use crate::media::Track;
 
 /// The reason a description is rejected.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -36,7 +37,8 @@ pub fn parse(sdp: &[u8]) -> Result<SessionDescription, SdpError> {
         .map(|media| section(media, address, session_direction, mikey(&parsed.attributes)))
         .collect();
     let title = if parsed.session_name == "-" { String::new() } else { parsed.session_name };
-    Ok(SessionDescription { title, control: value(&parsed.attributes, "control").map(str::to_owned), media })
+    let tool = value(&parsed.attributes, "tool").map(str::to_owned);
+    Ok(SessionDescription { title, tool, control: value(&parsed.attributes, "control").map(str::to_owned), media })
 }
 
 fn section(
@@ -48,18 +50,25 @@ fn section(
     let format = choose(media);
     let (track, au_headers) = format.track();
     let address = media.connections.first().map(|connection| connection.connection_address.as_str());
+    let direction = direction(&media.attributes).unwrap_or(session_direction);
     MediaDescription {
         track,
         payload_type: format.payload_type,
         formats: media.fmt.split_ascii_whitespace().filter_map(payload_type).collect(),
+        choices: if direction == Direction::SendOnly { choices(media) } else { Vec::new() },
         au_headers,
         control: value(&media.attributes, "control").map(str::to_owned),
-        direction: direction(&media.attributes).unwrap_or(session_direction),
+        direction,
         port: media.port,
         address: address.or(session_address).map(str::to_owned),
         is_secure: media.proto.contains("SAVP"),
         mikey: mikey(&media.attributes).or(session_mikey).map(str::to_owned),
     }
+}
+
+fn choices(media: &Media) -> Vec<(u8, Track)> {
+    let numbers = media.fmt.split_ascii_whitespace().filter_map(payload_type).take(CHOICES_MAX);
+    numbers.map(|number| (number, format(media, number).track().0)).collect()
 }
 
 fn mikey(attributes: &[Attribute]) -> Option<&str> {
@@ -121,6 +130,9 @@ fn direction(attributes: &[Attribute]) -> Option<Direction> {
         _ => None,
     })
 }
+
+/// The most formats of a back channel that are read. Doorbells list about ten.
+const CHOICES_MAX: usize = 32;
 
 /// RFC 3551 section 6.
 const FIRST_DYNAMIC: u8 = 96;

@@ -31,6 +31,9 @@ pub struct SourceTrial {
     image: Option<String>,
     /// Why there are no tracks, or no image of the video.
     pub error: Option<String>,
+    /// For an ONVIF device, the value of `?profile=` for each of its channels.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub channels: Vec<String>,
 }
 
 impl SourceTrial {

@@ -10,6 +10,7 @@ use serde::{Serialize, Serializer};
 use utoipa::ToSchema;
 use weft_base::clock::rfc3339;
 use weft_recording::status::RecorderStatus;
+use weft_serve::camera::CameraEvents;
 
 /// A wall-clock time, serialized as RFC 3339.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ToSchema)]
@@ -179,6 +180,8 @@ pub struct PathInfo {
     pub trouble: Option<(String, Timestamp)>,
     /// Whether it is being recorded, if it should be.
     pub record_state: Option<RecorderStatus>,
+    /// Whether its camera's events arrive, if it follows them.
+    pub camera_events: Option<CameraEvents>,
     /// The name of the node that owns it.
     pub node: String,
 }
@@ -227,6 +230,8 @@ pub(super) struct PathBody<'a> {
     source_error_time: Option<Timestamp>,
     #[serde(skip_serializing_if = "Option::is_none")]
     record_state: Option<&'a RecorderStatus>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    camera_events: Option<&'a CameraEvents>,
 }
 
 #[expect(clippy::trivially_copy_pass_by_ref, reason = "serde passes a reference")]
@@ -267,6 +272,7 @@ impl Serialize for PathInfo {
             source_error: self.trouble.as_ref().map(|(reason, _)| reason.as_str()),
             source_error_time: self.trouble.as_ref().map(|(_, since)| *since),
             record_state: self.record_state.as_ref(),
+            camera_events: self.camera_events.as_ref(),
         }
         .serialize(serializer)
     }

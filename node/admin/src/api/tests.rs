@@ -62,6 +62,7 @@ fn a_path() -> PathInfo {
         inbound_frames_in_error: 3,
         trouble: None,
         record_state: None,
+        camera_events: None,
         node: "a".into(),
     }
 }

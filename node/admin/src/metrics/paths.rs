@@ -40,6 +40,9 @@ pub(super) async fn write(page: &mut MetricsPage, sources: &MetricSources, filte
         let failing = sources.pulled.failing();
         page.gauge("weft_source_failing", "1 for each source that this node tries to pull and cannot.")
             .by("name", failing.iter().map(|name| (name.as_str(), 1)));
+        let events = sources.pulled.all_events();
+        page.gauge("weft_camera_events_failing", "For each path that follows its camera's events, 1 if they are down.")
+            .by("name", events.iter().map(|(name, events)| (name.as_str(), u64::from(events.state.is_down()))));
         let config = sources.services.config.load();
         let entries = unplaceable(&config, &sources.cluster.state().read(), None).len();
         page.gauge("weft_paths_unplaceable", "Entries of paths whose sourceZone and sourceNodes match no member.")

@@ -1,7 +1,7 @@
 //! The keys of the RTSP server, and their rules.
 
 use super::rtsp_source;
-use crate::keys::Kind::{self, Address, Bool, Choices, MulticastRange, Port, Text, Texts};
+use crate::keys::Kind::{self, Address, Bool, Choices, MulticastRange, OptionalAddress, Port, Text, Texts};
 use crate::keys::{Key, key};
 use crate::section::{
     CertificateFiles, Declaration, ProtocolSection, ProxyHeader, TrustedProxies, ViewerUrl, Violation,
@@ -51,6 +51,8 @@ static KEYS: &[Key] = &[
         .served(),
     key("rtspTrustedProxies", Texts, "[]", "Proxies trusted to report the client's address (PROXY protocol).").served(),
     ProxyHeader::key("rtspProxyHeader"),
+    key("onvifEventAddress", OptionalAddress, "", "Listen address for ONVIF cameras that can only push their events.")
+        .since("0.4.0"),
 ];
 
 fn declare(keys: &KeySet) -> Declaration {
@@ -65,6 +67,7 @@ fn declare(keys: &KeySet) -> Declaration {
         Listener::udp(keys, "rtcpAddress", "RTCP").filter(|_| has_udp),
         secure("srtpAddress", "SRTP"),
         secure("srtcpAddress", "SRTCP"),
+        Listener::tcp(keys, "onvifEventAddress", "ONVIF events"),
     ];
     Declaration {
         listeners: listeners.into_iter().flatten().collect(),

@@ -46,6 +46,14 @@ pub(super) static KEYS: &[Key] = &[
     )
     .shared()
     .since("0.3.0"),
+    key(
+        "onvifRecordFallback",
+        Bool,
+        "yes",
+        "Record a path with `recordPreRoll` all the time while its camera's events, which once worked, are down.",
+    )
+    .shared()
+    .since("0.4.0"),
 ];
 
 /// How one source is pulled.

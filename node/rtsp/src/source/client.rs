@@ -12,12 +12,14 @@ use weft_proto::rtp::mikey::MasterKey;
 use weft_proto::rtsp::machine::{ClientEvent, ClientMachine};
 use weft_proto::rtsp::{Channels, MessageReader, Method, Request, Response, RtspMessage, StatusCode};
 use weft_proto::sdp::{MediaDescription, SessionDescription};
+use weft_serve::logins::LoginUse;
 use weft_serve::pull::http::AGENT;
 use weft_serve::pull::{PullContext, SourceEnd, login};
 
 use super::super::srtp::SrtpTracks;
 use super::ingest::{self, InboundPacket, SessionTracks};
 use super::link::ServerLink;
+use super::login::ConnectionLogin;
 use super::play::PlaySession;
 use super::udp::UdpReceiver;
 use super::{AttemptError, AttemptResult, RtpTransport, setup};
@@ -36,8 +38,7 @@ pub(super) const NO_CONNECTION: &str = "no connection";
 
 /// Pulls the source until it ends.
 pub(super) async fn pull(pull: &PullContext, url: &Url, rtp_transport: RtpTransport) -> AttemptResult {
-    let link = pull.step(NO_CONNECTION, ServerLink::open(pull, url)).await?;
-    let mut client = Client::new(url, link);
+    let mut client = Client::connect(pull, url, LoginUse::Stream).await?;
     client.query_options(pull).await?;
     let describe = client.machine.describe();
     let answer = pull.step("no answer to DESCRIBE", client.ask(describe)).await?;
@@ -91,6 +92,7 @@ pub(crate) struct Client {
     pub(super) keeps_alive_by_parameter: bool,
     url: String,
     has_login: bool,
+    login: ConnectionLogin,
     reader: MessageReader,
 }
 
@@ -107,8 +109,23 @@ impl Client {
             keeps_alive_by_parameter: false,
             url: url.to_string(),
             has_login: login(url).is_some(),
+            login: ConnectionLogin::default(),
             reader: MessageReader::new().skipping_junk(),
         }
+    }
+
+    /// Connects to the server of a source, whose logins have a budget.
+    pub(super) async fn connect(pull: &PullContext, url: &Url, purpose: LoginUse) -> Result<Self, SourceEnd> {
+        let mut login = ConnectionLogin::new(pull, url, purpose)?;
+        let link = pull.step(NO_CONNECTION, ServerLink::open(pull, url, &mut login)).await?;
+        Ok(Self { login, ..Self::new(url, link) })
+    }
+
+    /// Describes an error response, and counts it if it refuses the login.
+    pub(super) fn refused(&mut self, method: &Method, response: &Response) -> AttemptError {
+        let moved = ClientMachine::moved(&self.url, response);
+        let failed = AttemptError::refused(method.name(), response, moved, self.has_login);
+        AttemptError { end: self.login.failed(failed.status, failed.end), ..failed }
     }
 
     /// Queries the server's methods. Some servers do not support OPTIONS.
@@ -126,7 +143,7 @@ impl Client {
                 Ok(())
             }
             // Some cameras lock the account after repeated wrong passwords.
-            Err(failed) if failed.status == Some(StatusCode::UNAUTHORIZED) && self.has_login => Err(failed),
+            Err(failed) if matches!(failed.end, SourceEnd::Login(_)) => Err(failed),
             Err(failed) if failed.status.is_some() && failed.moved.is_none() => {
                 debug!(path = %pull.path, "{}", failed.end);
                 Ok(())
@@ -162,9 +179,17 @@ impl Client {
         self.link.send(bytes);
     }
 
+    async fn send_permitted(&mut self, request: &Request) -> Result<(), SourceEnd> {
+        if request.headers.get("Authorization").is_some() {
+            self.login.before_sending().await?;
+        }
+        self.send(request);
+        Ok(())
+    }
+
     /// Sends a request, authenticating if challenged. Any unsuccessful status is an error.
     pub(crate) async fn ask(&mut self, request: Request) -> Result<Response, AttemptError> {
-        self.send(&request);
+        self.send_permitted(&request).await?;
         loop {
             while let Some(incoming) = self.next()? {
                 match incoming {
@@ -174,12 +199,14 @@ impl Client {
                     }
                     RtspMessage::Request(request) => self.answer(&request),
                     RtspMessage::Response(response) => match self.machine.response(response) {
-                        ClientEvent::Retry(again) => self.send(&again),
+                        ClientEvent::Retry(again) => self.send_permitted(&again).await?,
                         ClientEvent::Stray => {}
-                        ClientEvent::Done(_, response) if response.status.is_success() => return Ok(response),
+                        ClientEvent::Done(_, response) if response.status.is_success() => {
+                            self.login.succeeded();
+                            return Ok(response);
+                        }
                         ClientEvent::Done(method, response) => {
-                            let moved = ClientMachine::moved(&self.url, &response);
-                            return Err(AttemptError::refused(method.name(), &response, moved, self.has_login));
+                            return Err(self.refused(&method, &response));
                         }
                     },
                 }

@@ -10,9 +10,9 @@ use tokio::io::AsyncWrite;
 use tokio::net::TcpStream;
 use url::{Position, Url};
 use uuid::Uuid;
-use weft_proto::rtsp::Method;
 use weft_proto::rtsp::auth::Challenge;
 use weft_proto::rtsp::tunnel::{HttpHead, TunnelError, TunnelRequest, encode_post};
+use weft_proto::rtsp::{Method, StatusCode};
 use weft_proto::websocket::{FrameKind, WebSocketControl, WebSocketDecoder, masked_frame};
 use weft_serve::io::worker::tcp::{MaybeTlsStream, WriteQueue};
 use weft_serve::limits::PUBLISHER_CHUNK_BYTES;
@@ -20,6 +20,7 @@ use weft_serve::pull::http::AGENT;
 use weft_serve::pull::{Dialer, PullContext, SourceEnd, login};
 
 use super::super::session::random_u32;
+use super::login::ConnectionLogin;
 
 /// The tunnel that a source's scheme names.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -57,12 +58,12 @@ impl TunnelKind {
 
 impl ServerLink {
     /// Connects, and opens the source's tunnel if it has one.
-    pub(super) async fn open(pull: &PullContext, url: &Url) -> Result<Self, SourceEnd> {
+    pub(super) async fn open(pull: &PullContext, url: &Url, budget: &mut ConnectionLogin) -> Result<Self, SourceEnd> {
         match TunnelKind::of(pull) {
             None => Self::connect(pull.dialer(), url).await,
             Some(TunnelKind::WebSocket) => {
                 let (mut link, _) =
-                    Self::tunnel(pull, url, &TunnelRequest::websocket(Uuid::new_v4().into_bytes())).await?;
+                    Self::tunnel(pull, url, budget, &TunnelRequest::websocket(Uuid::new_v4().into_bytes())).await?;
                 link.websocket = Some(WebSocketDecoder::default());
                 link.write_queue
                     .set_framing(|message, queue| queue.push_back(client_frame(FrameKind::Binary, &message)));
@@ -70,7 +71,8 @@ impl ServerLink {
             }
             Some(TunnelKind::Http) => {
                 let cookie = Uuid::new_v4().simple().to_string();
-                let (mut link, challenge) = Self::tunnel(pull, url, &TunnelRequest::Get(cookie.clone())).await?;
+                let (mut link, challenge) =
+                    Self::tunnel(pull, url, budget, &TunnelRequest::Get(cookie.clone())).await?;
                 link.post = Some(Self::connect(pull.dialer(), url).await?.socket);
                 link.send(http_request(url, &TunnelRequest::Post(cookie), challenge.as_ref().map(|it| (it, 2))));
                 link.write_queue.set_framing(|message, queue| queue.push_back(encode_post(&message).into()));
@@ -128,6 +130,7 @@ impl ServerLink {
     async fn tunnel(
         pull: &PullContext,
         url: &Url,
+        budget: &mut ConnectionLogin,
         request: &TunnelRequest,
     ) -> Result<(Self, Option<Challenge>), SourceEnd> {
         let mut challenge = None;
@@ -146,8 +149,10 @@ impl ServerLink {
             let may_retry = head.status() == Some(401) && challenge.is_none() && login(url).is_some();
             challenge = Challenge::choose(head.headers.get_all("WWW-Authenticate")).filter(|_| may_retry);
             if challenge.is_none() {
-                return Err(SourceEnd::Server(format!("the server refused the tunnel: {:.80}", head.line)));
+                let end = SourceEnd::Server(format!("the server refused the tunnel: {:.80}", head.line));
+                return Err(budget.failed(head.status().and_then(StatusCode::new), end));
             }
+            budget.before_sending().await?;
         }
     }
 

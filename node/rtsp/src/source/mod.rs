@@ -4,13 +4,14 @@
 //! [`retina_session`] uses the crate `retina`, which tolerates
 //! other camera bugs but supports only plain TCP. `rtspClient` selects one; by default retina is tried after a protocol error,
 //! and the source remembers what worked. Both pass packets to [`ingest`], which treats them like a publisher's.
-//! [`camera`] wraps them with ONVIF and talk.
+//! [`camera`] wraps them with ONVIF and talk, and [`login`] keeps a wrong password from locking this node out.
 
 pub(super) mod camera;
 pub(super) mod client;
 pub(super) mod error;
 mod ingest;
 pub(super) mod link;
+mod login;
 mod multicast;
 mod play;
 mod retina_session;

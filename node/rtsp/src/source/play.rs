@@ -4,7 +4,7 @@ use bytes::Bytes;
 use tokio::net::TcpStream;
 use tokio::time::Instant;
 use weft_proto::rtsp::machine::ClientEvent;
-use weft_proto::rtsp::{Method, RtspMessage, write_interleaved_header};
+use weft_proto::rtsp::{Method, RtspMessage, StatusCode, write_interleaved_header};
 use weft_serve::pull::SourceEnd;
 
 use super::client::Client;
@@ -35,6 +35,11 @@ impl PlaySession {
                     ClientEvent::Done(Method::GetParameter, response) if !response.status.is_success() => {
                         // The server advertises the method but does not support it.
                         self.client.keeps_alive_by_parameter = false;
+                    }
+                    ClientEvent::Done(method, response) if response.status == StatusCode::UNAUTHORIZED => {
+                        // The password has been changed, and further keep-alives with it would lock this node out.
+                        self.client.refused(&method, &response);
+                        self.client.machine.forget_login();
                     }
                     ClientEvent::Stray | ClientEvent::Done(..) => {}
                 },

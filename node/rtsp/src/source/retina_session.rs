@@ -11,11 +11,13 @@ use retina::client::{
 };
 use url::Url;
 use weft_proto::rtsp::{Response, StatusCode};
+use weft_serve::logins::LoginUse;
 use weft_serve::pull::http::AGENT;
 use weft_serve::pull::{PullContext, SourceEnd, login};
 
 use super::client::described;
 use super::ingest::{self, InboundPacket, PacketSource, SessionTracks};
+use super::login::ConnectionLogin;
 use super::{AttemptError, AttemptResult};
 
 /// The maximum packets per batch. A keyframe at 8 Mbit/s and 25 fps has about 200.
@@ -23,13 +25,19 @@ const BATCH_MAX: usize = 256;
 
 /// Pulls the source until it ends.
 pub(super) async fn pull(pull: &PullContext, url: &Url) -> AttemptResult {
+    // retina answers challenges by itself.
+    let mut budget = ConnectionLogin::new(pull, url, LoginUse::Stream)?;
+    pull.step("no answer to an earlier login", budget.before_sending()).await?;
     let (url, credentials) = split_credentials(url);
     let has_login = credentials.is_some();
     let server = weft_serve::pull::host_and_port(url.as_str());
     let failed = |method: &str, error: &retina::Error| attempt_error(method, error, has_login);
     let options = SessionOptions::default().creds(credentials).user_agent(AGENT.to_owned());
     let asked = async { Session::describe(url, options).await.map_err(|error| failed("DESCRIBE", &error)) };
-    let mut session = pull.step("no answer to DESCRIBE", asked).await?;
+    let answer = pull.step("no answer to DESCRIBE", asked).await;
+    let mut session =
+        answer.map_err(|failed| AttemptError { end: budget.failed(failed.status, failed.end), ..failed })?;
+    budget.succeeded();
     let description = described(session.sdp())?;
     let sections = description.sent();
     for section in &sections {

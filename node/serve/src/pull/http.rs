@@ -1,53 +1,101 @@
-//! HTTP for sources and forwards, using hyper on top of a [`Dialer`].
+//! The HTTP client of all sources and forwards, using hyper on top of a [`Dialer`].
 
-use std::net::IpAddr;
+use std::future::poll_fn;
+use std::net::SocketAddr;
+use std::pin::Pin;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use bytes::Bytes;
+use hyper::body::{Body as _, Incoming};
 use hyper::client::conn::http1::{self, SendRequest};
-use hyper::header::HeaderValue;
+use hyper::header::{HOST, HeaderMap, HeaderValue, LOCATION, USER_AGENT, WWW_AUTHENTICATE};
+use hyper::http::request::Builder;
+use hyper::{Method, Request, Response};
 use hyper_util::rt::TokioIo;
 use tokio::task::JoinHandle;
-use url::{Origin, Url};
+use url::{Origin, Position, Url};
+use uuid::Uuid;
+use weft_proto::challenge::HttpChallenge;
 
 use super::{Dialer, SourceEnd, login};
 pub use crate::io::client::AGENT;
 use crate::io::worker::tcp::MaybeTlsStream;
 use crate::limits::HTTP_HEAD_BYTES_MAX;
 
-/// A connection to a server.
-pub struct HttpClientConnection {
-    /// The server's origin.
-    pub origin: Origin,
-    /// The local address of the connection.
-    pub local: IpAddr,
-    /// Sends requests.
-    pub sender: SendRequest<String>,
+/// The most redirects for one request, as in MediaMTX's Go client.
+pub const REDIRECTS_MAX: usize = 10;
+
+/// Sends requests one after the other, on one connection for as long as that lasts.
+#[derive(Default)]
+pub struct SourceHttpClient {
+    connection: Option<HttpClientConnection>,
+    has_title_case: bool,
+}
+
+struct HttpClientConnection {
+    origin: Origin,
+    addresses: (SocketAddr, SocketAddr),
+    sender: SendRequest<String>,
     driver: JoinHandle<()>,
 }
 
-impl Drop for HttpClientConnection {
-    fn drop(&mut self) {
-        self.driver.abort();
-    }
-}
-
-impl HttpClientConnection {
-    /// Connects to a URL's server, with TLS for `https`.
-    pub async fn to(dialer: Dialer<'_>, url: &Url) -> Result<Self, SourceEnd> {
-        Self::open(dialer, url, http1::Builder::new()).await
+impl SourceHttpClient {
+    /// A client for a server that may know header names only with capitals.
+    pub const fn with_title_case() -> Self {
+        Self { connection: None, has_title_case: true }
     }
 
-    /// Like [`Self::to`], for a server that may know header names only with capitals.
-    pub async fn with_title_case(dialer: Dialer<'_>, url: &Url) -> Result<Self, SourceEnd> {
-        Self::open(dialer, url, http1::Builder::new().title_case_headers(true).clone()).await
+    /// Sends a [`request`]. Read the response's body, or [disconnect](Self::disconnect), before the next one.
+    pub async fn send(
+        &mut self,
+        dialer: Dialer<'_>,
+        url: &Url,
+        head: Builder,
+        body: String,
+    ) -> Result<Response<Incoming>, SourceEnd> {
+        let request =
+            head.body(body).map_err(|error| SourceEnd::Server(format!("cannot build the request: {error}")))?;
+        // The server may have closed the idle connection, which only shows on the next request.
+        if let Some(mut kept) = self.connection.take().filter(|kept| kept.origin == url.origin())
+            && kept.sender.ready().await.is_ok()
+            && let Ok(response) = kept.sender.send_request(request.clone()).await
+        {
+            self.connection = Some(kept);
+            return Ok(response);
+        }
+        let connection = self.connect(dialer, url).await?;
+        self.connection.insert(connection).sender.send_request(request).await.map_err(broken)
     }
 
-    async fn open(dialer: Dialer<'_>, url: &Url, mut builder: http1::Builder) -> Result<Self, SourceEnd> {
+    /// Closes the connection.
+    pub fn disconnect(&mut self) {
+        self.connection = None;
+    }
+
+    /// The local and the remote address of the connection, if there is one.
+    pub fn addresses(&self) -> Option<(SocketAddr, SocketAddr)> {
+        self.connection.as_ref().map(|connection| connection.addresses)
+    }
+
+    /// Returns the URL to continue with, if the response to `url` is a redirect.
+    pub fn redirect(&mut self, url: &Url, response: &Response<Incoming>) -> Result<Option<Url>, SourceEnd> {
+        if !response.status().is_redirection() || !response.headers().contains_key(LOCATION) {
+            return Ok(None);
+        }
+        // The unread body would block the connection.
+        self.disconnect();
+        location(url, response.headers())
+            .map(Some)
+            .ok_or_else(|| SourceEnd::Server("invalid redirect from the server".into()))
+    }
+
+    async fn connect(&self, dialer: Dialer<'_>, url: &Url) -> Result<HttpClientConnection, SourceEnd> {
         let is_encrypted = url.scheme() == "https";
         let socket = dialer.connect(url, if is_encrypted { 443 } else { 80 }, is_encrypted).await?;
-        let (local, _) = socket.addresses()?;
-        builder.max_buf_size(HTTP_HEAD_BYTES_MAX * 4);
+        let addresses = socket.addresses()?;
+        let mut builder = http1::Builder::new();
+        builder.max_buf_size(HTTP_HEAD_BYTES_MAX * 4).title_case_headers(self.has_title_case);
         // Cameras write their responses by hand.
         builder.allow_spaces_after_header_name_in_responses(true).ignore_invalid_headers_in_responses(true);
         let (sender, driver) = match socket {
@@ -60,14 +108,62 @@ impl HttpClientConnection {
                 (sender, actix_rt::spawn(async move { drop(connection.await) }))
             }
         };
-        Ok(Self { origin: url.origin(), local: local.ip(), sender, driver })
+        Ok(HttpClientConnection { origin: url.origin(), addresses, sender, driver })
     }
 }
 
-/// The value of `Host` (RFC 9110 section 7.2).
-pub fn host(url: &Url) -> String {
-    let host = url.host_str().unwrap_or_default();
-    url.port().map_or_else(|| host.to_owned(), |port| format!("{host}:{port}"))
+impl Drop for HttpClientConnection {
+    fn drop(&mut self) {
+        self.driver.abort();
+    }
+}
+
+/// Begins a request for a URL.
+pub fn request(method: &Method, url: &Url) -> Builder {
+    let host = &url[Position::BeforeHost..Position::AfterPort];
+    Request::builder().method(method).uri(target(url)).header(HOST, host).header(USER_AGENT, AGENT)
+}
+
+/// The HTTP URL in the `Location` of the response to `url`.
+pub fn location(url: &Url, headers: &HeaderMap) -> Option<Url> {
+    let location = url.join(headers.get(LOCATION)?.to_str().ok()?).ok()?;
+    matches!(location.scheme(), "http" | "https").then_some(location)
+}
+
+/// Reads the next piece of a body. Trailers are ignored.
+pub async fn next_chunk(body: &mut Incoming) -> Result<Option<Bytes>, SourceEnd> {
+    while let Some(frame) = poll_fn(|cx| Pin::new(&mut *body).poll_frame(cx)).await {
+        if let Ok(data) = frame.map_err(broken)?.into_data() {
+            return Ok(Some(data));
+        }
+    }
+    Ok(None)
+}
+
+/// Reads a whole body. After an error, `bytes` has what came before it.
+pub async fn read_body(mut body: Incoming, bytes: &mut Vec<u8>, bytes_max: usize) -> Result<(), SourceEnd> {
+    while let Some(chunk) = next_chunk(&mut body).await? {
+        if bytes.len() + chunk.len() > bytes_max {
+            return Err(SourceEnd::Server("the server's answer is too long".into()));
+        }
+        bytes.extend_from_slice(&chunk);
+    }
+    Ok(())
+}
+
+/// The strongest challenge of a response.
+pub fn challenge(headers: &HeaderMap) -> Option<HttpChallenge> {
+    HttpChallenge::choose(headers.get_all(WWW_AUTHENTICATE).iter().filter_map(|value| value.to_str().ok()))
+}
+
+/// Builds the `Authorization` that answers a challenge.
+pub fn answer(
+    challenge: &mut HttpChallenge,
+    method: &Method,
+    url: &Url,
+    (user, password): &(String, String),
+) -> Option<HeaderValue> {
+    secret(&challenge.answer(method.as_str(), target(url), (user, password), &Uuid::new_v4().simple().to_string()))
 }
 
 /// Builds Basic credentials (RFC 7617) from a URL's user and password, if present.
@@ -83,7 +179,10 @@ pub fn secret(text: &str) -> Option<HeaderValue> {
     Some(value)
 }
 
-/// Converts a hyper error.
-pub fn broken(error: hyper::Error) -> SourceEnd {
+fn target(url: &Url) -> &str {
+    &url[Position::BeforePath..Position::AfterQuery]
+}
+
+fn broken(error: hyper::Error) -> SourceEnd {
     SourceEnd::Broken(std::io::Error::other(error))
 }

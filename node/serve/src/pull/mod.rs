@@ -23,9 +23,11 @@ use weft_media::ingress::ts::TsIngressError;
 use weft_proto::id::PathName;
 use weft_proto::media::Tracks;
 
+use crate::logins::LoginHold;
+
 pub use activity::SOURCES_BY_PATH;
 pub use connection::Dialer;
-pub use registry::{EventFailure, SourceRegistry, SourceStatus, Unreachable, without_secrets};
+pub use registry::{SourceRegistry, SourceStatus, Unreachable, without_secrets};
 pub use retry::run_with_retries;
 
 /// The context for pulling one path's source.
@@ -80,8 +82,8 @@ pub enum SourceEnd {
     #[error("timed out: {0}")]
     Silent(&'static str),
     /// A camera has refused the login, and may lock it after a few more attempts.
-    #[error("{0}")]
-    Login(String),
+    #[error(transparent)]
+    Login(#[from] LoginHold),
     /// The server sent an error or an invalid response.
     #[error("{0}")]
     Server(String),

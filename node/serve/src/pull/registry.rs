@@ -13,6 +13,7 @@ use weft_proto::id::PathName;
 
 use super::activity::{SOURCES_BY_PATH, SourceActivity};
 use super::{SourceEnd, login};
+use crate::camera::CameraEvents;
 use crate::retry::{RetryLogThrottle, redact, without_errno};
 use crate::session::registry::{Collection, CollectionRow};
 
@@ -42,15 +43,6 @@ pub struct SourceFailure {
     pub reason: String,
     /// When the source stopped delivering media.
     pub since: SystemTime,
-}
-
-/// Why a camera's events do not arrive.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum EventFailure {
-    /// The camera has no event service.
-    NoService,
-    /// Subscribing fails with this error.
-    Subscription(String),
 }
 
 /// A source whose server cannot be reached from this node, as opposed to one that refuses a request.
@@ -93,7 +85,7 @@ pub struct SourceStatus {
     url: String,
     failure: Mutex<Option<SourceFailure>>,
     breaks: Mutex<RecentBreaks>,
-    event_failure: Mutex<Option<EventFailure>>,
+    events: Mutex<Option<CameraEvents>>,
     pub(super) logged: Mutex<RetryLogThrottle>,
     pub(super) activity: Arc<SourceActivity>,
     /// The backend that last delivered media. The numbering is protocol-specific.
@@ -181,14 +173,15 @@ impl SourceRegistry {
         statuses.iter().filter_map(|(path, status)| Some((path.clone(), status.breaks.lock().unsteady(now)?))).collect()
     }
 
-    /// Returns the paths whose camera delivers media but no events, sorted by name.
-    pub fn event_failures(&self) -> Vec<(PathName, EventFailure)> {
+    /// Returns the paths that follow their camera's events, sorted by name.
+    pub fn all_events(&self) -> Vec<(PathName, CameraEvents)> {
         let statuses = self.statuses.lock();
-        let failures = statuses.iter().filter_map(|(path, status)| {
-            let failure = status.event_failure.lock().clone()?;
-            Some((path.clone(), failure))
-        });
-        failures.collect()
+        statuses.iter().filter_map(|(path, status)| Some((path.clone(), status.events.lock().clone()?))).collect()
+    }
+
+    /// Returns the state of a path's camera events, if it follows them.
+    pub fn events(&self, path: &PathName) -> Option<CameraEvents> {
+        self.statuses.lock().get(path)?.events.lock().clone()
     }
 
     /// Returns the current failure of a path's source, if any.
@@ -204,7 +197,7 @@ impl SourceStatus {
             url: url.to_owned(),
             failure,
             breaks: Mutex::default(),
-            event_failure: Mutex::default(),
+            events: Mutex::default(),
             logged,
             activity: Arc::default(),
             backend: AtomicU8::new(0),
@@ -251,9 +244,9 @@ impl SourceStatus {
         *self.has_address.lock() = None;
     }
 
-    /// Records why the camera's events do not arrive, or that they do.
-    pub fn set_event_failure(&self, failure: Option<EventFailure>) {
-        *self.event_failure.lock() = failure;
+    /// Records the state of the camera's events, or that they are not followed.
+    pub fn set_events(&self, events: Option<CameraEvents>) {
+        *self.events.lock() = events;
     }
 
     /// Sets the function that renders the API's `typeSpecific` until the attempt ends.

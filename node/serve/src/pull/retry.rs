@@ -11,9 +11,8 @@ use weft_cluster::trace::Trace;
 use super::{PullContext, SourceEnd};
 use crate::retry::Backoff;
 
-/// The seconds between refused logins. Cameras lock an address out after about five in a few minutes.
-const LOGIN_PAUSES: [u64; 3] = [10, 60, 180];
-const LOGIN_PAUSE_MAX: u64 = 300;
+/// How often a source whose login is held asks again, because another path or node may find that the login works.
+const LOGIN_POLL_INTERVAL: Duration = Duration::from_secs(2);
 
 /// The pause after the cluster has refused a source that works.
 const REFUSAL_PAUSE: Duration = Duration::from_secs(1);
@@ -43,13 +42,18 @@ pub async fn run_with_retries(pull: PullContext, attempt: impl AsyncFn(&PullCont
         let pause = pauses.after(&end, begun.elapsed());
         let reason = pull.record.fail(&end);
         if pull.record.logged.lock().should_log_failure(&reason, Instant::now()) {
-            let next =
-                if pause.is_zero() { "still listening".into() } else { format!("retrying in {} s", pause.as_secs()) };
+            let next = if pause.is_zero() {
+                "still listening".into()
+            } else {
+                format!("retrying in {} s", pause.as_millis().div_ceil(1000))
+            };
             warn!(%path, source = kind, "source failed: {reason}; {next}");
             if let Some(summary) = end.summary() {
                 Trace::Path(path).span("pull source").set("weft.session.kind", kind).fail(summary);
             }
         }
+        let is_held = matches!(&end, SourceEnd::Login(hold) if !hold.wait.is_zero());
+        let pause = if is_held { pause.min(LOGIN_POLL_INTERVAL) } else { pause };
         tokio::select! {
             biased;
             () = pull.stop.cancelled() => {
@@ -66,7 +70,6 @@ pub async fn run_with_retries(pull: PullContext, attempt: impl AsyncFn(&PullCont
 #[derive(Default)]
 struct RetryPauses {
     backoff: Backoff,
-    refused_logins: usize,
 }
 
 impl RetryPauses {
@@ -74,20 +77,13 @@ impl RetryPauses {
         match end {
             // A sender does not wait for the port to open again.
             SourceEnd::Silent(_) => Duration::ZERO,
-            SourceEnd::Login(_) => {
-                let seconds = LOGIN_PAUSES.get(self.refused_logins).unwrap_or(&LOGIN_PAUSE_MAX);
-                self.refused_logins += 1;
-                Duration::from_secs(*seconds)
-            }
+            SourceEnd::Login(hold) if !hold.wait.is_zero() => hold.wait,
             // The node is rejoining, and is about to regain the path or to lose it.
             SourceEnd::Refused(PublishError::NotServing) => {
                 *self = Self::default();
                 REFUSAL_PAUSE
             }
-            _ => {
-                self.refused_logins = 0;
-                self.backoff.next(ran_for)
-            }
+            _ => self.backoff.next(ran_for),
         }
     }
 }
@@ -130,6 +126,7 @@ const fn is_final(end: &SourceEnd) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::logins::LoginHold;
 
     #[test]
     fn only_the_servers_failures_back_off() {
@@ -137,6 +134,7 @@ mod tests {
         let mut third = |end: SourceEnd| [(); 3].map(|()| pauses.after(&end, Duration::ZERO))[2];
         assert!(third(SourceEnd::Closed) > REFUSAL_PAUSE);
         assert_eq!(third(SourceEnd::Refused(PublishError::NotServing)), REFUSAL_PAUSE);
-        assert_eq!(third(SourceEnd::Login(String::new())), Duration::from_secs(180));
+        let held = |seconds| SourceEnd::Login(LoginHold { reason: String::new(), wait: Duration::from_secs(seconds) });
+        assert_eq!([180, 0].map(|seconds| third(held(seconds)).as_secs()), [180, 4]);
     }
 }

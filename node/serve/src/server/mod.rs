@@ -31,7 +31,7 @@ pub use self::running::{PeerResponder, PreparedServer, Protocol, RunningServer};
 pub use self::sockets::{Sockets, resolve};
 pub use self::threaded::{ThreadedHandler, ThreadedServer};
 pub use self::tls::check_certificate;
-use crate::camera::DiscoveredCamera;
+use crate::camera::{DeviceReport, DiscoveredCamera};
 use crate::forward::ForwardClient;
 use crate::io::worker::bind::BindError;
 use crate::io::worker::{Worker, WorkerPool};
@@ -89,6 +89,16 @@ pub trait ProtocolClient: Send + Sync {
     /// Searches this node's networks for cameras that it can pull.
     fn discover(&self) -> Option<BoxFuture<'static, io::Result<Vec<DiscoveredCamera>>>> {
         None
+    }
+
+    /// Asks the device behind a source about itself, if the protocol can.
+    fn describe_device<'a>(&'a self, _: &'a PullContext) -> Option<LocalBoxFuture<'a, DeviceReport>> {
+        None
+    }
+
+    /// The value of `profile` for each channel of the device behind a source, once that has been pulled.
+    fn channels(&self, _: &PullContext) -> Vec<String> {
+        Vec::new()
     }
 
     /// The local address that a source listens on, if its URL names one. Only a node with that address can pull it.

@@ -7,7 +7,7 @@ use weft_base::text::without_url_paths;
 use weft_cluster::ownership::{MemberState, PublisherKind};
 use weft_config::Config;
 use weft_proto::id::PathName;
-use weft_serve::pull::EventFailure;
+use weft_serve::camera::{CameraEventState, CameraEvents};
 
 use super::CheckedParts;
 
@@ -58,7 +58,7 @@ pub(super) fn check(parts: &CheckedParts, has_quorum: bool) -> Vec<ProblemFindin
         }
     }
 
-    findings.extend(sources.event_failures().into_iter().filter_map(|(path, failure)| events(&config, &path, failure)));
+    findings.extend(sources.all_events().into_iter().filter_map(|(path, status)| events(&config, &path, &status)));
     findings
 }
 
@@ -86,16 +86,22 @@ fn subject(path: &PathName) -> String {
     path.original().to_string()
 }
 
-fn events(config: &Config, path: &PathName, failure: EventFailure) -> Option<ProblemFinding> {
+fn events(config: &Config, path: &PathName, status: &CameraEvents) -> Option<ProblemFinding> {
     let record = config.record(path);
     let needs_clips = !record.enabled && !record.pre_roll.is_zero();
-    let cause = match failure {
-        EventFailure::Subscription(error) => format!("subscribing fails: {}", without_url_paths(&error)),
-        EventFailure::NoService if needs_clips => "the camera has no event service".to_owned(),
-        // Many cameras have none, and nothing depends on it.
-        EventFailure::NoService => return None,
+    let error = without_url_paths(status.error.as_ref()?);
+    let mut cause = match status.state {
+        CameraEventState::Unsupported if needs_clips => error,
+        // Many cameras have no event service, and nothing depends on it.
+        CameraEventState::Unsupported => return None,
+        _ => format!("subscribing fails: {error}"),
     };
-    let cause = if needs_clips { format!("{cause}, so motion starts no clips") } else { cause };
-    let remedy = "check the camera's settings and its user's rights, or set `onvifEvents: []` to do without events";
+    if status.recording_fallback {
+        cause += ", so the path is recorded all the time";
+    } else if needs_clips {
+        cause += ", so motion starts no clips";
+    }
+    let remedy = "check the camera's settings and its user's rights; set `onvifEventAddress` if it can only push its \
+                  events, or `onvifEvents: []` to do without them";
     Some(ProblemFinding::new(ProblemCode::CameraEventsFailing, SubjectKind::Path, path.as_str(), cause, remedy))
 }

@@ -1,26 +1,20 @@
 //! Signaling for a WHEP source (draft-ietf-wish-whep) or a WHIP forward (RFC 9725): fetches the ICE servers, posts the
 //! offer and deletes the session.
 
-use std::future::poll_fn;
 use std::net::IpAddr;
-use std::pin::Pin;
 
-use bytes::{Bytes, BytesMut};
-use http_body::Body as _;
+use bytes::Bytes;
 use hyper::body::Incoming;
-use hyper::header::{AUTHORIZATION, CONTENT_TYPE, HOST, HeaderValue, LINK, LOCATION, USER_AGENT};
-use hyper::{Method, Request, Response, StatusCode};
+use hyper::header::{AUTHORIZATION, CONTENT_TYPE, HeaderValue, LINK};
+use hyper::{Method, Response, StatusCode};
 use tracing::debug;
 use url::{Origin, Url};
 use weft_proto::webrtc::description::DESCRIPTION_BYTES_MAX;
 
 use crate::TAKES_REORDERED;
 use weft_proto::webrtc::link::{self, IceServer};
-use weft_serve::pull::http::{AGENT, HttpClientConnection, basic, broken, host, secret};
+use weft_serve::pull::http::{self, REDIRECTS_MAX, SourceHttpClient, basic, secret};
 use weft_serve::pull::{Dialer, SourceEnd};
-
-/// Maximum number of redirects, the same as in MediaMTX's Go client.
-const REDIRECTS_MAX: usize = 10;
 
 /// Maximum number of ICE servers to use. Each is queried from every local address.
 const ICE_SERVERS_MAX: usize = 8;
@@ -31,7 +25,7 @@ pub(crate) struct SignalingClient<'a> {
     /// The origins that the credentials are for, and the `Authorization` value.
     login: Option<(Vec<Origin>, HeaderValue)>,
     is_token: bool,
-    connection: Option<HttpClientConnection>,
+    http: SourceHttpClient,
 }
 
 /// The server's response to an offer.
@@ -50,13 +44,13 @@ impl<'a> SignalingClient<'a> {
             dialer,
             login: login.map(|login| (vec![url.origin()], login)),
             is_token: !token.is_empty(),
-            connection: None,
+            http: SourceHttpClient::default(),
         }
     }
 
     /// This node's address on the connection to the server.
     pub(crate) fn local(&self) -> Option<IpAddr> {
-        self.connection.as_ref().map(|connection| connection.local)
+        self.http.addresses().map(|(local, _)| local.ip())
     }
 
     /// Fetches the ICE servers that the server advertises, if any (RFC 9725 section 4.6).
@@ -74,8 +68,7 @@ impl<'a> SignalingClient<'a> {
         if !response.status().is_success() {
             return Err(self.refused(response).await);
         }
-        let location = response.headers().get(LOCATION).and_then(|location| location.to_str().ok());
-        let resource = location.and_then(|location| url.join(location).ok()).filter(is_http);
+        let resource = http::location(&url, response.headers());
         if let Some(resource) = &resource {
             self.pass_token(&url, resource);
         }
@@ -96,18 +89,11 @@ impl<'a> SignalingClient<'a> {
         for _ in 0..=REDIRECTS_MAX {
             let (dialer, asked) = (self.dialer, self.ask(method, &url, body));
             let response = dialer.step("no answer from the server", asked).await?;
-            let location = response.headers().get(LOCATION);
-            let (true, Some(location)) = (response.status().is_redirection(), location) else {
-                return Ok((response, url));
-            };
-            let next = location.to_str().ok().and_then(|location| url.join(location).ok()).filter(is_http);
-            let next = next.ok_or_else(|| SourceEnd::Server("invalid redirect from the server".into()))?;
+            let Some(next) = self.http.redirect(&url, &response)? else { return Ok((response, url)) };
             if matches!(response.status(), StatusCode::TEMPORARY_REDIRECT | StatusCode::PERMANENT_REDIRECT) {
                 self.pass_token(&url, &next);
             }
             url = next;
-            // The unread response body blocks the connection.
-            self.connection = None;
         }
         Err(SourceEnd::Server("too many redirects".into()))
     }
@@ -125,55 +111,22 @@ impl<'a> SignalingClient<'a> {
 
     /// Sends a request, reusing the connection if possible.
     async fn ask(&mut self, method: &Method, url: &Url, body: &str) -> Result<Response<Incoming>, SourceEnd> {
-        let kept = self
-            .connection
-            .take()
-            .filter(|connection| connection.origin == url.origin() && !connection.sender.is_closed());
-        if let Some(mut connection) = kept {
-            // The server may have closed it meanwhile, which only shows when sending.
-            let asked = match connection.sender.ready().await {
-                Ok(()) => connection.sender.send_request(self.request(method, url, body)?).await,
-                Err(error) => Err(error),
-            };
-            if let Ok(response) = asked {
-                self.connection = Some(connection);
-                return Ok(response);
-            }
-        }
-        let request = self.request(method, url, body)?;
-        let connection = self.connection.insert(HttpClientConnection::to(self.dialer, url).await?);
-        connection.sender.send_request(request).await.map_err(broken)
-    }
-
-    fn request(&self, method: &Method, url: &Url, body: &str) -> Result<Request<String>, SourceEnd> {
-        let query = url.query().map(|query| format!("?{query}")).unwrap_or_default();
-        let mut builder = Request::builder().method(method).uri(format!("{}{query}", url.path()));
-        builder = builder.header(HOST, host(url)).header(USER_AGENT, AGENT);
+        let mut builder = http::request(method, url);
         if !body.is_empty() {
             builder = builder.header(CONTENT_TYPE, "application/sdp").header(TAKES_REORDERED, "1");
         }
         if let Some((_, login)) = self.login.as_ref().filter(|(origins, _)| origins.contains(&url.origin())) {
             builder = builder.header(AUTHORIZATION, login);
         }
-        let request = builder.body(body.to_owned());
-        request.map_err(|error| SourceEnd::Server(format!("cannot build the request: {error}")))
+        self.http.send(self.dialer, url, builder, body.to_owned()).await
     }
 
     /// Reads a whole body, so that the connection can be reused.
-    async fn read(&mut self, mut body: Incoming) -> Result<Bytes, SourceEnd> {
-        let read = async {
-            let mut all = BytesMut::new();
-            while let Some(frame) = poll_fn(|cx| Pin::new(&mut body).poll_frame(cx)).await {
-                // Ignore trailers.
-                let Ok(data) = frame.map_err(broken)?.into_data() else { continue };
-                if all.len() + data.len() > DESCRIPTION_BYTES_MAX {
-                    return Err(SourceEnd::Server("the server's answer is too long".into()));
-                }
-                all.extend_from_slice(&data);
-            }
-            Ok(all.freeze())
-        };
-        self.dialer.step("the server stopped in the middle of a response", read).await
+    async fn read(&mut self, body: Incoming) -> Result<Bytes, SourceEnd> {
+        let mut bytes = Vec::new();
+        let read = http::read_body(body, &mut bytes, DESCRIPTION_BYTES_MAX);
+        self.dialer.step("the server stopped in the middle of a response", read).await?;
+        Ok(bytes.into())
     }
 
     async fn refused(&mut self, response: Response<Incoming>) -> SourceEnd {
@@ -186,10 +139,6 @@ impl<'a> SignalingClient<'a> {
         };
         SourceEnd::Server(format!("the server answered the offer with {status}{hint}"))
     }
-}
-
-fn is_http(url: &Url) -> bool {
-    matches!(url.scheme(), "http" | "https")
 }
 
 /// The first line of an error body, sanitized for the log.

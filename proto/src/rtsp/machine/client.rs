@@ -85,6 +85,11 @@ impl ClientMachine {
         self.wants_back_channel = true;
     }
 
+    /// Stops sending credentials, because the server no longer accepts them.
+    pub fn forget_login(&mut self) {
+        self.user_info = None;
+    }
+
     /// Returns the target URL if `response` is a redirect (RFC 2326 section 11.3). The credentials in `from` are kept
     /// if the host is the same and the new URL has none of its own.
     pub fn moved(from: &str, response: &Response) -> Option<String> {
@@ -210,10 +215,9 @@ impl ClientMachine {
         });
         let challenge = Challenge::choose(response.headers.get_all("WWW-Authenticate"))?;
         let same = self.challenge.as_ref().is_some_and(|(known, _)| *known == challenge);
-        // Credentials were already sent and the nonce is not just stale, so the password is wrong.
-        if waiting.auth_attempts > 0 && (same || !stale && waiting.auth_attempts > 1)
-            || waiting.auth_attempts >= AUTH_ATTEMPTS_MAX
-        {
+        let was_fresh = self.challenge.as_ref().is_some_and(|(_, answers)| *answers == 1);
+        // The nonce cannot have been too old, so the password is wrong. Cameras count each attempt towards a lockout.
+        if waiting.auth_attempts > 0 && (same || !stale && was_fresh) || waiting.auth_attempts >= AUTH_ATTEMPTS_MAX {
             return None;
         }
         self.challenge = Some((challenge, 0));

@@ -20,6 +20,7 @@ pub struct SpeechConverter {
     decoder: AudioDecoder,
     encoder: SpeechEncoder,
     rate: u32,
+    frame_samples: usize,
     /// The input's sample rate, and its resampler.
     resampler: Option<(u32, Async<f32>)>,
     /// The samples that do not fill a chunk of the resampler, and a frame of the encoder.
@@ -42,7 +43,14 @@ impl SpeechConverter {
     /// The error says which codec is not supported.
     pub fn new(from: &Codec, to: &Codec) -> Result<Self, String> {
         let (decoder, (encoder, rate)) = (AudioDecoder::new(from)?, SpeechEncoder::new(to)?);
-        Ok(Self { decoder, encoder, rate, resampler: None, decoded: Vec::new(), resampled: Vec::new() })
+        let is_aac = matches!(encoder, SpeechEncoder::Aac(_));
+        let frame_samples = if is_aac { AAC_FRAME } else { rate as usize / FRAMES_PER_SECOND };
+        Ok(Self { decoder, encoder, rate, frame_samples, resampler: None, decoded: Vec::new(), resampled: Vec::new() })
+    }
+
+    /// Sets the length of the frames, for a codec that allows any.
+    pub const fn set_frame_samples(&mut self, samples: usize) {
+        self.frame_samples = samples;
     }
 
     /// Adds a frame, and appends the frames that it completes, each with its number of samples.
@@ -50,8 +58,7 @@ impl SpeechConverter {
         let samples = self.decoder.decode(frame)?;
         self.decoded.extend(samples.interleaved.chunks_exact(2).map(|sides| sides[0].midpoint(sides[1])));
         self.resample(samples.rate).map_err(|error| error.to_string())?;
-        let is_aac = matches!(self.encoder, SpeechEncoder::Aac(_));
-        let length = if is_aac { AAC_FRAME } else { self.rate as usize / FRAMES_PER_SECOND };
+        let length = self.frame_samples;
         for samples in self.resampled.chunks_exact(length) {
             self.encoder.encode(samples, |frame| out.push((frame, length as u32)))?;
         }

@@ -20,16 +20,16 @@ use weft_media::convert::SpeechConverter;
 use weft_proto::media::{Codec, Kind, Payload, Track, TrackId, Unit};
 use weft_proto::rtp::pack::{PacketSink, pack};
 use weft_proto::rtp::{HEADER_BYTES, Header};
-use weft_proto::sdp::{self, SessionDescription};
+use weft_proto::sdp::SessionDescription;
 use weft_serve::camera::{CameraError, CameraResult};
 use weft_serve::io::worker::Worker;
-use weft_serve::pull::{PullContext, SourceEnd};
+use weft_serve::logins::LoginUse;
+use weft_serve::pull::{PullContext, SourceEnd, SourceRegistry, without_secrets};
 use weft_serve::session::reading::Reading;
 
-use super::super::client::{Client, NO_CONNECTION, described};
-use super::super::link::{ServerLink, TunnelKind};
+use super::super::client::{Client, described};
+use super::super::link::TunnelKind;
 use super::super::{AttemptError, RtpTransport, setup};
-use super::ControlContext;
 use crate::session::random_u32;
 
 /// How long a talker waits for the previous one to finish, and the open channel for its talker.
@@ -49,7 +49,8 @@ const PAYLOAD_BYTES_MAX: usize = 1400;
 
 /// A camera's speaker.
 pub(super) struct Speaker {
-    context: Rc<ControlContext>,
+    /// The context of the stream, with a status of its own.
+    pull: PullContext,
     /// Held while the channel exists.
     turn: Mutex<()>,
     state: Cell<SpeakerState>,
@@ -68,6 +69,8 @@ struct BackChannel {
     client: Client,
     track: Track,
     channel: u8,
+    /// The samples in each packet, if the camera needs a certain number.
+    packet_samples: Option<usize>,
     /// The header of the next packet.
     header: Header,
     /// When that packet is to be played.
@@ -77,8 +80,13 @@ struct BackChannel {
 }
 
 impl Speaker {
-    pub(super) fn new(context: Rc<ControlContext>) -> Self {
-        Self { context, turn: Mutex::default(), state: Cell::new(SpeakerState::Closed) }
+    pub(super) fn new(stream: &PullContext) -> Self {
+        let record = SourceRegistry::default().record(&stream.path, &stream.url);
+        Self {
+            pull: PullContext { record, ..stream.clone() },
+            turn: Mutex::default(),
+            state: Cell::new(SpeakerState::Closed),
+        }
     }
 
     pub(super) fn check(&self) -> CameraResult {
@@ -89,7 +97,7 @@ impl Speaker {
 
     /// Opens the channel, replies, and plays one talker's audio.
     pub(super) async fn serve(self: Rc<Self>, reply: oneshot::Sender<CameraResult>) {
-        let pull = &self.context.pull;
+        let pull = &self.pull;
         let waiting = || SpeakerState::Waiting(Instant::now() + TALKER_TIMEOUT);
         // Of several talkers that have been let in, the first to publish wins.
         if matches!(self.state.get(), SpeakerState::Waiting(_)) {
@@ -102,7 +110,7 @@ impl Speaker {
         let mut channel = match BackChannel::open(pull).await {
             Ok(channel) => channel,
             Err(failed) => {
-                let reason = format!("the camera does not take audio: {}", self.context.explain(&failed.end));
+                let reason = format!("the camera does not take audio: {}", self.explain(&failed.end));
                 return drop(reply.send(Err(CameraError::Unsupported(reason))));
             }
         };
@@ -110,7 +118,7 @@ impl Speaker {
             self.state.set(waiting());
             info!(path = %pull.path, codec = channel.track.codec.label(), "talk started");
             match pull.stop.run_until_cancelled(self.play(&mut channel)).await {
-                Some(Err(end)) => warn!(path = %pull.path, "talk failed: {}", self.context.explain(&end)),
+                Some(Err(end)) => warn!(path = %pull.path, "talk failed: {}", self.explain(&end)),
                 _ => info!(path = %pull.path, packets = channel.packets_sent, "talk ended"),
             }
             self.state.set(SpeakerState::Closed);
@@ -121,8 +129,13 @@ impl Speaker {
         let _ = timeout(TEARDOWN_TIMEOUT, channel.client.ask(teardown)).await;
     }
 
+    /// Describes an error. A camera may repeat the password in it.
+    fn explain(&self, end: &SourceEnd) -> String {
+        without_secrets(&end.to_string(), &self.pull.url)
+    }
+
     async fn play(&self, channel: &mut BackChannel) -> Result<(), SourceEnd> {
-        let pull = &self.context.pull;
+        let pull = &self.pull;
         let opened = pull.fabric.clock().now();
         let talker = tokio::select! {
             talker = self.find_talker() => talker,
@@ -135,6 +148,9 @@ impl Speaker {
         let audio = reading.subscription.tracks().iter().find(|(_, track)| track.kind() == Kind::Audio);
         let (id, track) = audio.ok_or_else(|| SourceEnd::Server("the talker sends no audio".into()))?;
         let mut converter = SpeechConverter::new(&track.codec, &channel.track.codec).map_err(SourceEnd::Server)?;
+        if let Some(samples) = channel.packet_samples {
+            converter.set_frame_samples(samples);
+        }
         let mut silent_at = Instant::now() + SILENCE_TIMEOUT;
         let mut keep_alive_at = channel.client.keep_alive_at();
         loop {
@@ -168,7 +184,7 @@ impl Speaker {
     }
 
     async fn find_talker(&self) -> Option<Reading> {
-        let pull = &self.context.pull;
+        let pull = &self.pull;
         let path = pull.path.talk()?;
         let worker = Worker::current()?;
         let join = Join { from: Start::Everything, times: Times::True, pace: None };
@@ -203,7 +219,7 @@ async fn convert(
 impl BackChannel {
     async fn open(pull: &PullContext) -> Result<Self, AttemptError> {
         let url = Url::parse(&TunnelKind::split(&pull.url).1).map_err(|error| SourceEnd::Server(error.to_string()))?;
-        let mut client = Client::new(&url, pull.step(NO_CONNECTION, ServerLink::open(pull, &url)).await?);
+        let mut client = Client::connect(pull, &url, LoginUse::Control).await?;
         client.machine.require_back_channel();
         let describe = client.machine.describe();
         let session = described(&pull.step("no answer to DESCRIBE", client.ask(describe)).await?.body)?;
@@ -218,7 +234,17 @@ impl BackChannel {
         let timestamp = random_u32();
         let ssrc = random_u32();
         let header = Header { marker: true, payload_type, sequence, timestamp, ssrc };
-        Ok(Self { client, track, channel, header, due: Instant::now(), packet: Vec::new(), packets_sent: 0 })
+        let packet_samples = packet_samples(&session, &track);
+        Ok(Self {
+            client,
+            track,
+            channel,
+            packet_samples,
+            header,
+            due: Instant::now(),
+            packet: Vec::new(),
+            packets_sent: 0,
+        })
     }
 
     async fn discard_input(&mut self) -> Result<Infallible, SourceEnd> {
@@ -289,13 +315,7 @@ fn choose_format(session: &SessionDescription) -> Result<(usize, u8, Track), Sou
     let sent = session.sent();
     let sections = session.media.iter().enumerate().filter(|(section, _)| !sent.contains(section));
     let formats = sections.flat_map(|(section, media)| {
-        let fixed =
-            [(0, "PCMU/8000"), (8, "PCMA/8000")].into_iter().filter(|(number, _)| media.formats.contains(number));
-        let fixed = fixed.map(|(number, name)| (number, sdp::track_of(Kind::Audio, number, name, None)));
-        [(media.payload_type, media.track.clone())]
-            .into_iter()
-            .chain(fixed)
-            .map(move |(number, track)| (section, number, track))
+        media.choices.iter().map(move |(number, track)| (section, *number, track.clone()))
     });
     let (usable, others): (Vec<_>, Vec<_>) =
         formats.partition(|(_, _, track)| SpeechConverter::can_encode(&track.codec));
@@ -307,6 +327,12 @@ fn choose_format(session: &SessionDescription) -> Result<(usize, u8, Track), Sou
     })
 }
 
+/// Reolink doorbells garble G.711 unless it comes in packets of 1,024 bytes.
+fn packet_samples(session: &SessionDescription, track: &Track) -> Option<usize> {
+    let is_reolink = session.tool.as_ref().is_some_and(|tool| tool.starts_with("BC Streaming Media"));
+    (is_reolink && matches!(track.codec, Codec::G711(..))).then_some(1024)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -316,7 +342,7 @@ mod tests {
         let choose = |sections: &str| {
             let video =
                 "v=0\r\nm=video 0 RTP/AVP 96\r\na=rtpmap:96 H264/90000\r\nm=audio 0 RTP/AVP 0\r\na=recvonly\r\n";
-            let session = sdp::parse(format!("{video}{sections}").as_bytes()).unwrap();
+            let session = weft_proto::sdp::parse(format!("{video}{sections}").as_bytes()).unwrap();
             choose_format(&session).map(|(section, number, _)| (section, number)).map_err(|end| end.to_string())
         };
         let section =
@@ -324,6 +350,17 @@ mod tests {
         assert_eq!(choose(&(section("97", "97 L16/16000") + &section("98", "98 PCMA/16000"))), Ok((3, 98)));
         assert_eq!(choose(&section("97 8", "97 G726-32/8000")), Ok((2, 8)));
         assert!(choose(&section("97", "97 G726-32/8000")).is_err_and(|why| why.ends_with("set it to G.711")));
+        assert_eq!(choose(&section("98 97", "98 G726-32/8000\r\na=rtpmap:97 L16/16000")), Ok((2, 97)));
         assert_eq!(choose(""), Err("it has no back channel".into()));
+    }
+
+    #[test]
+    fn reolink_gets_large_packets() {
+        let samples = |tool: &str| {
+            let session =
+                weft_proto::sdp::parse(format!("v=0\r\na=tool:{tool}\r\nm=audio 0 RTP/AVP 0\r\n").as_bytes()).unwrap();
+            packet_samples(&session, &session.media[0].track)
+        };
+        assert_eq!(["BC Streaming Media v202210012022.10.01", "GStreamer"].map(samples), [Some(1024), None]);
     }
 }

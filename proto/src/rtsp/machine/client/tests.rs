@@ -107,3 +107,15 @@ fn renews_nonces_but_limits_retries() {
         assert!(tries <= 3, "{tries} retries could trigger a camera's lockout");
     }
 }
+
+#[test]
+fn wrong_password_is_sent_once_despite_new_nonces() {
+    let mut client = ClientMachine::new("rtsp://joe:pw@h/cam", "c");
+    let refusal =
+        |request: &Request, nonce: u32| unauthorized(request, &format!("Digest realm=\"x\", nonce=\"{nonce}\""));
+    let first = client.describe();
+    let ClientEvent::Retry(second) = client.response(refusal(&first, 1)) else { panic!() };
+    assert!(matches!(client.response(refusal(&second, 2)), ClientEvent::Done(..)));
+    client.forget_login();
+    assert_eq!(client.keep_alive().headers.get("Authorization"), None);
+}

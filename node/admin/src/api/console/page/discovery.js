@@ -1,7 +1,7 @@
 // @ts-check
 // The part of the camera form that finds cameras, and chooses the node that reaches them.
 
-/** @import { Child } from './types.js' */
+/** @import { Child, Keys } from './types.js' */
 import { explain, get, post } from './api.js';
 import { alert, h } from './dom.js';
 import { choice } from './fields.js';
@@ -44,4 +44,19 @@ export function cameraSearch() {
     results.replaceChildren(h('div', {}, content));
   };
   return h('div.search-cameras', {}, h('button', { type: 'button', onclick: search }, 'Search the network'), results);
+}
+
+/**
+ * The keys of one path for each channel of a recorder, by name. Returns null unless the source names a whole device with several.
+ * @type {(path: string, keys: Keys, channels?: string[]) => Record<string, Keys> | null}
+ */
+export function channelPaths(path, keys, channels = []) {
+  if (channels.length < 2 || !keys.source || /[?&](profile|subtype)=/.test(keys.source)) return null;
+  const separator = keys.source.includes('?') ? '&' : '?';
+  return Object.fromEntries(channels.map((profile, index) => {
+    // Names are sorted as text.
+    const number = String(index + 1).padStart(String(channels.length).length, '0');
+    const source = `${keys.source}${separator}profile=${encodeURIComponent(profile)}`;
+    return [`${path}/${number}`, { ...keys, source, title: `${keys.title || path} ${number}` }];
+  }));
 }

@@ -4,7 +4,7 @@
 /** @import { Child, InternalUser, Keys } from './types.js' */
 import { ApiError, get, inUrl, post } from './api.js';
 import { invalid, openChange, original } from './change.js';
-import { cameraSearch, nodeChoice } from './discovery.js';
+import { cameraSearch, channelPaths, nodeChoice } from './discovery.js';
 import { alert, h } from './dom.js';
 import { VERBATIM, checkbox, field, pair, textOf } from './fields.js';
 import { sentence } from './format.js';
@@ -79,6 +79,7 @@ export async function editCamera(name = '', tracks = /** @type {string[]} */ ([]
       'That of an ONVIF camera, or a URL: RTSP, RTMP, SRT, HLS or M-JPEG. Leave it empty if the camera or encoder sends its stream here.'),
     pair(field('User', 'user', { ...VERBATIM, value: user }),
       field('Password', 'password', { type: 'password', autocomplete: 'new-password', placeholder: password && 'Unchanged' })),
+    !name && checkbox('Add all channels of an ONVIF recorder', 'allChannels', true),
     checkbox('Connect only while somebody watches', 'sourceOnDemand', keys.sourceOnDemand),
     checkbox('Record clips when an ONVIF camera detects something', 'clips', hasClips),
     retentionFields(keys),
@@ -105,13 +106,16 @@ export async function editCamera(name = '', tracks = /** @type {string[]} */ ([]
       const isTried = isPulled && ('source' in body || 'sourceNodes' in body);
       if (isTried) progress('Trying the camera…');
       const trial = isTried ? await post(route('try', path), { source, sourceNodes }) : null;
+      const channels = form.has('allChannels') ? channelPaths(path, body, trial?.channels) : null;
+      const adding = channels ? { path: 'v3/config/paths/batch', body: { add: channels } } : { path: route('add', path), body };
       return {
-        steps: [edits ? { method: 'PATCH', path: route('patch', path), body } : { method: 'POST', path: route('add', path), body }, ...recording.steps],
+        steps: [edits ? { method: 'PATCH', path: route('patch', path), body } : { method: 'POST', ...adding }, ...recording.steps],
         verb: trial?.tracks.length === 0 ? `${name ? 'Save' : 'Add'} anyway` : '',
         hidesKeys: !name,
         effects: [
           trial && trialResult(trial),
-          !name && title && h('p', {}, `Its path is ${path}.`),
+          channels && h('p', {}, `It has ${trial.channels.length} channels, which get the paths ${Object.keys(channels).join(', ')}.`),
+          !name && !channels && title && h('p', {}, `Its path is ${path}.`),
           !isPulled && !name && h('p', {}, `Publish to it over any protocol, such as rtsp://${location.hostname}:8554/${path} with the default port.`),
           name && !edits && alert('warning', `${name} gets an entry of its own, and no longer takes the settings of a pattern such as all_others.`),
           source.startsWith('onvif') && !name && h('p', {}, 'To move it or talk through it, give a user the permissions PTZ and Talk.'),
@@ -122,7 +126,7 @@ export async function editCamera(name = '', tracks = /** @type {string[]} */ ([]
           !edits && retentionOfNew('Recordings', recording.changes),
         ],
         done() {
-          if (!name) location.hash = href('path', { path });
+          if (!name) location.hash = channels ? href('paths') : href('path', { path });
           return name ? 'Saved.' : `Added ${title || path}.`;
         },
       };

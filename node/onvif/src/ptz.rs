@@ -6,14 +6,14 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, sleep_until};
 use tracing::warn;
 use url::Url;
+use weft_proto::id::PathName;
 use weft_proto::onvif::media::MediaProfile;
 use weft_proto::onvif::ptz::{self, PtzVelocity};
 use weft_proto::onvif::{SoapRequest, XmlElement};
 use weft_serve::camera::{CameraError, CameraResult, MOVE_DURATION_MAX, PtzCommand, PtzPreset};
 
-use super::ControlContext;
-use super::onvif::OnvifCamera;
-use super::soap::OnvifError;
+use crate::device::Device;
+use crate::error::OnvifError;
 
 /// A camera is asked to end a move by itself after this time, in case this node dies. A longer move is sent again.
 const CAMERA_TIMEOUT: Duration = Duration::from_secs(4);
@@ -27,8 +27,8 @@ const STOP_ATTEMPTS: u32 = 10;
 const STOP_RETRY_PAUSE: Duration = Duration::from_secs(1);
 
 struct Steering<'a> {
-    context: &'a ControlContext,
-    camera: &'a OnvifCamera,
+    path: &'a PathName,
+    device: &'a Device,
     service: &'a Url,
     profile: &'a MediaProfile,
     running: Option<RunningMove>,
@@ -45,13 +45,14 @@ struct RunningMove {
 }
 
 /// Carries commands out in order, until their queue is closed.
-pub(super) async fn steer(
-    context: &ControlContext,
-    camera: &OnvifCamera,
+pub(crate) async fn steer(
+    path: &PathName,
+    device: &Device,
+    service: &Url,
+    profile: &MediaProfile,
     mut commands: mpsc::Receiver<(PtzCommand, oneshot::Sender<CameraResult>)>,
 ) {
-    let Some((service, profile)) = &camera.ptz else { return };
-    let mut steering = Steering { context, camera, service, profile, running: None, refuses_timeout: false };
+    let mut steering = Steering { path, device, service, profile, running: None, refuses_timeout: false };
     loop {
         let due = steering.running.map(|it| it.until.min(it.sent_at + RESEND_INTERVAL));
         tokio::select! {
@@ -86,7 +87,9 @@ impl Steering<'_> {
             }
             PtzCommand::Stop => self.stop().await?,
             PtzCommand::ListPresets => {
-                let presets = ptz::read_presets(&self.call(&ptz::get_presets(self.profile)).await?);
+                // A Sricam moves, but hangs up when it is asked for presets.
+                let response = self.call(&ptz::get_presets(self.profile)).await;
+                let presets = response.map(|response| ptz::read_presets(&response)).unwrap_or_default();
                 return Ok(presets.into_iter().map(|(token, name)| PtzPreset { token, name }).collect());
             }
             PtzCommand::GoToPreset(token) => {
@@ -110,31 +113,33 @@ impl Steering<'_> {
         } else if let Err(error) = self.stop().await
             && self.running.is_none()
         {
-            warn!(path = %self.context.pull.path, "the camera may still be moving: {}", self.context.explain(&error));
+            warn!(path = %self.path, "the camera may still be moving: {}", self.device.explain(&error));
         }
     }
 
     async fn start(&mut self, velocity: PtzVelocity, until: Instant) -> Result<(), OnvifError> {
         // The camera may move even if its response is lost.
         self.running = Some(RunningMove { velocity, sent_at: Instant::now(), until, failed_stops: 0 });
-        if !self.refuses_timeout {
+        let mut is_refused = self.refuses_timeout;
+        if !is_refused {
             match self.call(&ptz::continuous_move(self.profile, velocity, Some(CAMERA_TIMEOUT))).await {
-                Err(error) if error.is_refusal() => {}
+                // A hang-up may be an accident, so it is not remembered.
+                Err(error) if error.is_refusal() => is_refused = !error.is_network(),
                 result => return result.map(drop),
             }
         }
         self.call(&ptz::continuous_move(self.profile, velocity, None)).await?;
-        self.refuses_timeout = true;
+        self.refuses_timeout = is_refused;
         Ok(())
     }
 
     async fn stop(&mut self) -> Result<(), OnvifError> {
-        let mut result = self.call(&ptz::stop(self.profile)).await;
-        if result.is_err() {
-            let pan = PtzVelocity { pan_tilt: Some((0.0, 0.0)), zoom: None };
-            let halt = PtzVelocity::following(self.running.map_or(pan, |it| it.velocity), [0.0; 3]);
-            result = self.call(&ptz::continuous_move(self.profile, halt, None)).await;
-        }
+        // The specification makes these two equal, but some cameras accept either without effect.
+        let pan = PtzVelocity { pan_tilt: Some((0.0, 0.0)), zoom: None };
+        let halt = PtzVelocity::following(self.running.map_or(pan, |it| it.velocity), [0.0; 3]);
+        let stopped = self.call(&ptz::stop(self.profile)).await;
+        let halted = self.call(&ptz::continuous_move(self.profile, halt, None)).await;
+        let result = stopped.or(halted);
         let now = Instant::now();
         let failed = self.running.filter(|it| result.is_err() && it.failed_stops < STOP_ATTEMPTS);
         // Once the pause is over, the move has expired.
@@ -148,13 +153,13 @@ impl Steering<'_> {
     }
 
     async fn call(&self, request: &SoapRequest) -> Result<XmlElement, OnvifError> {
-        self.camera.soap.call_within(self.service, request, REQUEST_TIMEOUT).await
+        self.device.call_within(self.service, request, REQUEST_TIMEOUT).await
     }
 
     fn error(&self, error: &OnvifError) -> CameraError {
         match error {
-            OnvifError::Network(_) => CameraError::Silent,
-            error => CameraError::Failed(self.context.explain(error)),
+            error if error.is_network() => CameraError::Silent,
+            error => CameraError::Failed(self.device.explain(error)),
         }
     }
 }

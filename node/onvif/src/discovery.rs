@@ -26,7 +26,7 @@ const DATAGRAM_BYTES_MAX: usize = 16 << 10;
 type FoundCameras = BTreeMap<SocketAddr, DiscoveredCamera>;
 
 /// Returns the cameras in the order of their addresses. Fails only if no network can be searched.
-pub(crate) async fn discover() -> io::Result<Vec<DiscoveredCamera>> {
+pub async fn discover() -> io::Result<Vec<DiscoveredCamera>> {
     let addresses = if_addrs::get_if_addrs()?.into_iter().filter_map(|interface| match interface.ip() {
         IpAddr::V4(address) if !address.is_loopback() => Some(address),
         _ => None,

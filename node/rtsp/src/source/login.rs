@@ -1,0 +1,64 @@
+//! Keeps the logins of one connection within the budget of their host.
+
+use url::Url;
+use weft_proto::rtsp::StatusCode;
+use weft_serve::logins::{LoginAccount, LoginPermit, LoginSession, LoginUse};
+use weft_serve::pull::{PullContext, SourceEnd, without_secrets};
+
+/// The login of one connection. The default has no budget.
+#[derive(Default)]
+pub(super) struct ConnectionLogin {
+    account: Option<LoginAccount>,
+    url: String,
+    progress: LoginProgress,
+}
+
+#[derive(Default)]
+enum LoginProgress {
+    #[default]
+    NotSent,
+    Sent {
+        _permit: LoginPermit,
+    },
+    Accepted {
+        _session: Option<LoginSession>,
+    },
+}
+
+impl ConnectionLogin {
+    /// Fails if the login is held, so that no connection is made for it.
+    pub(super) fn new(pull: &PullContext, url: &Url, purpose: LoginUse) -> Result<Self, SourceEnd> {
+        let account = LoginAccount::of(&pull.path, url, purpose);
+        account.as_ref().map_or(Ok(()), LoginAccount::check)?;
+        Ok(Self { account, url: url.to_string(), progress: LoginProgress::NotSent })
+    }
+
+    /// Waits until the password may be sent.
+    pub(super) async fn before_sending(&mut self) -> Result<(), SourceEnd> {
+        if let (Some(account), LoginProgress::NotSent) = (&self.account, &self.progress) {
+            self.progress = LoginProgress::Sent { _permit: account.permit(false).await? };
+        }
+        Ok(())
+    }
+
+    /// Notes a successful response.
+    pub(super) fn succeeded(&mut self) {
+        if let (Some(account), LoginProgress::Sent { .. }) = (&self.account, &self.progress) {
+            self.progress = LoginProgress::Accepted { _session: account.accepted() };
+        }
+    }
+
+    /// Notes an error response. Returns `end`, as a refused login if it is one.
+    pub(super) fn failed(&mut self, status: Option<StatusCode>, end: SourceEnd) -> SourceEnd {
+        let Some(account) = &self.account else { return end };
+        match (&self.progress, status) {
+            (LoginProgress::Sent { .. }, Some(StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN)) => {}
+            // This connection no longer shows that the login works.
+            (LoginProgress::Accepted { .. }, Some(StatusCode::UNAUTHORIZED)) => self.progress = LoginProgress::NotSent,
+            _ => return end,
+        }
+        let hold = account.refused(without_secrets(&end.to_string(), &self.url), false);
+        self.progress = LoginProgress::NotSent;
+        hold.into()
+    }
+}

@@ -1,0 +1,182 @@
+//! Tells the nodes that may take a camera over what they must know: its refused logins, and that its events have worked.
+//!
+//! Nothing waits for this, and nothing passes through Raft. News is repeated for the nodes that have missed it.
+
+use std::collections::BTreeMap;
+use std::io::{self, ErrorKind};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use tokio::task::spawn_blocking;
+use tokio::time::{Instant, interval, sleep};
+use tracing::warn;
+use weft_cluster::membership::Cluster;
+use weft_cluster::ownership::NodeId;
+use weft_proto::id::PathName;
+use weft_serve::camera::WorkingEvents;
+use weft_serve::logins::{LoginLedger, LoginReport};
+use weft_serve::session::Services;
+
+/// The file in the data folder with the paths whose events have worked.
+const HISTORY_FILE: &str = "camera-events.json";
+
+const LOGINS_REPEAT_INTERVAL: Duration = Duration::from_secs(10);
+const HISTORY_REPEAT_INTERVAL: Duration = Duration::from_secs(120);
+
+/// Changes within this time go into one message.
+const LOGINS_PAUSE: Duration = Duration::from_millis(50);
+const HISTORY_PAUSE: Duration = Duration::from_secs(1);
+
+/// The most items in one message, which keeps it well below the limit on queries.
+const ITEMS_MAX: usize = 64;
+
+const SEND_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// News for another node. Older nodes do not answer it.
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) enum CameraNewsQuery {
+    RefusedLogins(Vec<LoginReport>),
+    WorkingCameraEvents(Vec<WorkingEvents>),
+}
+
+/// Starts the tasks on this thread.
+pub(super) fn start(services: &Arc<Services>, cluster: &Cluster) {
+    let file = services.config.load().data_dir.join(HISTORY_FILE);
+    match read_history(&file) {
+        Ok(entries) => entries.iter().for_each(|entry| services.cameras.history.add(entry)),
+        Err(error) if error.kind() == ErrorKind::NotFound => {}
+        Err(error) => {
+            warn!("cannot read {}: {error}: paths are not recorded for events that are down already", file.display())
+        }
+    }
+    actix_rt::spawn(keep_history(services.clone(), cluster.clone(), file));
+    if cluster.identity().is_some() {
+        actix_rt::spawn(share_logins(cluster.clone()));
+    }
+}
+
+impl CameraNewsQuery {
+    /// The paths that it is about.
+    pub(super) fn paths(&self) -> impl Iterator<Item = &String> {
+        let paths: Vec<_> = match self {
+            Self::RefusedLogins(reports) => reports.iter().map(|report| &report.path).collect(),
+            Self::WorkingCameraEvents(entries) => entries.iter().map(|entry| &entry.path).collect(),
+        };
+        paths.into_iter()
+    }
+
+    /// Takes the news in. An edge is believed only about sources that this node may pull, and only about their logins.
+    pub(super) fn answer(self, services: &Services, is_from_edge: bool) -> Option<Vec<u8>> {
+        let source = |path: &str| services.fabric.permitted_source(&PathName::new(path).ok()?);
+        match self {
+            Self::RefusedLogins(reports) => {
+                for report in reports.iter().take(ITEMS_MAX) {
+                    if !is_from_edge || source(&report.path).is_some_and(|source| report.concerns(&source.url)) {
+                        LoginLedger::of_process().merge(report);
+                    }
+                }
+            }
+            Self::WorkingCameraEvents(entries) => {
+                for entry in entries.iter().take(ITEMS_MAX) {
+                    if !is_from_edge
+                        || source(&entry.path)
+                            .is_some_and(|source| source.url.to_ascii_lowercase().contains(&entry.address))
+                    {
+                        services.cameras.history.add(entry);
+                    }
+                }
+            }
+        }
+        serde_json::to_vec(&true).ok()
+    }
+}
+
+async fn share_logins(cluster: Cluster) {
+    let ledger = LoginLedger::of_process();
+    let mut repetitions = interval(LOGINS_REPEAT_INTERVAL);
+    loop {
+        let repeats = tokio::select! {
+            _ = repetitions.tick() => true,
+            () = ledger.has_news.notified() => false,
+        };
+        let reports = ledger.take_reports(repeats);
+        if let Some(report) = reports.first() {
+            let earlier = recipients(&cluster, &report.path).into_iter().filter(|node| *node < cluster.id());
+            ledger.set_position(earlier.count() as u32);
+        }
+        send(&cluster, reports, |report| &report.path, CameraNewsQuery::RefusedLogins);
+        sleep(LOGINS_PAUSE).await;
+    }
+}
+
+/// Saves the history when it changes, and sends the part about this node's paths.
+async fn keep_history(services: Arc<Services>, cluster: Cluster, file: PathBuf) {
+    let history = &services.cameras.history;
+    let mut sent_at = Instant::now();
+    loop {
+        sleep(HISTORY_PAUSE).await;
+        let has_changed = history.take_change();
+        if !has_changed && sent_at.elapsed() < HISTORY_REPEAT_INTERVAL {
+            continue;
+        }
+        sent_at = Instant::now();
+        let config = services.config.load_full();
+        let entries = history.prune(|path| PathName::new(path).is_ok_and(|path| config.paths.record(&path).is_some()));
+        let mut own = entries.clone();
+        own.retain(|entry| PathName::new(&entry.path).is_ok_and(|path| services.fabric.is_online_here(&path)));
+        send(&cluster, own, |entry| &entry.path, CameraNewsQuery::WorkingCameraEvents);
+        let target = file.clone();
+        if has_changed && let Ok(Err(error)) = spawn_blocking(move || write_history(&target, &entries)).await {
+            warn!("cannot write {}: {error}: a restart forgets which cameras have had events", file.display());
+        }
+    }
+}
+
+fn send<T: Clone>(cluster: &Cluster, items: Vec<T>, path_of: fn(&T) -> &str, wrap: fn(Vec<T>) -> CameraNewsQuery) {
+    let mut by_node = BTreeMap::<NodeId, Vec<T>>::new();
+    for item in items {
+        for node in recipients(cluster, path_of(&item)) {
+            by_node.entry(node).or_default().push(item.clone());
+        }
+    }
+    for (node, items) in by_node {
+        let queries: Vec<_> =
+            items.chunks(ITEMS_MAX).flat_map(|items| serde_json::to_vec(&wrap(items.to_vec()))).collect();
+        let client = cluster.query_client().clone();
+        actix_rt::spawn(async move {
+            for query in queries {
+                if client.query_slowly(vec![(node, query)], SEND_TIMEOUT).await.parts.is_empty() {
+                    break;
+                }
+            }
+        });
+    }
+}
+
+/// The other nodes that may pull a path, and so have its password. Core nodes also tell each other about all paths.
+fn recipients(cluster: &Cluster, path: &str) -> Vec<NodeId> {
+    let Ok(path) = PathName::new(path) else { return Vec::new() };
+    let rule = cluster.source_rule(&path);
+    let state = cluster.state().read();
+    let is_concerned = |node: &NodeId| {
+        !state.is_edge(cluster.id()) && !state.is_edge(*node) || rule.permits_path(&state, *node, &path)
+    };
+    let others = state.members().iter().filter(|(node, member)| *node != cluster.id() && member.is_serving());
+    others.map(|(node, _)| node).filter(is_concerned).collect()
+}
+
+fn read_history(file: &Path) -> io::Result<Vec<WorkingEvents>> {
+    Ok(serde_json::from_slice(&std::fs::read(file)?)?)
+}
+
+fn write_history(file: &Path, entries: &[WorkingEvents]) -> io::Result<()> {
+    let fresh = file.with_extension("new");
+    let mut created = weft_base::sys::fs::private_file().create(true).truncate(true).open(&fresh)?;
+    io::Write::write_all(&mut created, &serde_json::to_vec(entries)?)?;
+    created.sync_all()?;
+    drop(created);
+    std::fs::rename(fresh, file)
+}
