@@ -49,7 +49,7 @@ pub(super) fn start(services: &Arc<Services>, cluster: &Cluster) {
         Ok(entries) => entries.iter().for_each(|entry| services.cameras.history.add(entry)),
         Err(error) if error.kind() == ErrorKind::NotFound => {}
         Err(error) => {
-            warn!("cannot read {}: {error}: paths are not recorded for events that are down already", file.display())
+            warn!("cannot read {}: {error}: paths are not recorded for events that are down already", file.display());
         }
     }
     actix_rt::spawn(keep_history(services.clone(), cluster.clone(), file));
