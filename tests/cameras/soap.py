@@ -8,12 +8,12 @@ from datetime import datetime
 from http.server import BaseHTTPRequestHandler
 from xml.etree import ElementTree
 
-from services import PASSWORD, USER, Camera, SoapFaultError, report
+from services import ENVELOPE, PASSWORD, USER, Camera, SoapFaultError, report
 
-ENVELOPE = '<s:Envelope xmlns:s="http://www.w3.org/2003/05/soap-envelope"><s:Body>{}</s:Body></s:Envelope>'
 FAULT = (
     "<s:Fault><s:Code><s:Value>s:Sender</s:Value><s:Subcode><s:Value>ter:{}</s:Value></s:Subcode></s:Code></s:Fault>"
 )
+LOCKED = "<s:Fault><s:Reason><s:Text>Locked: wrong password too many times</s:Text></s:Reason></s:Fault>"
 
 # The seconds by which the time of a login may differ from the camera's.
 TOLERANCE = 5
@@ -46,7 +46,14 @@ class SoapHandler(BaseHTTPRequestHandler):
         operation = request.tag.split("}")[1]
         is_public = operation == "GetSystemDateAndTime" and "secret-time" not in self.camera.habits
         takes_digest = "digest" in self.camera.habits
+        if f"hangs-up-on-{operation}" in self.camera.habits:
+            return
         try:
+            if not is_public and "locked" in self.camera.habits:
+                self.respond(400, ENVELOPE.format(LOCKED))
+                return
+            if f"denies-{operation}" in self.camera.habits:
+                raise SoapFaultError("NotAuthorized")
             if not is_public and takes_digest and not self.has_digest():
                 report(event="challenged")
                 challenge = f'Digest realm="camera", qop="auth", nonce="{self.camera.boots}"'
@@ -69,7 +76,9 @@ class SoapHandler(BaseHTTPRequestHandler):
         names = ["Username", "Password", "Nonce", "Created"]
         user, digest, nonce, created = (envelope.findtext(f".//{{*}}{name}", "") for name in names)
         expected = hashlib.sha1(base64.b64decode(nonce) + (created + PASSWORD).encode()).digest()
-        if (user, base64.b64decode(digest)) != (USER, expected):
+        if (user, base64.b64decode(digest)) != (USER, expected) or "new-password" in self.camera.habits:
+            if user:
+                report(event="wrong login")
             raise SoapFaultError("NotAuthorized")
         sent = datetime.strptime(created, "%Y-%m-%dT%H:%M:%S%z")
         if abs((sent - self.camera.now()).total_seconds()) > TOLERANCE:

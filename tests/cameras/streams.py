@@ -37,10 +37,12 @@ def serve(host: str, port: str, *, has_speaker: bool) -> GLib.MainLoop:
     auth.add_basic(GstRtspServer.RTSPAuth.make_basic(USER, PASSWORD), token)
     server.set_auth(auth)
     role = Gst.Structure.new_from_string("user, media.factory.access=true, media.factory.construct=true")
-    for name, size in [("main", (640, 360)), ("sub", (320, 180))]:
+    for name, size in [("main", (640, 360)), ("sub", (320, 180)), ("channel", (160, 90))]:
         factory = GstRtspServer.RTSPOnvifMediaFactory.new()
         factory.set_media_gtype(GstRtspServer.RTSPOnvifMedia)
         factory.set_launch(VIDEO.format(*size))
+        # One encoder serves all channels of a recorder.
+        factory.set_shared(name == "channel")
         factory.set_latency(20)
         if has_speaker:
             factory.set_backchannel_launch(SPEAKER)

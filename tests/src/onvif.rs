@@ -76,6 +76,16 @@ impl OnvifCamera {
         self.control(&json!({"reboot": true}));
     }
 
+    /// Makes a recorder report motion on one channel, from 1.
+    pub fn detect_motion(&self, channel: usize) {
+        self.control(&json!({"notify": ["VideoSource/MotionAlarm", "State", "true", format!("lens{channel}")]}));
+    }
+
+    /// Gives it another habit.
+    pub fn add_habit(&self, habit: &str) {
+        self.control(&json!({"add_habit": habit}));
+    }
+
     /// Makes it give up a habit.
     pub fn drop_habit(&self, habit: &str) {
         self.control(&json!({"drop_habit": habit}));

@@ -5,7 +5,7 @@ use weft_tests::cluster::{Cluster, Setup};
 use weft_tests::deadline::Deadline;
 use weft_tests::onvif::OnvifCamera;
 use weft_tests::server::Server;
-use weft_tests::{http, wait};
+use weft_tests::{http, ports, wait};
 
 use super::EventReceiver;
 use crate::recording::{files, playback_address};
@@ -76,6 +76,32 @@ fn new_owner_subscribes_and_marks_the_timeline() {
             (events.as_array()?.len() == 1).then_some(())
         });
     }
+}
+
+#[test]
+fn pushed_events_arrive() {
+    let _limit = Deadline::seconds(90);
+    let camera = OnvifCamera::start(&["push-only"]);
+    let receiver = EventReceiver::start();
+    let keys = format!("{}onvifEventAddress: 127.0.0.1:{}\n", receiver.key(), ports::tcp());
+    let _server = Server::with_paths(&keys, &format!("  door: {{source: '{}'}}\n", camera.source()));
+    camera.wait("subscribed", 1);
+    camera.notify(MOTION, "IsMotion", "true");
+    assert_eq!(receiver.wait(1)["kind"], "motion");
+}
+
+#[test]
+fn long_motion_is_confirmed_instead_of_ended() {
+    let _limit = Deadline::seconds(150);
+    let camera = OnvifCamera::start(&[]);
+    let receiver = EventReceiver::start();
+    let _server = Server::with_paths(&receiver.key(), &format!("  door: {{source: '{}'}}\n", camera.source()));
+    camera.wait("subscribed", 1);
+    camera.notify(MOTION, "IsMotion", "true");
+    camera.wait("synchronized", 1);
+    camera.wait("synchronized", 2);
+    camera.notify(MOTION, "IsMotion", "false");
+    assert_eq!(receiver.wait(2)["data"], json!({"IsMotion": "false"}));
 }
 
 const HOUR: std::time::Duration = std::time::Duration::from_secs(3600);

@@ -1,9 +1,12 @@
 //! ONVIF cameras: sources, events, PTZ, talk and discovery.
 
 mod events;
+mod fallback;
+mod logins;
 mod oxvif;
 mod permissions;
 mod ptz;
+mod recorder;
 mod site;
 mod sources;
 mod talk;
@@ -32,6 +35,14 @@ fn pulled_by_first(source: &str) -> Cluster {
     );
     cluster.wait_readable("door");
     cluster
+}
+
+/// Waits until a path's `cameraEvents` has this state, and returns it.
+fn wait_events(api: SocketAddr, path: &str, state: &str) -> Value {
+    wait::until(format!("the events of {path} to be {state}"), 40, || {
+        let events = http::get(api, &format!("/v3/paths/get/{path}")).ok()?.json()["cameraEvents"].clone();
+        (events["state"] == state).then_some(events)
+    })
 }
 
 /// Sends a request such as `POST /route`. An empty login sends none.

@@ -59,3 +59,15 @@ fn camera_stops_when_client_or_node_leaves() {
     server.terminate();
     assert_eq!(camera.wait("stops", 2)["speeds"], json!([0.0, 0.0]));
 }
+
+#[test]
+fn camera_without_stop_or_presets_is_steered() {
+    let _limit = Deadline::seconds(90);
+    let camera = OnvifCamera::start(&["ignores-stop", "hangs-up-on-GetPresets"]);
+    let server = Server::with_paths(USERS, &format!("  door: {{source: '{}'}}\n", camera.source()));
+    server.wait_ready("door");
+    let api = |line| request(server.api_address(), "guard:secret", line);
+    assert_eq!(api("GET /v3/cameras/controls/door").json()["ptz"], true);
+    assert_eq!(api("POST /v3/cameras/move/door?pan=1&seconds=0.1").status, 200);
+    camera.wait("stops", 1);
+}

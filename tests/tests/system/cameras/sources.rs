@@ -1,6 +1,7 @@
 //! `onvif://` sources: logins, addresses, profiles and error messages.
 
-use std::net::Ipv4Addr;
+use std::io::{Read as _, Write as _};
+use std::net::{Ipv4Addr, TcpListener};
 use std::process::Command;
 
 use weft_tests::deadline::Deadline;
@@ -10,6 +11,7 @@ use weft_tests::urls::Urls as _;
 use weft_tests::{namespace, ports, tools, wait};
 
 use super::pulled_by_first;
+use crate::recording::support::{assert_says, run_weft};
 
 fn width(url: &str) -> String {
     let mut ffprobe = Command::new(tools::ffprobe());
@@ -84,9 +86,44 @@ fn second_profile_is_a_rendition_on_demand() {
 fn usual_port_is_found_and_profile_chosen() {
     namespace::alone(|| {
         let _limit = Deadline::seconds(90);
-        let _camera = OnvifCamera::at([8899, 554].map(|port| (Ipv4Addr::LOCALHOST, port).into()), &[]);
+        // The ports before it have a web page with a login, and a server that never answers.
+        let [web, _silent] = [80, 8000].map(|port| TcpListener::bind((Ipv4Addr::LOCALHOST, port)).unwrap());
+        std::thread::spawn(move || {
+            for mut stream in web.incoming().flatten() {
+                let _ = stream.read(&mut [0; 4096]);
+                let _ = stream.write_all(b"HTTP/1.1 401 No\r\nWWW-Authenticate: Basic realm=\"web\"\r\n\r\n");
+            }
+        });
+        let _camera = OnvifCamera::at([5000, 554].map(|port| (Ipv4Addr::LOCALHOST, port).into()), &[]);
         let server = Server::with_paths("", &format!("  door: {{source: 'onvif://{LOGIN}@127.0.0.1?subtype=sub'}}\n"));
         wait::until("the camera", 30, || server.is_alive("door").then_some(()));
         assert_eq!(width(&server.rtsp("door")), "320");
     });
+}
+
+#[test]
+fn picture_survives_failing_requests() {
+    let _limit = Deadline::seconds(90);
+    let camera = OnvifCamera::start(&["hangs-up-on-GetSystemDateAndTime", "hangs-up-on-GetServices"]);
+    let server = Server::with_paths("", &format!("  door: {{source: '{}'}}\n", camera.source()));
+    server.wait_ready("door");
+    let addresses = [camera.address, camera.rtsp];
+    drop(camera);
+    OnvifCamera::at(addresses, &["off"]).wait("main opened", 1);
+}
+
+#[test]
+fn inspect_describes_the_device() {
+    let _limit = Deadline::seconds(90);
+    let camera = OnvifCamera::start(&["no-subscriptions"]);
+    let folder = tempfile::tempdir().unwrap();
+    let inspect = |query: &str| {
+        run_weft(camera.address, folder.path(), &format!("inspect --seconds 1 {}{query}", camera.source()), None)
+    };
+    let (code, text) = inspect("");
+    assert!(!["w0rd", "127.", "No problems"].iter().any(|word| text.contains(word)), "{text}");
+    assert_says((code, text), 0, &["Acme M1, firmware 1.2", "Media2", "main: 640x360", "events cannot be read"]);
+    camera.drop_habit("no-subscriptions");
+    assert_says(inspect("?profile=third"), 1, &["subscribing works", "no such `profile`"]);
+    camera.wait("unsubscribed", 1);
 }
