@@ -432,7 +432,8 @@ fn every_served_list_of_proxies_is_checked() {
 
 #[test]
 fn every_served_address_is_a_declared_listener() {
-    let optional = "rtspEncryption: optional\nrtmpEncryption: optional\nwebrtcLocalTCPAddress: :8189\n";
+    let optional =
+        "rtspEncryption: optional\nrtmpEncryption: optional\nwebrtcLocalTCPAddress: :8189\nonvifEventAddress: :8891\n";
     let config =
         case(&format!("{optional}metrics: yes\nplayback: yes\nacme: yes\nacmeDomains: [a.test]\n")).load().config;
     let declared: Vec<_> = config.listeners().iter().map(|listener| listener.key).collect();

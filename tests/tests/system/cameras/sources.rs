@@ -8,7 +8,7 @@ use weft_tests::deadline::Deadline;
 use weft_tests::onvif::{LOGIN, OnvifCamera};
 use weft_tests::server::Server;
 use weft_tests::urls::Urls as _;
-use weft_tests::{namespace, ports, tools, wait};
+use weft_tests::{namespace, ports, tools};
 
 use super::pulled_by_first;
 use crate::recording::support::{assert_says, run_weft};
@@ -96,7 +96,7 @@ fn usual_port_is_found_and_profile_chosen() {
         });
         let _camera = OnvifCamera::at([5000, 554].map(|port| (Ipv4Addr::LOCALHOST, port).into()), &[]);
         let server = Server::with_paths("", &format!("  door: {{source: 'onvif://{LOGIN}@127.0.0.1?subtype=sub'}}\n"));
-        wait::until("the camera", 30, || server.is_alive("door").then_some(()));
+        server.wait_ready("door");
         assert_eq!(width(&server.rtsp("door")), "320");
     });
 }
