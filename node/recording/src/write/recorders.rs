@@ -69,6 +69,8 @@ struct Publisher {
     event: SharedEvent,
     /// Set while the path should be recorded, but has no usable `recordPath`.
     unusable: Option<StopReport>,
+    /// Whether the path had a source when this publisher began.
+    is_pulled: bool,
 }
 
 impl Recorders {
@@ -95,8 +97,16 @@ impl Recorders {
 
     /// Applies the current configuration.
     pub(crate) fn reconfigure(&self) {
+        let config = self.config.load();
         for (path, publishers) in self.publishers.lock().iter_mut() {
-            publishers.iter_mut().for_each(|publisher| self.apply(path, publisher, Start::NewestGroup));
+            for publisher in publishers {
+                if publisher.is_pulled && !is_pulled(&config, path) {
+                    // A removed source is about to stop. The pattern that now matches its name must not record its end.
+                    publisher.recorder = None;
+                } else {
+                    self.apply(path, publisher, Start::NewestGroup);
+                }
+            }
         }
         for path in self.fabric.names() {
             let has_filler = self.fabric.local_feed(&path).is_some_and(|feed| feed.is_filler);
@@ -225,7 +235,15 @@ impl Recorders {
 
     fn new_publisher(&self, path: &PathName, recorded: RecordedPublisher) -> Publisher {
         let event = self.events.lock().get(path).copied().filter(|event| self.fabric.clock().now() < event.until);
-        Publisher { recorded, leased_until: None, recorder: None, unusable: None, event: Arc::new(Mutex::new(event)) }
+        let is_pulled = is_pulled(&self.config.load(), path);
+        Publisher {
+            recorded,
+            is_pulled,
+            leased_until: None,
+            recorder: None,
+            unusable: None,
+            event: Arc::new(Mutex::new(event)),
+        }
     }
 
     /// Removes a path's event once its clip has had time to end. The end may move either way, so it is polled.
@@ -306,6 +324,10 @@ impl PublisherObserver for Recorders {
         // Its first units may reach the log before the recorder subscribes.
         self.follow(path, Start::Everything);
     }
+}
+
+fn is_pulled(config: &Config, path: &PathName) -> bool {
+    config.path(path).is_some_and(|(_, found)| found.pulled().is_some())
 }
 
 /// A relay counts as demand, so a copy would keep an on-demand path running.
