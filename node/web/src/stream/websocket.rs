@@ -5,6 +5,7 @@
 //! learns the outcome from a message.
 
 use std::io::{self, IoSlice};
+use std::time::Duration;
 
 use axum::http::header::{HeaderName, HeaderValue, SEC_WEBSOCKET_VERSION};
 use axum::http::{Request, StatusCode};
@@ -35,6 +36,9 @@ const AUTHORIZATION_PREFIX: &str = "weft.authorization.";
 
 /// The close code for an end that is nobody's fault.
 const GOING_AWAY: u16 = 1001;
+
+/// How long a refused client may keep its connection.
+const REFUSAL_LINGER: Duration = Duration::from_secs(2);
 
 /// A request to change to a WebSocket.
 pub(super) struct WebSocketRequest {
@@ -114,6 +118,11 @@ async fn begin(
         }
         Err(WebError { status, message, .. }) => {
             send_text(&mut socket, &json!({"type": "error", "status": status.as_u16(), "value": message})).await?;
+            // Firefox drops a message if the connection closes right after it, so the client gets time to close first.
+            let (_sender, no_batches) = mpsc::channel(1);
+            if let Ok(closed) = tokio::time::timeout(REFUSAL_LINGER, serve(&mut socket, no_batches)).await {
+                return closed;
+            }
             close(&mut socket).await
         }
     }
