@@ -151,6 +151,12 @@ internalUserIDs: []
 formerPaths: []
 # Maintained by the API: the links that expire. Imports and rollbacks leave them as they are.
 authLinks: []
+# Maintained by the API: the browsers that stay logged in. Imports and rollbacks leave them as they are.
+authLogins: []
+# Maintained by the API: the notes on protected footage. Imports and rollbacks leave them as they are.
+protectionNotes: []
+# Maintained by the API: earlier names of paths, by which the console finds their older footage.
+renamedPaths: []
 # With `http` or `jwt`, let `authInternalUsers` decide for the names and networks that it lists.
 authInternalUsersFirst: no
 # URL of the authentication server, for `http`.

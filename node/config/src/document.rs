@@ -9,7 +9,8 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 
-use super::auth::{LINKS, retain_links, stored_links};
+use super::auth::{LINKS, LOGINS, retain_links, stored_links};
+use super::edit::UNVERSIONED;
 use super::names::clear_reused_names;
 use super::shared::{Difference, KeyValues, SharedConfig};
 use super::stored_keys::{self, PathMap, StoredKeys};
@@ -152,7 +153,7 @@ impl Document {
         write: RevisionInfo,
     ) -> Self {
         let becomes_whole = whole && self.whole.is_none();
-        let minor = !becomes_whole && write.changed.iter().all(|key| key == LINKS);
+        let minor = !becomes_whole && write.changed.iter().all(|key| UNVERSIONED.contains(&key.as_str()));
         let next = Self { minor, write, ..self.clone() };
         // A whole document stays whole, so the last remaining node keeps its cluster's configuration.
         if whole || self.whole.is_some() {
@@ -259,7 +260,7 @@ impl Edits {
     /// The users and links of a node with this file, as far as these edits store them.
     pub fn stored_access(&self, file: &SharedConfig) -> KeyValues {
         let mut keys = self.with_access(self.over(file), file).global;
-        keys.retain(|key, _| [USERS, LINKS].contains(&key.as_str()) && self.global.contains_key(key));
+        keys.retain(|key, _| [USERS, LINKS, LOGINS].contains(&key.as_str()) && self.global.contains_key(key));
         keys
     }
 
@@ -267,7 +268,7 @@ impl Edits {
     pub fn has_same_access(&self, other: &Self) -> bool {
         self.users == other.users
             && self.linked_paths == other.linked_paths
-            && [USERS, LINKS].iter().all(|key| self.global.get(*key) == other.global.get(*key))
+            && [USERS, LINKS, LOGINS].iter().all(|key| self.global.get(*key) == other.global.get(*key))
     }
 
     /// Whether an edit overrides the file's value for a dotted key.

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use serde_json::Value as Json;
 use weft_base::text::sanitize;
 
-use super::auth::{Action, LINKS, delete_ended_links};
+use super::auth::{Action, LINKS, delete_ended_tokens};
 use super::document::{Document, RevisionInfo};
 use super::edit::{self, Edit, EditError};
 use super::effective::EffectiveConfig;
@@ -47,7 +47,7 @@ impl Draft {
     /// Starts without edits.
     pub fn new(base: Arc<EffectiveConfig>) -> Self {
         // A link that the file or an earlier release has ended must not return with a permission.
-        let shared = base.without_ended_links();
+        let shared = base.without_ended_tokens();
         Self { shared, paths: base.config.paths.clone(), touched: BTreeSet::new(), base }
     }
 
@@ -73,6 +73,7 @@ impl Draft {
             names::end_links_to_other_sources(&self.shared, &mut wanted, target);
         }
         names::end_orphaned_links(&self.shared, &mut wanted, edit.renamed());
+        super::renames::update(&mut wanted, edit.renamed());
         Ok(DraftEdit { sets_links, wanted, touched })
     }
 
@@ -110,7 +111,7 @@ impl Draft {
             }
         }
         self.shared = edit.wanted;
-        delete_ended_links(&mut self.shared, &rebuilt.config);
+        delete_ended_tokens(&mut self.shared, &rebuilt.config);
         self.paths = rebuilt.config.paths;
         self.touched.extend(edit.touched);
         Ok(rebuilt.warnings)

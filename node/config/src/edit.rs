@@ -7,7 +7,8 @@ use serde::Serialize;
 use serde_json::{Map, Value as Json};
 use weft_base::text::sanitize;
 
-use super::auth::{LINKS, LinkEdit};
+use super::auth::{LINKS, LOGINS, LinkEdit, LoginEdit};
+use super::clip_notes::{CLIP_NOTES, ClipNoteEdit};
 use super::error::{Origin, Problem};
 use super::hook_names;
 use super::json;
@@ -17,6 +18,9 @@ use super::protected::PRIVILEGED_IPS;
 use super::shared::{self, KeyValues, SharedConfig, is_shared, join_messages};
 use super::stored_keys::StoredKeys;
 use super::users::UserEdit;
+
+/// The shared keys that hold state instead of settings. The history, imports and rollbacks leave them out.
+pub(crate) const UNVERSIONED: [&str; 3] = [LINKS, LOGINS, CLIP_NOTES];
 
 /// The fields of a request, by key name. `null` unsets a key.
 pub type EditFields = Map<String, Json>;
@@ -30,6 +34,10 @@ pub enum Edit {
     User(UserEdit),
     /// Adds or revokes a link.
     Link(LinkEdit),
+    /// Saves or revokes a login.
+    Login(LoginEdit),
+    /// Changes the notes on protected footage.
+    ClipNote(ClipNoteEdit),
     /// Sets keys of `pathDefaults`.
     Defaults(EditFields),
     /// Adds a new path.
@@ -57,6 +65,8 @@ impl Edit {
             Self::Global(fields) => ("global", "", canonical(fields)),
             Self::User(edit) => ("user", "", canonical(edit)),
             Self::Link(edit) => ("link", "", canonical(edit)),
+            Self::Login(edit) => ("login", "", canonical(edit)),
+            Self::ClipNote(edit) => ("note", "", canonical(edit)),
             Self::RenamePath(from, to) => ("rename", from.as_str(), to.clone()),
             Self::Defaults(fields) => ("defaults", "", canonical(fields)),
             Self::AddPath(name, fields) => ("add", name.as_str(), canonical(fields)),
@@ -117,6 +127,8 @@ impl Edit {
             Self::Global(_) => "patch global".into(),
             Self::User(edit) => edit.what(),
             Self::Link(edit) => edit.what(),
+            Self::Login(edit) => edit.what(),
+            Self::ClipNote(_) => "change the notes on protected footage".into(),
             Self::RenamePath(from, to) => format!("rename path {from} to {to}"),
             Self::Defaults(_) => "patch pathDefaults".into(),
             Self::AddPath(name, _) => format!("add path {name}"),
@@ -140,7 +152,7 @@ impl Edit {
             Self::Global(fields) | Self::Defaults(fields) => keys(fields),
             Self::PatchPath(name, fields) => format!("{name} ({})", keys(fields)),
             Self::RenamePath(from, to) => format!("{from} to {to}"),
-            Self::Link(_) | Self::Import(..) | Self::Rollback(..) => self.what(),
+            Self::Link(_) | Self::Login(_) | Self::ClipNote(_) | Self::Import(..) | Self::Rollback(..) => self.what(),
             _ => self.paths().unwrap_or_default().join(", "),
         }
     }
@@ -201,6 +213,8 @@ impl Edit {
                 patch(&mut config.path_defaults, changes);
             }
             Self::Link(edit) => edit.apply(&mut config.global)?,
+            Self::Login(edit) => edit.apply(&mut config.global)?,
+            Self::ClipNote(edit) => edit.apply(&mut config.global)?,
             Self::AddPath(name, _) | Self::RenamePath(_, name) if config.paths.contains_key(name) => {
                 return Err(EditError::Exists);
             }
@@ -232,16 +246,16 @@ impl Edit {
                 }
             }
             Self::Import(_, shared) | Self::Rollback(_, shared) => {
-                // A revoked link must not come back.
-                let links = config.global.remove(LINKS);
+                // A revoked link or login must not come back.
+                let kept = UNVERSIONED.map(|key| (key, config.global.remove(key)));
                 config.clone_from(shared);
-                match links {
-                    Some(links) => config.global.insert(LINKS.to_owned(), links),
-                    None if config.global.get(LINKS).is_some_and(|links| links[0].is_object()) => {
-                        config.global.remove(LINKS)
+                for (key, records) in kept {
+                    if let Some(records) = records {
+                        config.global.insert(key.to_owned(), records);
+                    } else if config.global.get(key).is_some_and(|records| records[0].is_object()) {
+                        config.global.remove(key);
                     }
-                    None => None,
-                };
+                }
             }
         }
         Ok(())

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use serde_json::{Map, Value as Json};
 use weft_proto::id::PathName;
 
-use super::auth::{AccessRule, Action, LINKS, UserConfig, delete_ended_links};
+use super::auth::{AccessRule, Action, UserConfig, delete_ended_tokens};
 use super::document::Document;
 use super::edit;
 use super::error::{ConfigErrors, Origin, Problem};
@@ -21,6 +21,7 @@ use super::names::FORMER_PATHS;
 use super::paths::{Paths, is_catch_all};
 use super::plan::{ChangeEffect, plan};
 use super::rebuild::{Rebuilt, rebuild};
+use super::renames::RENAMES;
 use super::settings::{ChangedKey, FlatSettings};
 use super::shared::{Difference, KeyValues, SharedConfig, is_shared};
 use super::{LoadedConfig, compatibility, json};
@@ -167,15 +168,15 @@ impl EffectiveConfig {
     /// The consequences of a changed file. This compares all paths.
     pub fn plan_since(&self, before: &Self) -> Vec<ChangeEffect> {
         plan(
-            [&before.without_ended_links(), &self.without_ended_links()],
+            [&before.without_ended_tokens(), &self.without_ended_tokens()],
             [&before.config.paths, &self.config.paths],
             None,
         )
     }
 
-    pub(super) fn without_ended_links(&self) -> SharedConfig {
+    pub(super) fn without_ended_tokens(&self) -> SharedConfig {
         let mut shared = self.shared.clone();
-        delete_ended_links(&mut shared, &self.config);
+        delete_ended_tokens(&mut shared, &self.config);
         shared
     }
 
@@ -196,7 +197,8 @@ impl EffectiveConfig {
         let names = listed.take(DIFFERING_PATHS_MAX).chain(unlisted.take(DIFFERING_PATHS_MAX));
         let names: Vec<&str> = names.map(String::as_str).collect();
         let mut differences = whole.only(names.iter().copied()).differences(&file.only(names));
-        differences.retain(|difference| ![LINKS, FORMER_PATHS].contains(&difference.key.as_str()));
+        let is_maintained = |key: &str| edit::UNVERSIONED.contains(&key) || [FORMER_PATHS, RENAMES].contains(&key);
+        differences.retain(|difference| !is_maintained(&difference.key));
         differences
     }
 

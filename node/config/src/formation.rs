@@ -2,7 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::auth::{AccessRule, Action, AuthConfig, AuthMethod, LINKS, UserConfig};
+use crate::auth::{AccessRule, Action, AuthConfig, AuthMethod, UserConfig};
+use crate::edit::UNVERSIONED;
 use crate::effective::EffectiveConfig;
 use crate::paths::ALL_OTHERS;
 use crate::shared::{KeyValues, SharedConfig};
@@ -11,7 +12,7 @@ const OPEN_BY_DEFAULT: [Action; 3] = [Action::Publish, Action::Read, Action::Pla
 
 /// Whether a top-level key decides who has access.
 pub fn is_access_key(key: &str) -> bool {
-    key.starts_with("auth") && key != LINKS
+    key.starts_with("auth") && !UNVERSIONED.contains(&key)
 }
 
 /// The actions that everybody may perform by default, but not with these settings.

@@ -24,6 +24,16 @@ pub(crate) const LINKS_MAX: usize = 1000;
 /// Links of one internal user, so that nobody can take all places.
 pub(crate) const LINKS_PER_USER_MAX: usize = 100;
 
+/// Saved logins, in all and of one user. Each change of one stores them all.
+pub(crate) const LOGINS_MAX: usize = 1000;
+pub(crate) const LOGINS_PER_USER_MAX: usize = 100;
+
+/// Notes on protected footage. Each change of one stores them all.
+pub(crate) const CLIP_NOTES_MAX: usize = 1000;
+
+/// Earlier names of paths. Every change reads them, so the oldest are forgotten.
+pub(crate) const RENAMES_MAX: usize = 200;
+
 /// The name or password of a user that the API adds or changes. A hash takes about 100 bytes.
 pub(crate) const LOGIN_BYTES_MAX: usize = 1024;
 

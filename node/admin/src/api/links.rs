@@ -107,7 +107,7 @@ async fn add(
     link.note = request.note;
     name_in_audit(&link);
     let view = AccessLinkView { token: Some(token), ..AccessLinkView::of(&link) };
-    write(&*config, &rights, LinkEdit::Add(Box::new(link), now)).await?;
+    write(&*config, &rights, Edit::Link(LinkEdit::Add(Box::new(link), now))).await?;
     Ok(Json(view))
 }
 
@@ -120,7 +120,7 @@ async fn revoke(
     let id = parse_id(&id)?;
     let link = rights.links().find(|link| link.id == id);
     name_in_audit(link.ok_or_else(|| ApiError::NotFound("link not found".into()))?);
-    write(&*config, &rights, LinkEdit::Revoke(id)).await?;
+    write(&*config, &rights, Edit::Link(LinkEdit::Revoke(id))).await?;
     Ok(Json(OK))
 }
 
@@ -129,9 +129,17 @@ fn name_in_audit(link: &AccessLink) {
     audit::set_object(format!("{} ({}, link-{})", link.path, link.action.as_str(), link.id));
 }
 
-async fn write(config: &dyn ConfigSource, rights: &Rights, edit: LinkEdit) -> Result<(), ViewerError> {
+/// Makes a change that the caller's own rights have allowed.
+pub(super) async fn write(config: &dyn ConfigSource, rights: &Rights, edit: Edit) -> Result<(), ViewerError> {
     let user = rights.user.as_deref().map(str::to_owned);
-    config.write(Edit::Link(edit), WriteRequest { user, is_privileged: true, ..WriteRequest::default() }).await?;
+    config.write(edit, WriteRequest { user, is_privileged: true, ..WriteRequest::default() }).await?;
+    Ok(())
+}
+
+pub(super) fn check_note(note: &str) -> Result<(), String> {
+    if note.chars().count() > NOTE_CHARS_MAX || note.contains(char::is_control) {
+        return Err(format!("`note` expects one line of at most {NOTE_CHARS_MAX} characters"));
+    }
     Ok(())
 }
 
@@ -140,9 +148,7 @@ impl LinkRequest {
         if !(1..=LIFETIME_SECONDS_MAX).contains(&self.valid_for_seconds) {
             return Err(format!("`validForSeconds` expects a number from 1 to {LIFETIME_SECONDS_MAX}"));
         }
-        if self.note.chars().count() > NOTE_CHARS_MAX || self.note.contains(char::is_control) {
-            return Err(format!("`note` expects one line of at most {NOTE_CHARS_MAX} characters"));
-        }
+        check_note(&self.note)?;
         let action = Action::from_name(&self.action).filter(|action| action.is_linkable());
         let action = action.ok_or("`action` expects read, playback or publish")?;
         Ok((action, PathName::new(&self.path).map_err(|error| error.to_string())?))

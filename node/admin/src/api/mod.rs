@@ -29,6 +29,7 @@ mod fleet;
 mod inspect;
 mod links;
 mod list;
+mod logins;
 mod move_path;
 mod node_plan;
 mod openapi;
@@ -36,6 +37,7 @@ mod paths;
 mod problems;
 mod recording_evacuation;
 mod recording_events;
+mod recording_protection;
 mod recording_status;
 mod recordings;
 mod revisions;
@@ -51,6 +53,7 @@ mod tests;
 mod users;
 mod v3;
 mod viewer;
+mod viewer_catalog;
 
 use std::sync::Arc;
 
@@ -223,7 +226,10 @@ fn routes_for_administrators(source: &Arc<dyn ApiSource>, access: RouterOptions)
     let aggregator = aggregate::Aggregator::new(source.clone(), access.others.clone());
     let snapshots = access.services.as_ref().map(|it| snapshot::routes(it.fabric.clone(), it.snapshots.clone()));
     let audit = access.services.as_ref().map(|it| audit_list::routes(it.audit.clone(), access.others.clone()));
+    let protection =
+        access.recordings.as_ref().map(|it| recording_protection::routes(it.archive().clone(), access.config.clone()));
     v3::routes(source.clone(), &access)
+        .merge(protection.unwrap_or_default())
         .merge(audit.unwrap_or_default())
         .merge(auth.unwrap_or_default())
         .merge(cluster.unwrap_or_default())
@@ -247,10 +253,17 @@ fn routes_for_others(
 ) -> Option<Routes<Arc<dyn ApiSource>>> {
     let config = options.config.clone()?;
     let aggregator = aggregate::Aggregator::new(source.clone(), options.others.clone());
-    let catalog =
-        viewer::PathCatalog::new(aggregator, options.console.clone()?, config.clone(), options.recordings.clone()?);
+    let catalog = viewer_catalog::PathCatalog::new(
+        aggregator,
+        options.console.clone()?,
+        config.clone(),
+        options.recordings.clone()?,
+    );
     let controls = options.services.clone().map(|services| cameras::control_routes(services, rules.clone()));
-    let mut routes = catalog.routes().merge(links::routes(config.clone())).merge(controls.unwrap_or_default());
+    let mut routes = viewer::routes(catalog)
+        .merge(links::routes(config.clone()))
+        .merge(logins::routes(config.clone()))
+        .merge(controls.unwrap_or_default());
     routes.router =
         routes.router.route_layer(from_fn_with_state((rules.clone(), options.auth.clone()?), access::identify));
     let mut routes = routes.merge(options.setup.clone()?.public_routes(config));

@@ -1,4 +1,4 @@
-//! `/v3/recordings/events`, `protect` and `unprotect`: clips on request, and their protection from deletion.
+//! `/v3/recordings/events`: clips on request.
 
 use std::time::Duration;
 
@@ -10,10 +10,9 @@ use weft_proto::id::PathName;
 use weft_proto::wire::recording::{EventCommand, EventStart};
 use weft_recording::archive::{Archive, Gathered};
 use weft_recording::limits::RECORDING_EVENT_MAX;
-use weft_serve::audit::AuditAct;
 
 use super::openapi::{Routes, Schema, post};
-use super::recordings::{configured, known, time, timestamp};
+use super::recordings::{configured, timestamp};
 use super::shapes::Timestamp;
 use super::source::ApiError;
 
@@ -25,22 +24,7 @@ pub(super) fn routes() -> Routes<Archive> {
         .returns(Schema::of::<RecordingEventView>());
     let stops =
         post("/v3/recordings/events/stop/{*name}", "End the running clip").returns(Schema::of::<RecordingEventView>());
-    let [protects, unprotects] = [
-        post("/v3/recordings/protect/{*name}", "Protect the segments that overlap an interval from deletion"),
-        post("/v3/recordings/unprotect/{*name}", "End the protection of the segments that overlap an interval"),
-    ]
-    .map(|operation| {
-        let operation = operation
-            .required_query("start", "date-time")
-            .required_query("end", "date-time")
-            .audited_as(AuditAct::Protection);
-        operation.returns(Schema::of::<ProtectionView>())
-    });
-    Routes::default()
-        .route(starts, start)
-        .route(stops, stop)
-        .route(protects, |archive, name, interval| protect(archive, name, interval, true))
-        .route(unprotects, |archive, name, interval| protect(archive, name, interval, false))
+    Routes::default().route(starts, start).route(stops, stop)
 }
 
 #[derive(Deserialize)]
@@ -48,12 +32,6 @@ struct EventQuery {
     before: Option<f64>,
     after: f64,
     protect: Option<String>,
-}
-
-#[derive(Deserialize)]
-struct ProtectionQuery {
-    start: String,
-    end: String,
 }
 
 #[derive(Serialize, ToSchema)]
@@ -66,12 +44,6 @@ struct RecordingEventView {
     node: Option<String>,
     /// The nodes that did not answer. They will not continue the clip if the path moves to them.
     missing_nodes: Vec<String>,
-}
-
-#[derive(Serialize, ToSchema)]
-struct ProtectionView {
-    /// The number of segments that overlap the interval.
-    segments: usize,
 }
 
 async fn start(
@@ -107,26 +79,6 @@ async fn send(archive: &Archive, path: &PathName, command: EventCommand) -> Resu
         node: status.is_recording.then_some(node),
         missing_nodes: missing.into_iter().collect(),
     }))
-}
-
-async fn protect(
-    State(archive): State<Archive>,
-    Path(name): Path<String>,
-    Query(interval): Query<ProtectionQuery>,
-    is_protected: bool,
-) -> Result<Json<ProtectionView>, ApiError> {
-    let (path, interval) =
-        (known(&archive, &name).await?, time("start", &interval.start)?..time("end", &interval.end)?);
-    if interval.is_empty() {
-        return Err(ApiError::BadRequest("'end' must be later than 'start'".into()));
-    }
-    match archive.protect(&path, interval, is_protected).await? {
-        Gathered { found, missing } if missing.is_empty() => Ok(Json(ProtectionView { segments: found.len() })),
-        Gathered { missing, .. } => Err(ApiError::Unavailable(format!(
-            "not done on nodes that do not answer or cannot change their files; repeat the request later: {}",
-            Vec::from_iter(missing).join(", ")
-        ))),
-    }
 }
 
 fn micros(name: &str, seconds: f64) -> Result<u64, ApiError> {

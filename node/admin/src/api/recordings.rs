@@ -28,7 +28,7 @@ use super::v3::{ScopeQuery, with_missing_nodes};
 use super::{OK, OkBody};
 
 /// The default `limit` of a page of segments.
-const SEGMENTS_PER_PAGE: u32 = 1000;
+pub(super) const SEGMENTS_PER_PAGE: u32 = 1000;
 
 /// This route hides the segments of a path named `delete`, so it serves those too.
 const DELETE_SEGMENT: &str = "/v3/recordings/segments/delete";
@@ -130,7 +130,7 @@ struct StartQuery {
 }
 
 #[derive(Deserialize)]
-struct IntervalQuery {
+pub(super) struct IntervalQuery {
     start: Option<String>,
     end: Option<String>,
 }
@@ -278,7 +278,7 @@ pub(super) const fn scope(is_local: bool) -> ArchiveScope {
 
 impl IntervalQuery {
     /// Either end may be open.
-    fn parse(&self) -> Result<Range<i64>, ApiError> {
+    pub(super) fn parse(&self) -> Result<Range<i64>, ApiError> {
         let start = self.start.as_ref().map_or(Ok(i64::MIN), |text| time("start", text))?;
         Ok(start..self.end.as_ref().map_or(Ok(i64::MAX), |text| time("end", text))?)
     }

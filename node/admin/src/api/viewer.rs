@@ -1,58 +1,31 @@
 //! `/v3/viewer/paths`: the paths that the caller may watch. It needs no permission `api`, and tells nothing about other
 //! paths or about the cluster.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashSet};
 use std::sync::Arc;
-use std::time::Duration;
 
 use axum::extract::{Query, State};
 use axum::response::{IntoResponse, Response};
 use axum::{Extension, Json};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use tokio::sync::Mutex;
-use tokio::time::Instant;
 use utoipa::ToSchema;
-use weft_config::EffectiveConfig;
+use weft_config::{EffectiveConfig, PathRename};
 use weft_proto::id::PathName;
-use weft_recording::Recording;
-use weft_recording::archive::ArchiveScope;
+use weft_recording::problems::ProblemSeverity;
 use weft_serve::audit::AuditAct;
 use weft_serve::auth::{Action, AuthError, Rights};
 
 use super::access::refusal;
-use super::aggregate::Aggregator;
 use super::list::{PageQuery, is_set};
 use super::openapi::{Routes, Schema, get};
 use super::shapes::Timestamp;
-use super::{ApiError, ConfigError, ConfigSource, Console, audit};
+use super::viewer_catalog::{PathCatalog, ViewerPathKind};
+use super::{ApiError, ConfigError, audit};
+use crate::problems::{ProblemEntry, SubjectKind};
 
 /// The most paths in one response. Each is looked up on its owner.
 const PAGE_PATHS_MAX: usize = 100;
-
-/// How long all callers share one list of the paths in use, and of those with recordings.
-const NAMES_LIFETIME: Duration = Duration::from_secs(2);
-const RECORDED_LIFETIME: Duration = Duration::from_secs(300);
-
-/// A second storage that hangs must not hold up the live paths.
-const RECORDED_TIMEOUT: Duration = Duration::from_secs(2);
-
-/// Finds the paths of the cluster.
-pub(super) struct PathCatalog {
-    aggregator: Aggregator,
-    console: Arc<Console>,
-    config: Arc<dyn ConfigSource>,
-    recording: Arc<Recording>,
-    /// Its version is the configuration's revision, so that a new or renamed path is listed at once.
-    names: CachedNames<u64>,
-    recorded: CachedNames<()>,
-}
-
-type PathNames = Arc<Vec<PathName>>;
-
-/// A list, and the time and version at which it was loaded.
-#[derive(Default)]
-struct CachedNames<V>(Mutex<Option<(Instant, V, PathNames)>>);
 
 #[derive(Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
@@ -65,6 +38,8 @@ struct ViewerView {
     needs_setup: bool,
     /// When the caller's link ends, if the login is one.
     link_expires: Option<Timestamp>,
+    /// The number of warnings and errors in the list of problems. Null without the permission `api`.
+    problem_count: Option<usize>,
     /// The first 100 folders of the caller's paths: `shop` for `shop/door`.
     groups: Vec<String>,
     item_count: usize,
@@ -77,6 +52,11 @@ struct ViewerPathView {
     name: String,
     /// Empty if it has none.
     title: String,
+    kind: ViewerPathKind,
+    /// Its names before it was renamed, which keep the footage of their time.
+    former_names: Vec<String>,
+    /// Its warnings and errors, the most urgent first.
+    problems: Vec<PathProblemView>,
     /// Those of `read`, `playback` and `publish` that the caller is allowed.
     actions: Vec<&'static str>,
     /// Those for which the caller can make a link.
@@ -87,76 +67,46 @@ struct ViewerPathView {
     tracks: Vec<String>,
     /// The `state` of its `recordState`.
     recording: String,
+    /// How long new recordings stay on the disks; 0 is for ever.
+    retention_seconds: u64,
     /// The name of its last rendition that needs no transcoder.
     small_rendition: Option<String>,
 }
 
-impl PathCatalog {
-    pub(super) fn new(
-        aggregator: Aggregator,
-        console: Arc<Console>,
-        config: Arc<dyn ConfigSource>,
-        recording: Arc<Recording>,
-    ) -> Self {
-        Self { aggregator, console, config, recording, names: CachedNames::default(), recorded: CachedNames::default() }
-    }
-
-    pub(super) fn routes<S>(self) -> Routes<S> {
-        let operation =
-            get("/v3/viewer/paths", "The paths that the caller may read or play back; needs no permission `api`")
-                .query("page", "integer", "From 0")
-                .query("itemsPerPage", "integer", "At most 100")
-                .query("group", "string", "Only the paths in this folder")
-                .query("names", "string", "Only these paths, separated by commas")
-                .query("login", "boolean", "The user has just logged in, for the audit trail")
-                .searchable()
-                .audited_as(AuditAct::Login);
-        Routes::default().route(operation.returns(Schema::of::<ViewerView>()), list).with_state(Arc::new(self))
-    }
-
-    async fn names(&self) -> PathNames {
-        let recorded = async {
-            let paths = tokio::time::timeout(RECORDED_TIMEOUT, self.recording.archive().paths(ArchiveScope::Cluster));
-            paths.await.ok().and_then(Result::ok).unwrap_or_default().found.into_iter().collect()
-        };
-        let all = async {
-            let console = self.console.clone();
-            let recorded = self.recorded.get(RECORDED_LIFETIME, (), recorded).await;
-            let collect = move || {
-                let mut names = Vec::from_iter(console.path_names().chain(recorded.iter().cloned()));
-                names.sort_by_cached_key(|name| (natural_key(name.as_str()), name.clone()));
-                names.dedup();
-                names
-            };
-            tokio::task::spawn_blocking(collect).await.unwrap_or_default()
-        };
-        self.names.get(NAMES_LIFETIME, self.config.in_force().revision, all).await
-    }
+/// An entry of the list of problems, for one path.
+#[derive(Serialize, ToSchema)]
+struct PathProblemView {
+    code: String,
+    title: String,
+    #[schema(format = DateTime)]
+    since: String,
+    /// Null without the permission `api`, because it may name addresses.
+    cause: Option<String>,
 }
 
-/// Sorts `cam2` before `cam10`: a run of digits counts as one number.
-fn natural_key(name: &str) -> Vec<(usize, Vec<u8>)> {
-    let runs = name.as_bytes().chunk_by(|a, b| a.is_ascii_digit() == b.is_ascii_digit());
-    runs.map(|run| (if run[0].is_ascii_digit() { run.len() } else { usize::MAX }, run.to_ascii_lowercase())).collect()
-}
-
-impl<V: PartialEq> CachedNames<V> {
-    async fn get(&self, lifetime: Duration, version: V, load: impl Future<Output = Vec<PathName>>) -> PathNames {
-        let mut cached = self.0.lock().await;
-        match cached.as_ref().filter(|(at, cached, _)| at.elapsed() < lifetime && *cached == version) {
-            Some((.., names)) => names.clone(),
-            None => {
-                let names = Arc::new(load.await);
-                cached.insert((Instant::now(), version, names)).2.clone()
-            }
-        }
-    }
+pub(super) fn routes<S>(catalog: PathCatalog) -> Routes<S> {
+    let operation =
+        get("/v3/viewer/paths", "The paths that the caller may read or play back; needs no permission `api`")
+            .query("page", "integer", "From 0")
+            .query("itemsPerPage", "integer", "At most 100")
+            .query("group", "string", "Only the paths in this folder")
+            .query("names", "string", "Only these paths, separated by commas")
+            .query(
+                "cameras",
+                "boolean",
+                "Only paths of the kind `camera`. `names` may then have renditions and earlier names",
+            )
+            .query("login", "boolean", "The user has just logged in, for the audit trail")
+            .searchable()
+            .audited_as(AuditAct::Login);
+    Routes::default().route(operation.returns(Schema::of::<ViewerView>()), list).with_state(Arc::new(catalog))
 }
 
 #[derive(Deserialize)]
 struct ViewerSelection {
     group: Option<String>,
     names: Option<String>,
+    cameras: Option<String>,
     login: Option<String>,
 }
 
@@ -176,17 +126,34 @@ async fn list(
     if take > PAGE_PATHS_MAX {
         return Err(ApiError::BadRequest(format!("`itemsPerPage` can be at most {PAGE_PATHS_MAX}")).into());
     }
-    let known = catalog.names().await;
+    let known = catalog.known().await;
+    let in_force = catalog.config.in_force();
+    let renames = PathRename::all(&in_force.shared);
+    let wants_cameras = is_set(selection.cameras.as_deref());
     // A path that is named counts even while it has neither a publisher nor recordings.
-    let named = selection.names.iter().flat_map(|names| names.split(',').take(PAGE_PATHS_MAX)).flat_map(PathName::new);
-    let named: BTreeSet<_> = named.chain(rights.link().map(|link| link.path.clone())).collect();
-    let mut paths = rights.visible(named.iter().chain(known.iter().filter(|path| !named.contains(*path)))).await?;
+    let mut named: Vec<&str> = selection.names.iter().flat_map(|names| names.split(',').take(PAGE_PATHS_MAX)).collect();
+    for rename in &renames {
+        if wants_cameras && named.contains(&rename.from.as_str()) {
+            named.push(&rename.to);
+        }
+    }
+    let named: BTreeSet<_> =
+        named.into_iter().flat_map(PathName::new).chain(rights.link().map(|link| link.path.clone())).collect();
+    let mut paths =
+        rights.visible(named.iter().chain(known.names.iter().filter(|path| !named.contains(*path)))).await?;
+    let visible: HashSet<&PathName> = paths.iter().copied().collect();
+    if wants_cameras {
+        paths.retain(|path| match known.kind(path, &visible, &in_force.config) {
+            ViewerPathKind::Camera => true,
+            ViewerPathKind::Rendition => named.contains(*path),
+            ViewerPathKind::Footage => false,
+        });
+    }
     if rights.user.is_some() {
         audit::log_in(is_set(selection.login.as_deref()));
     }
     let folders = paths.iter().filter_map(|path| Some(path.as_str().rsplit_once('/')?.0));
     let groups = BTreeSet::from_iter(folders).into_iter().take(PAGE_PATHS_MAX).map(str::to_owned).collect();
-    let in_force = catalog.config.in_force();
     let search = query.search();
     let folder = selection.group.map(|group| format!("{group}/")).unwrap_or_default();
     paths.retain(|path| {
@@ -197,23 +164,42 @@ async fn list(
 
     let page: Vec<&PathName> = paths.iter().copied().skip(skip).take(take).collect();
     let states = catalog.aggregator.paths(page.iter().map(ToString::to_string).collect()).await?;
+    let mut problems = catalog.console.problems().await;
+    problems.retain(|problem| problem.severity != ProblemSeverity::Note);
     let mut items = Vec::new();
     for path in page {
-        items.push(describe(path, states.get(path.as_str()).unwrap_or(&Value::Null), &rights, &in_force).await?);
+        let kind = known.kind(path, &visible, &in_force.config);
+        let mut item =
+            describe(path, kind, states.get(path.as_str()).unwrap_or(&Value::Null), &rights, &in_force).await?;
+        item.former_names = renames.iter().filter(|it| it.to == item.name).map(|it| it.from.clone()).collect();
+        item.problems = problems_of(&item.name, &problems, rights.is_administrator);
+        items.push(item);
     }
     Ok(Json(ViewerView {
         user: rights.user.as_deref().map(str::to_owned),
         is_administrator: rights.is_administrator,
         needs_setup: rights.is_administrator && !in_force.config.auth.has_administrator(),
         link_expires: rights.link().map(|link| Timestamp(link.expires)),
+        problem_count: rights.is_administrator.then_some(problems.len()),
         groups,
         item_count: paths.len(),
         items,
     }))
 }
 
+fn problems_of(path: &str, problems: &[ProblemEntry], shows_cause: bool) -> Vec<PathProblemView> {
+    let is_about =
+        |it: &&ProblemEntry| it.subject.kind == SubjectKind::Path && it.subject.names.iter().any(|name| name == path);
+    let view = |problem: &ProblemEntry| {
+        let ProblemEntry { code, title, since, cause, .. } = problem.clone();
+        PathProblemView { code, title, since, cause: shows_cause.then_some(cause) }
+    };
+    problems.iter().filter(is_about).map(view).collect()
+}
+
 async fn describe(
     path: &PathName,
+    kind: ViewerPathKind,
     state: &Value,
     rights: &Rights,
     in_force: &EffectiveConfig,
@@ -232,11 +218,15 @@ async fn describe(
     Ok(ViewerPathView {
         name: path.to_string(),
         title: in_force.title(path.as_str()),
+        kind,
+        former_names: Vec::new(),
+        problems: Vec::new(),
         actions,
         link_actions,
         ready: state["ready"] == true,
         tracks: serde_json::from_value(state["tracks"].clone()).unwrap_or_default(),
         recording: state["recordState"]["state"].as_str().unwrap_or_default().to_owned(),
+        retention_seconds: in_force.config.record(path).delete_after.unwrap_or_default().as_secs(),
         small_rendition: smaller.map(|rendition| rendition.name),
     })
 }

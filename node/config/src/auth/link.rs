@@ -172,10 +172,11 @@ pub(crate) fn retain_links(global: &mut KeyValues, keep: impl FnMut(&mut AccessL
     }
 }
 
-/// Deletes the links whose makers have lost the permission. `config` is built from `shared`.
-pub(crate) fn delete_ended_links(shared: &mut SharedConfig, config: &Config) {
+/// Deletes the links whose makers have lost the permission, and the logins that have ended. `config` is built from `shared`.
+pub(crate) fn delete_ended_tokens(shared: &mut SharedConfig, config: &Config) {
     let upheld: BTreeSet<_> = config.auth.links.iter().map(|link| link.id).collect();
     retain_links(&mut shared.global, |link| upheld.contains(&link.id));
+    super::saved_login::delete_ended_logins(&mut shared.global, &config.auth.logins);
 }
 
 /// The links whose makers could still make them.
@@ -188,12 +189,12 @@ pub(crate) fn upheld_links(shared: &SharedConfig) -> Vec<AccessLink> {
     super::read(&layers, &Paths::default()).0.links
 }
 
-fn hash(text: &str) -> Uuid {
+pub(super) fn hash(text: &str) -> Uuid {
     Uuid::from_bytes(StoredSecret::sha256(text).first_chunk().copied().unwrap_or_default())
 }
 
 /// It would allow guessing the password, so it is stored as a secret.
-fn maker_tag(id: Uuid, user: &UserConfig) -> String {
+pub(super) fn maker_tag(id: Uuid, user: &UserConfig) -> String {
     hash(&format!("{id} {}", user.revision)).to_string()
 }
 

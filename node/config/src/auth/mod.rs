@@ -4,6 +4,7 @@ mod link;
 mod permission;
 mod read;
 mod rules;
+mod saved_login;
 mod secret;
 #[cfg(test)]
 mod tests;
@@ -14,10 +15,12 @@ use url::Url;
 use weft_proto::id::PathName;
 
 pub use self::link::{AccessLink, LinkEdit};
-pub(super) use self::link::{LINKS, delete_ended_links, retain_links, stored_links, upheld_links};
+pub(super) use self::link::{LINKS, delete_ended_tokens, retain_links, stored_links, upheld_links};
 pub use self::permission::{Access, AccessRule, Action, Permission, is_localhost};
 pub(super) use self::read::{depends_on_paths, read};
 pub(super) use self::rules::check;
+pub(super) use self::saved_login::LOGINS;
+pub use self::saved_login::{LoginEdit, SavedLogin};
 pub use self::secret::StoredSecret;
 
 /// The `auth…` keys.
@@ -31,6 +34,8 @@ pub struct AuthConfig {
     pub first_users: Vec<UserConfig>,
     /// The links whose makers still have their permission. Some may have expired.
     pub links: Vec<AccessLink>,
+    /// The saved logins whose users still have the same password.
+    pub logins: Vec<SavedLogin>,
     /// The user wrote `api: yes`. MediaMTX's API is off by default, so a file without it does not mean to expose one.
     pub is_api_explicit: bool,
     /// On an edge, which has no plain passwords, whether the core nodes can check proofs.
@@ -151,6 +156,12 @@ impl AuthConfig {
     /// The link with this id, unless it has ended.
     pub fn link(&self, id: uuid::Uuid) -> Option<&AccessLink> {
         self.links.iter().find(|link| link.id == id && !link.time_left().is_zero())
+    }
+
+    /// The saved login with this id and the entries of its user, unless it has ended.
+    pub fn saved_login(&self, id: uuid::Uuid) -> Option<(&SavedLogin, Vec<&UserConfig>)> {
+        let login = self.logins.iter().find(|login| login.id == id)?;
+        Some((login, self.users().iter().filter(|user| login.is_of(user)).collect()))
     }
 
     /// Whether the path that a publisher requests is a secret stream key.

@@ -48,11 +48,14 @@ pub(crate) fn read(layers: &Layers, paths: &Paths) -> (AuthConfig, Vec<Problem>)
     let mut links = reader.each(super::LINKS, AccessLink::parse);
     let users = if let AuthMethod::Internal(users) = &method { users } else { &first_users };
     links.retain(|link| link.is_upheld(users, &anonymous));
+    let mut logins = reader.each(super::LOGINS, super::SavedLogin::parse);
+    logins.retain(|login| users.iter().any(|user| login.is_of(user)));
     let config = AuthConfig {
         anonymous,
         method,
         first_users,
         links,
+        logins,
         is_api_explicit,
         proofs_at_core,
         ignored_paths,

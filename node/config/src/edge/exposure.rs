@@ -72,6 +72,7 @@ impl KeyExposure {
         Some(match name {
             _ if !has_text || PUBLIC.contains(&name) || name.starts_with("rpiCamera") => Self::Public,
             "hlsCDNSecret" | "internalUserIDs" | "formerPaths" => Self::Withheld,
+            "authLogins" | "protectionNotes" | "renamedPaths" => Self::Withheld,
             "source" | "rtpSDP" | "whepBearerToken" | "runOnInit" | "runOnDemand" | "runOnUnDemand" => Self::Source,
             "forward" | "runOnAvailable" | "runOnUnavailable" | "runOnOnline" | "runOnOffline" => Self::Owner,
             "runOnRecordSegmentCreate" | "runOnRecordSegmentComplete" => Self::Owner,

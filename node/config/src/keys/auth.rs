@@ -33,6 +33,27 @@ pub(super) static AUTH: &[Key] = &[
     )
     .since("0.3.0"),
     shared(
+        "authLogins",
+        Records(&["id", "user", "note", "created", "secret"]),
+        "[]",
+        "Maintained by the API: the browsers that stay logged in. Imports and rollbacks leave them as they are.",
+    )
+    .since("0.4.0"),
+    shared(
+        "protectionNotes",
+        Records(&["path", "start", "end", "note"]),
+        "[]",
+        "Maintained by the API: the notes on protected footage. Imports and rollbacks leave them as they are.",
+    )
+    .since("0.4.0"),
+    shared(
+        "renamedPaths",
+        Records(&["from", "to"]),
+        "[]",
+        "Maintained by the API: earlier names of paths, by which the console finds their older footage.",
+    )
+    .since("0.4.0"),
+    shared(
         "authInternalUsersFirst",
         Bool,
         "no",

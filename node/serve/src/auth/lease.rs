@@ -39,6 +39,8 @@ pub enum Grant {
     Link(uuid::Uuid),
     /// The client presented a node's [local token](super::local_token).
     LocalToken,
+    /// The client presented the token of this [saved login](weft_config::auth::SavedLogin).
+    Login(uuid::Uuid),
 }
 
 impl Lease {

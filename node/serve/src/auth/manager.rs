@@ -157,6 +157,13 @@ impl AuthManager {
             let verified = Verified { user: Some(link_user(id)), grant: Grant::Link(id), path: None };
             return link.allows(&access).then_some(verified).ok_or(AuthError::Forbidden);
         }
+        if let Some(id) = request.saved_login() {
+            let (login, entries) = policy.config.saved_login(id).ok_or(AuthError::SessionOver)?;
+            if !entries.iter().any(|user| user.rule.allows(&access)) {
+                return Err(AuthError::Forbidden);
+            }
+            return Ok(Verified { user: Some(login.user.as_str().into()), grant: Grant::Login(id), path: None });
+        }
         // Users are checked even for open actions: the name appears in lists, and may have more rights in the API.
         if (!is_open || users.iter().any(|user| user.rule.allows(&access)))
             && let Some(verified) = self.find_user(users, request, matches!(policy.verifier, Verifier::Users)).await?

@@ -83,6 +83,11 @@ impl AuthRequest<'_> {
         weft_config::auth::AccessLink::id_of(&self.token()?)
     }
 
+    /// The id of the saved login whose token the client presents.
+    fn saved_login(&self) -> Option<Uuid> {
+        weft_config::auth::SavedLogin::id_of(&self.token()?)
+    }
+
     /// A token from a header, from the query, or in place of the password.
     pub(crate) fn token(&self) -> Option<String> {
         let shown = self.credentials.as_ref().and_then(Credentials::secret).filter(|secret| !secret.is_empty());

@@ -107,6 +107,10 @@ impl AuthPolicy {
                     && expires.is_none_or(|at| !time_until(at).is_zero())
             }
             (Grant::Link(id), _) => self.config.link(*id).is_some_and(|link| link.allows(access)),
+            (Grant::Login(id), _) => self
+                .config
+                .saved_login(*id)
+                .is_some_and(|(_, entries)| entries.iter().any(|user| user.rule.allows(access))),
             (Grant::LocalToken, _) => access.action == Action::Api,
             _ => false,
         }

@@ -6,7 +6,7 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use weft_config::auth::{AccessLink, Permission, UserConfig};
+use weft_config::auth::{AccessLink, Permission, SavedLogin, UserConfig};
 use weft_proto::id::PathName;
 
 use super::endpoint::EndpointRequest;
@@ -24,6 +24,8 @@ pub struct Rights {
     pub user: Option<Arc<str>>,
     /// Whether it may use the API.
     pub is_administrator: bool,
+    /// The id of the saved login whose token it has presented.
+    pub saved_login: Option<uuid::Uuid>,
     basis: RightsBasis,
     address: IpAddr,
     policy: Arc<AuthPolicy>,
@@ -50,7 +52,15 @@ impl AuthManager {
             identified => identified?,
         };
         let address = request.access().address;
-        let mut rights = Rights { user, is_administrator: false, basis, address, policy, manager: self.clone() };
+        let mut rights = Rights {
+            user,
+            is_administrator: false,
+            saved_login: request.saved_login(),
+            basis,
+            address,
+            policy,
+            manager: self.clone(),
+        };
         rights.is_administrator = rights.throttled(rights.allows(Action::Api, None), false).await?;
         if matches!(rights.basis, RightsBasis::Endpoint(_)) && !rights.holds(Action::Api, None).await? {
             rights.user = rights.user.filter(|_| !rights.is_administrator);
@@ -73,6 +83,14 @@ impl AuthManager {
         }
         if let Some(id) = request.link() {
             return Ok((Some(link_user(id)), RightsBasis::Link(config.link(id).ok_or(AuthError::LinkOver)?.clone())));
+        }
+        if let Some(id) = request.saved_login() {
+            let (login, mut entries) = config.saved_login(id).ok_or(AuthError::SessionOver)?;
+            entries.retain(|user| user.rule.covers(access.address));
+            if entries.is_empty() {
+                return Err(AuthError::WrongCredentials);
+            }
+            return Ok((Some(login.user.as_str().into()), RightsBasis::Users(entries.into_iter().cloned().collect())));
         }
         if let Some(credentials) = request.credentials.as_ref().filter(|credentials| !credentials.user().is_empty()) {
             let attempt = &self.throttle.attempt(access.address, credentials, "");
@@ -184,6 +202,21 @@ impl Rights {
         let is_own =
             |link: &AccessLink| self.is_administrator || self.entries().iter().any(|user| link.is_made_by(user));
         self.policy.config.links.iter().filter(move |link| !link.time_left().is_zero() && is_own(link))
+    }
+
+    /// Creates a saved login and its token. That needs an internal user's password, so that a token cannot outlive its
+    /// revocation by making another.
+    pub fn new_login(&self, note: String) -> Option<(SavedLogin, String)> {
+        if self.saved_login.is_some() || self.entries().is_empty() {
+            return None;
+        }
+        Some(SavedLogin::new(self.user.as_deref()?, self.entries(), note, std::time::SystemTime::now()))
+    }
+
+    /// The saved logins that the client may see and revoke.
+    pub fn logins(&self) -> impl Iterator<Item = &SavedLogin> {
+        let all = self.policy.config.logins.iter();
+        all.filter(|login| self.is_administrator || self.entries().iter().any(|user| login.is_of(user)))
     }
 
     /// The link that the client has logged in with.

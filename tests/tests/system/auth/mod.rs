@@ -15,6 +15,7 @@ mod merged_users;
 pub(crate) mod nginx_proxy;
 mod playback_access;
 mod reload;
+mod saved_logins;
 pub(crate) mod setup;
 mod shared_users;
 mod viewers;

@@ -42,7 +42,7 @@ fn other_cameras_are_refused_on_every_route() {
             "{}",
             list.body
         );
-        assert!(!list.body.contains("cam") && !list.body.contains("unlisted"), "{}", list.body);
+        assert!(!list.body.contains("\"cam\"") && !list.body.contains("unlisted"), "{}", list.body);
     }
     assert_eq!(request(&server, "GET", "/v3/viewer/paths", "").status, 401);
 
@@ -76,8 +76,9 @@ fn other_cameras_are_refused_on_every_route() {
         for (method, _) in methods.as_object().unwrap().iter().filter(|(_, operation)| operation["security"].is_null())
         {
             let status = request(&server, &method.to_uppercase(), &route.replace(['{', '}'], ""), GUARD).status;
-            let is_for_viewers =
-                ["/v3/viewer/", "/v3/links/", "/v3/cameras/controls/"].iter().any(|it| route.starts_with(it));
+            let is_for_viewers = ["/v3/viewer/", "/v3/links/", "/v3/logins/", "/v3/cameras/controls/"]
+                .iter()
+                .any(|it| route.starts_with(it));
             assert_eq!(status == 401, !is_for_viewers, "{method} {route}");
         }
     }

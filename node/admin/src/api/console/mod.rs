@@ -39,7 +39,7 @@ use self::report::NodeReport;
 pub use self::report::{HistoryRequest, ReportRequest};
 pub(super) use self::stream::routes;
 use super::{ApiSource, ClusterSource, ConfigSource, PeerNodes, StatusView};
-use crate::problems::ProblemBoard;
+use crate::problems::{ProblemBoard, ProblemEntry};
 
 /// Provides the data that the API's other backends lack. Called on the blocking pool.
 pub trait ConsoleSource: Send + Sync {
@@ -142,6 +142,13 @@ impl Console {
     pub(super) fn path_names(&self) -> impl Iterator<Item = PathName> {
         let configured = self.backends.node.configured_paths().into_iter().flat_map(|name| PathName::new(&name));
         self.backends.paths.owners().into_keys().chain(configured)
+    }
+
+    /// The list of problems. A silent node must not delay the caller, so the request continues in its own task.
+    pub(super) async fn problems(&self) -> Vec<ProblemEntry> {
+        let board = self.backends.problems.clone();
+        let _ = timeout(REPORT_PAUSE, tokio::spawn(async move { board.list().await })).await;
+        self.backends.problems.known().items
     }
 
     /// Builds this node's report for a peer that may see the paths of `scope`. Returns `None` if the node is too busy.
