@@ -13,10 +13,12 @@ export let ends = false;
  * Opens a page of this size and forwards its console output and errors to stderr. SIGUSR1 takes a screenshot.
  * @param {{ width: number, height: number }} size
  * @param {string} screenshot
+ * @param {import('puppeteer-core').LaunchOptions} [options]
  */
-export async function openPage(size, screenshot) {
+export async function openPage(size, screenshot, options) {
   const profile = mkdtempSync(join(tmpdir(), 'weft-chromium-'));
   const browser = await puppeteer.launch({
+    ...options,
     executablePath: process.env.WEFT_CHROMIUM || '/usr/bin/chromium',
     headless: true,
     userDataDir: profile,

@@ -39,6 +39,8 @@ const steps = {
     await page.keyboard.type('wrong\n');
     await sees('#refusal', 'Authentication failed');
     await page.keyboard.type('sécret\n');
+    await sees('h1', 'Live');
+    await press('nav a', 'System');
     await sees('h1', 'All 3 nodes are up');
     await page.setExtraHTTPHeaders({});
   },
@@ -123,7 +125,7 @@ const steps = {
   },
   'c is drawn as down': () => sees('.node[title=c][data-state=down]'),
   'the cause is told': () => sees('.events li', 'Node c lost ownership because'),
-  'the problem is listed': () => Promise.all([sees('.problems li', 'Node down: c'), sees('header .badge', 'problem')]),
+  'the problem is listed': () => Promise.all([sees('.problems li', 'Node down: c'), sees('header .badge[data-state=error]', 'problem')]),
   'no quorum': () => sees('#alerts', 'Node a has no quorum'),
   'no connection': () => sees('#alerts', 'No connection to node a'),
   async reconnect() {

@@ -2,7 +2,7 @@
 
 /** Runs in the page. Defines `window.heard()`, which returns the number of clicks and the medians of recent measurements. */
 export function listen() {
-  const video = document.querySelector('video');
+  const video = document.querySelector('weft-player').video;
   const audio = new AudioContext();
   const analyser = new AnalyserNode(audio, { fftSize: 8192 });
   const samples = new Float32Array(analyser.fftSize);
@@ -41,7 +41,7 @@ export function listen() {
 
 /** Runs in the page. Collects in `window.flashes` the dates at which flashes appear. */
 export function watchFlashes() {
-  const video = document.querySelector('video');
+  const video = document.querySelector('weft-player').video;
   const context = Object.assign(document.createElement('canvas'), { width: 1, height: 1 }).getContext('2d', { willReadFrequently: true });
   window.flashes = [];
   const look = (_, frame) => {

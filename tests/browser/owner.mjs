@@ -7,7 +7,7 @@ import { readdirSync } from 'node:fs';
 import { openConsole } from './steps.mjs';
 
 const [link, cameras, downloads, folder] = process.argv.slice(2);
-const { page, until, sees, lacks, go, shots, press, fill, plays, run } = await openConsole(folder, 'owner');
+const { page, until, sees, lacks, go, shots, press, fill, plays, confirm, run } = await openConsole(folder, 'owner');
 const HOSTILE = '<img src=x onerror=alert(1)>';
 const [ADMIN, GUARD] = ['admin:sécret pass', 'guard:watch & see'];
 let [sharedLink, moment] = ['', ''];
@@ -15,12 +15,6 @@ let [sharedLink, moment] = ['', ''];
 const api = (login, method, route, body) => fetch(new URL(`../${route}`, link), {
   method, body: JSON.stringify(body), headers: { Authorization: `Basic ${Buffer.from(login).toString('base64')}` },
 });
-
-async function confirm(verb) {
-  await sees('dialog .review');
-  await press('dialog .primary', verb);
-  await lacks('dialog');
-}
 
 async function logIn(login) {
   await press('.account', 'Log out');
@@ -60,7 +54,7 @@ await run({
   },
   async 'add the second camera'() {
     await page.keyboard.press('0');
-    await sees('h1', 'Wall');
+    await sees('h1', 'Live');
     await press('button', 'Add camera');
     await fill({ name: 'office', address: `${cameras.replace('://', '://cam:p@ss/w:rd@')}/office\n` });
     await sees('dialog strong', 'The camera works');
@@ -141,7 +135,7 @@ await run({
     await go('overview');
     await sees('.cell .recording', 'Recording');
     await plays(1, 'websocket');
-    assert.deepEqual(await page.$$eval('nav a, .cell strong', (all) => all.map((one) => one.textContent)), ['Wall', 'Links', 'shop/door']);
+    assert.deepEqual(await page.$$eval('nav a, .cell strong', (all) => all.map((one) => one.textContent)), ['Live', 'Recordings', 'People', 'shop/door']);
     assert.doesNotMatch(await page.content(), /office/);
   },
   async 'go back'() {
@@ -150,7 +144,7 @@ await run({
     await sees('.tl-band i');
     assert.equal(await page.$('.manage'), null);
     await press('.tl-slider', '', 'ArrowLeft');
-    await until(() => document.querySelector('.tl-screen video')?.getVideoPlaybackQuality().totalVideoFrames > 10 && location.hash.includes('at='));
+    await until(() => document.querySelector('weft-player[data-recording]')?.video?.getVideoPlaybackQuality().totalVideoFrames > 10 && location.hash.includes('at='));
   },
   async 'export a clip'() {
     await (await page.createCDPSession()).send('Browser.setDownloadBehavior', { behavior: 'allow', downloadPath: downloads });
@@ -174,7 +168,7 @@ await run({
   async 'the link plays until it is revoked'() {
     const stranger = await (await page.browser().createBrowserContext()).newPage();
     await stranger.goto(sharedLink);
-    await stranger.waitForFunction(() => document.querySelector('.tl-screen video')?.getVideoPlaybackQuality().totalVideoFrames > 10, { polling: 50 });
+    await stranger.waitForFunction(() => document.querySelector('weft-player[data-recording]')?.video?.getVideoPlaybackQuality().totalVideoFrames > 10, { polling: 50 });
     assert.doesNotMatch(stranger.url(), /token/);
     await go('links');
     await sees('td small', HOSTILE);
@@ -187,7 +181,7 @@ await run({
   },
   async 'remove a camera and a user'() {
     await logIn(ADMIN);
-    await sees('nav a', 'Users');
+    await sees('nav a', 'System');
     await go('path?path=back-office');
     await press('button', 'Remove');
     await confirm('Remove');

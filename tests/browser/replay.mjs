@@ -22,7 +22,7 @@ await run({
   async 'replay has audio without holes'() {
     await go(`path?path=cam&at=${new Date(Number(start) * 1000).toISOString()}`);
     await until(() => {
-      const { buffered, webkitAudioDecodedByteCount } = document.querySelector('.tl-screen video') ?? {};
+      const { buffered, webkitAudioDecodedByteCount } = document.querySelector('weft-player[data-recording]')?.video ?? {};
       return webkitAudioDecodedByteCount > 0 && buffered.length === 1 && buffered.end(0) - buffered.start(0) > 10;
     });
   },

@@ -37,8 +37,8 @@ async function poster(player) {
   await page.waitForSelector('#login', { visible: true });
   await page.type('#user', 'viewer');
   await page.type('#pass', 'secret\n');
-  await until(() => document.querySelector('video').poster && document.body.dataset.view === 'picture');
-  const width = await page.$eval('video', async (video) => {
+  await until(() => document.querySelector('weft-player').video.poster && document.body.dataset.view === 'picture');
+  const width = await page.$eval('weft-player', async ({ video }) => {
     const image = Object.assign(new Image(), { src: video.poster });
     await image.decode();
     return image.naturalWidth;
@@ -46,7 +46,7 @@ async function poster(player) {
   assert.equal(width, 320);
   await page.screenshot({ path: `${folder}/poster-${players.indexOf(player)}.png` });
   await page.$eval('#start', (button) => button.click());
-  await until(() => !document.querySelector('video').poster);
+  await until(() => !document.querySelector('weft-player').video.poster);
 }
 
 try {

@@ -1,15 +1,15 @@
 // What the scripts that use the console share: finding things by their text, and running named steps.
 
 import assert from 'node:assert/strict';
-import { mkdirSync } from 'node:fs';
+import { mkdirSync, readFileSync } from 'node:fs';
 import { openPage } from './chromium.mjs';
 
 export const [DESKTOP, PHONE] = [{ width: 1366, height: 768 }, { width: 390, height: 844 }];
 
-/** Opens a page. Screenshots go to `FOLDER/NAME-….png`. */
-export async function openConsole(folder, name) {
+/** Opens a page. Screenshots go to `FOLDER/NAME-….png`. If WEFT_AXE names axe-core's script, it checks the page at each. */
+export async function openConsole(folder, name, options) {
   mkdirSync(folder, { recursive: true });
-  const page = await openPage(DESKTOP, `${folder}/${name}.png`);
+  const page = await openPage(DESKTOP, `${folder}/${name}.png`, options);
   page.setDefaultTimeout(60000);
   const errors = [];
   page.on('pageerror', (error) => errors.push(error.message));
@@ -18,13 +18,26 @@ export async function openConsole(folder, name) {
   const until = (condition, ...values) => page.waitForFunction(condition, { polling: 50 }, ...values);
   const find = (selector, text) => [...document.querySelectorAll(selector)].find((one) => one.checkVisibility() && one.textContent.includes(text));
   const sees = (selector, text = '') => until(find, selector, text);
-  const shot = (suffix) => page.screenshot({ path: `${folder}/${name}-${suffix}.png` });
+  const shot = async (suffix) => {
+    await page.screenshot({ path: `${folder}/${name}-${suffix}.png` });
+    if (!process.env.WEFT_AXE) return;
+    await page.evaluate(readFileSync(process.env.WEFT_AXE, 'utf8'));
+    const { violations } = await page.evaluate(() => window.axe.run({ preload: false }));
+    errors.push(...violations.map(({ id, nodes }) => `${suffix}: ${id} at ${nodes.map(({ target }) => target)}`));
+  };
   /** Everything is done by keyboard. */
   const press = async (selector, text, key = 'Enter') => (await sees(selector, text)).press(key);
+  const lacks = (selector) => until((selector) => !document.querySelector(selector), selector);
   return {
-    page, until, sees, shot, press,
-    lacks: (selector) => until((selector) => !document.querySelector(selector), selector),
+    page, until, sees, shot, press, lacks,
     go: (hash) => page.evaluate((hash) => { location.hash = hash; }, hash),
+
+    /** Confirms a form's review. */
+    async confirm(verb) {
+      await sees('dialog .review');
+      await press('dialog .primary', verb);
+      await lacks('dialog');
+    },
 
     /** Replaces the text of fields, by their names. */
     async fill(fields) {

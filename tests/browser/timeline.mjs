@@ -37,7 +37,7 @@ await page.evaluateOnNewDocument(() => {
   };
   /** Returns the dates in the picture and on the timeline, or null while there is no frame. */
   window.clocks = () => {
-    const video = [...document.querySelectorAll('video')].find((one) => one.checkVisibility());
+    const video = document.querySelector('weft-player')?.video;
     const shown = Date.parse(document.querySelector('.tl time')?.dateTime);
     if (!video || video.readyState < 2 || video.seeking || !shown) return null;
     return { picture: window.clockIn(video, 0, video.videoWidth), shown };
@@ -45,7 +45,7 @@ await page.evaluateOnNewDocument(() => {
   // Times each seek from the input to the first frame that is presented.
   window.seeks = [];
   addEventListener('pointerup', ({ target, timeStamp }) => target.closest('.tl-slider') && setTimeout(() => {
-    document.querySelector('.tl-screen video')?.requestVideoFrameCallback((now) => window.seeks.push(Math.round(now - timeStamp)));
+    document.querySelector('weft-player[data-recording]')?.video?.requestVideoFrameCallback((now) => window.seeks.push(Math.round(now - timeStamp)));
   }), { capture: true });
 });
 
@@ -75,9 +75,12 @@ async function point(date) {
   return [x + (width * (date / 1000 - min)) / (max - min), y + height * 0.7];
 }
 
-/** The range of a focused slider is not updated. */
+/** The range of a focused slider is not updated. An old one still reaches into the future, so it is removed first. */
 async function updateRange() {
-  await page.$eval('.tl-slider', (one) => one.blur());
+  await page.$eval('.tl-slider', (one) => {
+    one.blur();
+    one.removeAttribute('aria-valuemax');
+  });
   await until(() => document.querySelector('.tl-slider').getAttribute('aria-valuemax') * 1000 > Date.now());
 }
 
@@ -150,9 +153,9 @@ await shows(start + 260000, start + 270000);
 // It also continues into the next playlist, with the same media source.
 await jump(start + 400000);
 await plays(start + 400000);
-const source = await page.$eval('.tl-screen video', (video) => Object.assign(video, { playbackRate: 12 }).src);
+const source = await page.$eval('weft-player', ({ video }) => Object.assign(video, { playbackRate: 12 }).src);
 await until((date) => window.clocks()?.picture > date, start + 463000);
-assert.equal(await page.$eval('.tl-screen video', (video) => Object.assign(video, { playbackRate: 1 }).src), source);
+assert.equal(await page.$eval('weft-player', ({ video }) => Object.assign(video, { playbackRate: 1 }).src), source);
 await plays(await until(() => window.clocks()?.picture) + 2500);
 
 await page.click('.tl-save');
@@ -212,9 +215,8 @@ await page.select('.tl-rate', '1');
 await updateRange();
 await page.mouse.move(...await point(start + 150000));
 await sees('.tl-tip canvas');
-// It has 150 steps, and begins at a keyframe.
-const tolerance = ((await slider('max') - await slider('min')) / 150 + 4) * 1000;
-await until((date, tolerance) => Math.abs(window.clockIn(document.querySelector('.tl-tip canvas'), 24, 144) - date) < tolerance, start + 150000, tolerance);
+// It has a frame for every 6 s of this view, which may be a keyframe from a second before.
+await until((date) => Math.abs(window.clockIn(document.querySelector('.tl-tip canvas'), 24, 144) - date) < 10000, start + 150000);
 await shot('preview');
 
 // The address is a link to the moment, and another camera opens at the same time.
@@ -235,7 +237,7 @@ await sees('.tl-events i');
 await page.click('.tl-next');
 await shows(failover - 4000, failover + 10000);
 await page.click('.tl-live');
-await sees('weft-player');
+await sees('weft-player:not([data-recording])');
 
 // A link also works in a browser whose clock is an hour behind.
 await page.evaluateOnNewDocument(() => { Date.now = () => Math.round(performance.timeOrigin + performance.now()) - 3600000; });

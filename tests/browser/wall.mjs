@@ -126,6 +126,8 @@ await run({
         constructor(settings) { super({ ...settings, iceTransportPolicy: 'relay' }); }
       };
     });
+    await embed(`${source('shop/cam2')} transports="webrtc"`);
+    await says('of 127.0.0.1 cannot be reached');
     await embed(...Array.from({ length: 16 }, (_, at) => source(`shop/cam${at + 1}`)));
     await plays(16, 'websocket');
     await page.goto(`${url}#wall?group=shop`);

@@ -12,23 +12,26 @@ await page.evaluate(readFileSync(new URL('freezes.js', import.meta.url), 'utf8')
 
 for (;;) {
   const state = await page.evaluate(() => {
-    const video = document.querySelector('video');
+    const video = document.querySelector('weft-player').video;
     const quality = video.getVideoPlaybackQuality();
-    const player = window.player;
+    const { transport, facts: { date, session } } = document.querySelector('weft-player');
     window.freezes ||= window.watchFreezes?.(video);
+    // Another transport must not pass a test of HLS.
+    const isHls = ['hls', ''].includes(transport);
     return {
       say: document.getElementById('say').textContent,
       note: document.getElementById('note').textContent,
-      frames: quality.totalVideoFrames,
+      frames: isHls ? quality.totalVideoFrames : 0,
+      transport,
       dropped: quality.droppedVideoFrames,
       sound: video.webkitAudioDecodedByteCount,
       time: video.currentTime,
-      width: video.videoWidth,
+      width: isHls ? video.videoWidth : 0,
       rate: video.playbackRate,
       paused: video.paused,
       freezes: window.freezes?.(),
-      latency: player ? player.latency() : null,
-      parts: player ? player.tracks.reduce((sum, track) => sum + track.parts, 0) : 0,
+      latency: date?.() ? (Date.now() - date()) / 1000 : null,
+      parts: session?.tracks?.reduce((sum, track) => sum + track.parts, 0) ?? 0,
     };
   });
   console.log(JSON.stringify(state));

@@ -152,7 +152,7 @@ function chooseSimulcast() {
 
 /** Reads the timestamp from each frame of the page's video. */
 function readClock(bars) {
-  const video = document.querySelector('video');
+  const video = document.querySelector('weft-player')?.video ?? document.querySelector('video');
   const canvas = document.createElement('canvas');
   const context = canvas.getContext('2d', { willReadFrequently: true });
   window.latencies = [];
@@ -183,9 +183,9 @@ function readClock(bars) {
 /** Returns the page's state. */
 async function state() {
   const session = window.reader || window.publisher;
-  const video = document.querySelector('video');
+  const video = document.querySelector('weft-player')?.video ?? document.querySelector('video');
   const pc = session && session.connection;
-  const stats = pc ? [...(await pc.getStats()).values()] : [];
+  const stats = pc ? [...(await pc.getStats().catch(() => [])).values()] : [];
   const one = (type, kind) => stats.find((entry) => entry.type === type && entry.kind === kind) || {};
   const codecs = Object.fromEntries(stats.filter((entry) => entry.type === 'codec').map((entry) => [entry.id, entry.mimeType]));
   const flow = window.reader ? 'inbound-rtp' : 'outbound-rtp';
@@ -195,6 +195,7 @@ async function state() {
     say: document.getElementById('say').textContent,
     note: (document.getElementById('note') || {}).textContent || '',
     view: document.body.dataset.view || '',
+    transport: document.querySelector('weft-player')?.transport,
     state: session ? session.state : '',
     endpoint: session ? session.endpoint : '',
     frames: picture.framesDecoded || picture.framesEncoded || 0,

@@ -30,7 +30,7 @@ use weft_web::{ResponseBody, WebPort, WebRoute};
 use super::config::Settings;
 use super::segments::{MuxerKey, Muxers, WindowResponder};
 use super::session::Sessions;
-use super::{api, duplicates, page, request};
+use super::{api, duplicates, request};
 
 /// Interval between sweeps for inactive viewers.
 const SWEEP_INTERVAL: Duration = Duration::from_millis(250);
@@ -39,8 +39,7 @@ const SWEEP_INTERVAL: Duration = Duration::from_millis(250);
 const REMUX_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The share of HLS in `<weft-player>`.
-static PLAYER: PlayerProtocol =
-    PlayerProtocol { accepts: request::is_for_media, scripts: &[page::PLAYBACK, include_str!("player/transport.js")] };
+static PLAYER: PlayerProtocol = PlayerProtocol { accepts: request::is_for_media };
 
 /// The HLS server.
 pub struct HlsServer {
@@ -75,8 +74,6 @@ impl ProtocolServer for HlsServer {
     fn new(services: Arc<Services>, settings: Settings) -> Result<Self, ServerError> {
         let (fabric, muxers) = (&services.fabric, Arc::new(Muxers::new(settings.muxer.clone(), services.clone())));
         fabric.set_answers(Arc::new(WindowResponder::new(muxers.clone())));
-        services.player.declare(&PLAYER);
-        services.player.declare(&weft_web::PLAYER);
         let sessions = Arc::new(Sessions::new(fabric.clock()));
         Ok(Self {
             services,

@@ -7,9 +7,10 @@ use std::sync::Arc;
 use axum::body::Body;
 use axum::http::{Method, Request, Response, StatusCode, Uri};
 use weft_proto::id::PathName;
-use weft_serve::http::{self, Arrival, PLAYER_SCRIPT, PROTOCOL_OFF, PageRequest, PlayerProtocol};
+use weft_serve::http::{self, Arrival, PROTOCOL_OFF, PageRequest, PlayerProtocol};
 use weft_serve::server::Listeners;
 
+use crate::assets::{self, PLAYER_SCRIPT};
 use crate::body::ResponseBody;
 use crate::port::{PortRules, WebPort};
 use crate::request::WebRequest;
@@ -18,11 +19,8 @@ use crate::snapshot::{self, SnapshotFile};
 use crate::stream::{self, StreamFormat};
 use crate::{camera, playback};
 
-/// The routes that the API's port passes on for `<weft-player>`, and the element's transport for streams.
-pub static PLAYER: PlayerProtocol = PlayerProtocol {
-    accepts: |path| WebRoute::of_media(path).is_some(),
-    scripts: &[include_str!("stream/transport.js")],
-};
+/// The routes that the API's port passes on for `<weft-player>`.
+pub static PLAYER: PlayerProtocol = PlayerProtocol { accepts: |path| WebRoute::of_media(path).is_some() };
 
 /// The target of a request. Names that are strings are validated with the permit.
 #[derive(Debug, PartialEq, Eq)]
@@ -108,7 +106,9 @@ impl WebPort {
             WebRoute::Stream(path, format) => stream::answer(&self, &rules, &mut head, request, (path, format)).await,
             _ if let Some(url) = head.elsewhere(services) => redirect(&url),
             WebRoute::Snapshot(path, file) => self.snapshot(&head, &request, &path, file).await,
-            WebRoute::Script => Ok(ok("text/javascript; charset=utf-8", services.player.script())),
+            WebRoute::Script => {
+                Ok(ok("text/javascript; charset=utf-8", http::Body::from(assets::script(PLAYER_SCRIPT))))
+            }
         };
         let mut response = result.unwrap_or_else(|failure| {
             head.log_refusal(&failure);

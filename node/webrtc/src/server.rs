@@ -9,6 +9,7 @@ use arc_swap::ArcSwap;
 use futures_util::FutureExt as _;
 use futures_util::future::LocalBoxFuture;
 use hyper::body::Incoming;
+use hyper::header::UPGRADE;
 use hyper::{Request, Response};
 use weft_cluster::membership::Cluster;
 use weft_cluster::ownership::NodeId;
@@ -20,14 +21,14 @@ use weft_media::egress::ts::TsEgresses;
 use weft_proto::webrtc::answer::Candidate;
 use weft_proto::webrtc::ice::{CandidatePair, LocalEndpoint};
 use weft_serve::forward::ForwardClient;
-use weft_serve::http::{self, Body, HttpHandler, HttpOptions};
+use weft_serve::http::{self, HttpHandler, HttpOptions};
 use weft_serve::io::worker::udp::UdpPort;
 use weft_serve::io::worker::{Worker, WorkerPool};
 use weft_serve::pull::{PullContext, SourceEnd};
 use weft_serve::server::{Listeners, ProtocolClient, ProtocolServer, ServerError, Sockets};
 use weft_serve::session::Services;
 use weft_serve::session::registry::{Collection, SessionTable};
-use weft_web::WebPort;
+use weft_web::{ResponseBody, WebPort, WebRoute};
 
 use super::config::Settings;
 use super::dtls::DtlsCertificate;
@@ -65,6 +66,7 @@ pub(super) struct LocalServer {
     pub(super) worker: Rc<Worker>,
     /// The media port, unless UDP is off.
     pub(super) udp: Option<Rc<UdpPort>>,
+    web: Rc<WebPort>,
 }
 
 impl ProtocolServer for WebrtcServer {
@@ -78,8 +80,6 @@ impl ProtocolServer for WebrtcServer {
 
     fn new(services: Arc<Services>, settings: Settings) -> Result<Self, ServerError> {
         let certificate = DtlsCertificate::generate().map_err(|error| ServerError::Tls { what: "WebRTC", error })?;
-        services.player.declare(&super::page::PLAYER);
-        services.player.declare(&weft_web::PLAYER);
         let server = Self {
             services,
             settings: ArcSwap::from_pointee(settings),
@@ -116,11 +116,11 @@ impl ProtocolServer for WebrtcServer {
             write_timeout: listeners.write_timeout(),
         };
         let settings = self.settings.load_full();
+        let web = WebPort::new(self.services.clone(), worker.clone(), self.transport_streams.clone());
         if settings.serves_console {
-            let web = WebPort::new(self.services.clone(), worker.clone(), self.transport_streams.clone());
             web.accept_passed(&listeners, "webrtcAddress", settings.rules.clone());
         }
-        let local_server = Rc::new(LocalServer { server: self, worker, udp });
+        let local_server = Rc::new(LocalServer { server: self, worker, udp, web });
         let passed = local_server.clone();
         listeners.accept_passed(
             "webrtcAddress",
@@ -210,14 +210,22 @@ impl WebrtcServer {
 impl HttpHandler for LocalServer {
     const NAME: &'static str = "WebRTC";
 
-    type Body = Body;
+    type Body = ResponseBody;
 
     fn answer(
         self: Rc<Self>,
         request: Request<Incoming>,
         peer: SocketAddr,
         secure: bool,
-    ) -> impl Future<Output = Response<Body>> + 'static {
-        request::answer(self, request, peer, secure)
+    ) -> impl Future<Output = Response<ResponseBody>> + 'static {
+        match WebRoute::of(request.method(), request.uri()) {
+            // The page falls back to a WebSocket. Any other request for such a URL is for the page of a path.
+            Some(route @ WebRoute::Stream(..)) if request.headers().contains_key(UPGRADE) => {
+                let rules = self.server.settings.load().rules.clone();
+                let request = request.map(axum::body::Body::new);
+                self.web.clone().answer(rules, route, request, (peer, secure)).boxed_local().left_future()
+            }
+            _ => request::answer(self, request, peer, secure).map(|it| it.map(ResponseBody::Live)).right_future(),
+        }
     }
 }

@@ -11,7 +11,6 @@ use crate::auth::web::allow_origin;
 mod arrival;
 mod body;
 mod listener;
-pub mod page;
 mod plain_request;
 mod playback;
 mod player;
@@ -24,7 +23,7 @@ pub use arrival::{Arrival, Exposure};
 pub use body::Body;
 pub use listener::{HttpHandler, HttpOptions, UpgradedConnection, accept};
 pub use playback::{PagePlayback, PageRequest, PlaybackLink};
-pub use player::{PLAYER_SCRIPT, PlayerLink, PlayerProtocol, needs_login};
+pub use player::{PlayerLink, PlayerProtocol, needs_login};
 pub use probes::{HealthProbe, HealthProbes};
 pub use proxy::ProxyTrust;
 

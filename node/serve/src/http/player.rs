@@ -1,7 +1,7 @@
 //! Gives `<weft-player>` all its protocols on one port.
 //!
 //! A viewer may reach only one port, through a proxy. The server on that port passes requests for another protocol on to
-//! a worker, where that protocol's server answers them as its own. Each server also contributes its part of the script.
+//! a worker, where that protocol's server answers them as its own.
 
 use std::collections::VecDeque;
 use std::net::{IpAddr, SocketAddr};
@@ -11,18 +11,12 @@ use axum::http::{Request, Response};
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot};
 
-use super::page::{self, CODECS};
 use super::{Arrival, Exposure};
-
-/// The name under which the script is served.
-pub const PLAYER_SCRIPT: &str = "weft-player.js";
 
 /// A server's share in the player.
 pub struct PlayerProtocol {
     /// Whether a request with this URL path is one of its own.
     pub accepts: fn(&str) -> bool,
-    /// Scripts that add its transports.
-    pub scripts: &'static [&'static str],
 }
 
 /// An extension of a request that was passed on: its client, as the first server has identified it.
@@ -40,7 +34,6 @@ pub fn needs_login<B>(request: &Request<B>) -> bool {
 /// The servers that the player can use.
 #[derive(Default)]
 pub struct PlayerLink {
-    protocols: Mutex<Vec<&'static PlayerProtocol>>,
     /// The one that has waited longest comes first.
     workers: Mutex<VecDeque<PlayerWorker>>,
 }
@@ -59,26 +52,6 @@ impl PlayerWorker {
 }
 
 impl PlayerLink {
-    /// Adds a server's scripts, whether or not it listens. A repeated call has no effect.
-    pub fn declare(&self, protocol: &'static PlayerProtocol) {
-        let mut protocols = self.protocols.lock();
-        if !protocols.iter().any(|known| std::ptr::eq(*known, protocol)) {
-            protocols.push(protocol);
-        }
-    }
-
-    /// The script that defines the element.
-    pub fn script(&self) -> super::Body {
-        let mut parts = vec![CODECS, include_str!("page/player/transport.js")];
-        parts.extend(self.protocols.lock().iter().flat_map(|protocol| protocol.scripts));
-        parts.extend([
-            include_str!("page/player/fallback.js"),
-            include_str!("page/player/camera.js"),
-            include_str!("page/player/element.js"),
-        ]);
-        page::script(&parts)
-    }
-
     /// Answers requests on the current thread, until the returned future is dropped.
     pub(crate) fn serve<F, A>(
         &self,

@@ -10,6 +10,7 @@ mod last_node;
 mod openapi;
 mod path_edits;
 mod path_parts;
+mod player;
 mod privileged_callers;
 mod reader_limit;
 mod users;

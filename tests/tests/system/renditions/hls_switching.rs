@@ -83,6 +83,18 @@ fn follow_link_with_simulcast(player: Option<&'static str>, variant: &str) {
     HlsViewer::open(player, &cluster.nodes[1], FAST_LINK).go_down_and_return();
 }
 
+/// The short case for the gate.
+#[test]
+fn built_in_player_goes_down() {
+    let _limit = Deadline::seconds(200);
+    let cluster = Cluster::with(&[Setup::new("a").with_all_protocols().with_path(PATH, SUB_STREAM)]);
+    let _publishers = publish_two_paths(&cluster, [0, 0]);
+    let viewer = HlsViewer::open(None, &cluster.nodes[0], 4 * FAST_LINK);
+    viewer.wait_for("the main stream", |state| state["width"] == HIGH);
+    viewer.link.limit(2 * SLOW_LINK);
+    viewer.wait_playing("the sub stream", |width| width == LOW);
+}
+
 #[test]
 fn built_in_player_with_two_paths() {
     follow_link_with_two_paths(None, "");

@@ -209,7 +209,7 @@ fn page_behind_proxy_with_path_prefix() {
 }
 
 #[test]
-fn shows_message_while_udp_is_blocked() {
+fn falls_back_while_udp_is_blocked() {
     let _limit = Deadline::seconds(120);
     let server = Server::with("chaos: yes");
     let _publisher = ffmpeg::publish_opus(&server, PATH);
@@ -219,8 +219,8 @@ fn shows_message_while_udp_is_blocked() {
     let answer = http::send("POST", server.api_address(), "/cluster/faults", fault, limit).expect("a response");
     assert_eq!(answer.status, 200, "{}", answer.body);
     let reader = Browser::open_webrtc(Role::Read, &reader_page(&server, &[]), &screenshot("webrtc-unreachable"));
-    let message = format!("UDP port {} of 127.0.0.1 cannot be reached", server.ports().ice);
-    reader.wait_for("a status message", 40, |state| state["say"].as_str().is_some_and(|say| say.starts_with(&message)));
+    reader
+        .wait_for("another transport", 40, |state| state["transport"] == "websocket" && number(state, "shown") > 25.0);
     http::send("DELETE", server.api_address(), "/cluster/faults", "", limit).expect("a response");
     wait_playing(&reader);
 }

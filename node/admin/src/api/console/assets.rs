@@ -6,7 +6,7 @@ use axum::routing::get;
 use serde::Serialize;
 use utoipa::ToSchema;
 use weft_config::Config;
-use weft_serve::http::page::{CODECS, TIMELINE, TIMELINE_STYLE};
+use weft_web::assets::{PLAYER_SCRIPT, TIMELINE_STYLE, script};
 
 macro_rules! files {
     ($($name:literal)*) => { &[$(($name, include_str!(concat!("page/", $name)))),*] };
@@ -17,11 +17,8 @@ const FILES: &[(&str, &str)] = files!(
     "charts.js" "connection.js" "configuration.js" "details.js" "discovery.js" "dom.js" "fields.js" "footage.js" "format.js" "forwards.js" "links.js"
     "lists.js" "loaded.js" "main.js" "overview.js" "path-form.js" "path-name.js" "playback.js" "problems.js" "retention.js" "route.js" "setup.js"
     "thumbnails.js" "tiles.js" "topology.js" "users.js" "wall.js"
+    "differences.js" "logins.js" "menu.js" "protection.js" "revocable.js" "sub-stream.js"
 );
-
-/// The files that the HLS page has too.
-const SHARED_FILES: &[(&str, &str)] =
-    &[("codecs.js", CODECS), ("timeline.js", TIMELINE), ("timeline.css", TIMELINE_STYLE)];
 
 /// The page runs only its own files, talks only to this node, cannot be framed, and cannot turn text into markup.
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' blob:; \
@@ -56,7 +53,9 @@ pub(in crate::api) fn router<S: Clone + Send + Sync + 'static>() -> Router<S> {
     // Relative, because a proxy may serve the API under a path prefix.
     let redirect = get(async || Redirect::temporary("console/"));
     let mut router = Router::new().route("/", redirect.clone()).route("/console", redirect);
-    for (name, text) in FILES.iter().chain(SHARED_FILES) {
+    let shared =
+        [("shared.js", script("shared.js")), (PLAYER_SCRIPT, script(PLAYER_SCRIPT)), ("timeline.css", TIMELINE_STYLE)];
+    for (name, text) in FILES.iter().copied().chain(shared) {
         let handler = move || async move { file(name, text) };
         router = router.route(&format!("/console/{}", name.trim_end_matches("index.html")), get(handler));
     }

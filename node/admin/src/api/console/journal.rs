@@ -86,6 +86,7 @@ impl Journal {
             self.add_for_node(now, Notice, &gone.name, "was removed", "It is no longer a member.");
         }
         match (before.quorum, status.quorum) {
+            _ if before.nodes.len() <= 1 && self.is_alone() => {}
             (true, false) => self.add_for_node(
                 now,
                 Error,
@@ -96,6 +97,9 @@ impl Journal {
             (false, true) => self.add_for_node(now, Notice, &status.node, "has a quorum", "It accepts new publishers."),
             _ => {}
         }
+        if self.is_alone() {
+            self.leader.clone_from(&status.leader);
+        }
         self.observe_leader(status, now);
         // Ownership changes only through log entries.
         if before.log != status.log {
@@ -103,11 +107,22 @@ impl Journal {
         }
     }
 
+    /// The events of a lone node avoid the terms of clusters.
+    fn is_alone(&self) -> bool {
+        self.status.as_ref().is_some_and(|status| status.nodes.len() <= 1)
+    }
+
+    fn subject(&self, node: &str) -> String {
+        let is_own = self.status.as_ref().is_some_and(|status| status.node == node);
+        if is_own && self.is_alone() { "The server".to_owned() } else { format!("Node {node}") }
+    }
+
     pub(super) fn observe_configuration(&mut self, config: &EffectiveConfig, now: SystemTime) {
         if self.revision.replace(config.revision).is_some_and(|before| before != config.revision) {
             let write = &config.document.write;
             let user = write.user.as_ref().map(|user| format!(" by {user}")).unwrap_or_default();
-            let detail = format!("Revision {}{user} on node {}: {}.", config.revision, write.node, write.what);
+            let place = if self.is_alone() { String::new() } else { format!(" on node {}", write.node) };
+            let detail = format!("Revision {}{user}{place}: {}.", config.revision, write.what);
             self.add(now, Notice, "The configuration changed".into(), detail);
         }
     }
@@ -124,7 +139,8 @@ impl Journal {
                 (ProblemSeverity::Error, true) => {
                     (Notice, format!("Recording of {} is no longer stopped", problem.subject))
                 }
-                (_, false) => (Warning, format!("Node {node} has a problem with recordings")),
+                (_, false) => (Warning, format!("{} has a problem with recordings", self.subject(node))),
+                (_, true) if self.is_alone() => (Notice, "A problem with recordings has ended".to_owned()),
                 (_, true) => (Notice, format!("A problem with recordings on node {node} has ended")),
             };
             let detail = format!("{}{}.", if *is_end { "Before, " } else { "" }, problem.message);
@@ -165,12 +181,15 @@ impl Journal {
             let has_failed = |node: &NodeView| Some(&*node.name) == from && matches!(node.state, "down" | "suspect");
             let (level, text) = match (from, to) {
                 (Some(from), Some((to, _))) => (Notice, format!("{subject} moved from {from} to {to}")),
+                (None, Some(_)) if self.is_alone() => (Info, format!("{subject} started")),
                 (None, Some((to, _))) => (Info, format!("{subject} started on {to}")),
                 (_, None) => (Info, format!("{subject} stopped")),
             };
             let detail = match (previous, to) {
+                (Some((_, cause)), _) if self.is_alone() => format!("It last stopped because {cause}."),
                 (Some((node, cause)), _) if from.is_some() => format!("Node {node} lost ownership because {cause}."),
                 (Some((node, cause)), _) => format!("Earlier, node {node} lost ownership because {cause}."),
+                (None, Some((_, true))) if self.is_alone() => "The server connects to its source.".into(),
                 (None, Some((_, true))) => "The node was assigned the source.".into(),
                 (None, Some((_, false))) => "A publisher connected.".into(),
                 (None, None) => String::new(),
@@ -182,7 +201,7 @@ impl Journal {
     }
 
     fn add_for_node(&mut self, now: SystemTime, level: EventLevel, node: &str, what: &str, detail: &str) {
-        self.add(now, level, format!("Node {node} {what}"), detail.into()).nodes.push(node.into());
+        self.add(now, level, format!("{} {what}", self.subject(node)), detail.into()).nodes.push(node.into());
     }
 
     fn add(&mut self, now: SystemTime, level: EventLevel, text: String, detail: String) -> &mut ClusterEvent {

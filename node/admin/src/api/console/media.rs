@@ -13,7 +13,7 @@ use axum::http::header::{ACCESS_CONTROL_ALLOW_CREDENTIALS, ACCESS_CONTROL_ALLOW_
 use axum::middleware::map_response;
 use axum::response::{IntoResponse as _, Response};
 use axum::routing::{any, get};
-use weft_serve::http::{PLAYER_SCRIPT, PROTOCOL_OFF, PageRequest};
+use weft_serve::http::{PROTOCOL_OFF, PageRequest};
 use weft_serve::session::Services;
 
 use crate::api::access::AccessRules;
@@ -24,16 +24,10 @@ type MediaState = State<(Arc<Services>, Arc<AccessRules>)>;
 
 pub(in crate::api) fn router<S>(services: Arc<Services>, rules: Arc<AccessRules>) -> Router<S> {
     Router::new()
-        .route(&format!("/console/{PLAYER_SCRIPT}"), get(script))
         .route(&format!("{MEDIA}/{{*file}}"), any(live))
         .route("/console/playback/{route}", get(recorded))
         .layer(map_response(without_cors))
         .with_state((services, rules))
-}
-
-async fn script(State((services, _)): MediaState) -> Response {
-    let headers = [("content-type", "text/javascript; charset=utf-8"), ("cache-control", "no-cache")];
-    (headers, axum::body::Body::new(services.player.script())).into_response()
 }
 
 async fn live(State((services, rules)): MediaState, mut request: Request) -> Response {

@@ -1,5 +1,6 @@
 // @ts-check
-// Requests to the node. The viewer's credentials are sent in a header, never in a URL, and are kept until the tab closes.
+// Requests to the node. The viewer's credentials are sent in a header, never in a URL, so no other site can use them.
+// A password is kept until the tab closes. Only the token of a saved login is kept longer.
 
 /** @import { Frame } from './types.js' */
 import { sentence } from './format.js';
@@ -12,6 +13,10 @@ const SILENCE = 6000;
 /** Milliseconds for any other request; moving a source takes up to ten seconds, and trying one somewhat longer. */
 const REQUEST_TIMEOUT = 30000;
 
+/** Weft explains each of its own refusals. */
+const PROXY_REFUSAL = 'a proxy in front of Weft has refused this login. A browser can send only one, so switch the proxy’s own login off for Weft, '
+  + 'or give both the same user and password';
+
 /** An error response from the API, or input that a form refuses by itself. */
 export class ApiError extends Error {
   constructor(/** @type {number} */ status, /** @type {string} */ message) {
@@ -20,7 +25,7 @@ export class ApiError extends Error {
   }
 }
 
-export const explain = (/** @type {unknown} */ error) => (error instanceof ApiError ? error.message : 'The node is not responding.');
+export const explain = (/** @type {unknown} */ error) => (error instanceof ApiError ? error.message : 'The server is not responding.');
 
 /**
  * Reads a stored value, writing `text` first if it is given. If the browser forbids storage, nothing is saved.
@@ -37,7 +42,15 @@ export function stored(place, key, text) {
   }
 }
 
-let authorization = stored('sessionStorage', CREDENTIALS);
+/**
+ * Reads this browser's saved login, writing `login` first if it is given.
+ * @type {(login?: { id: string, header: string } | null) => { id: string, header: string } | null}
+ */
+export const savedLogin = (login) => JSON.parse(stored('localStorage', CREDENTIALS, JSON.stringify(login)) || 'null');
+
+let authorization = stored('sessionStorage', CREDENTIALS) || savedLogin()?.header || '';
+
+export const usesSavedLogin = () => authorization === savedLogin()?.header;
 
 let isNewLogin = false;
 
@@ -129,5 +142,5 @@ async function request(path, options) {
   const response = await fetch(nodeUrl(path), { cache: 'no-store', signal: AbortSignal.timeout(REQUEST_TIMEOUT), ...options, headers });
   if (response.ok) return response;
   const { hint, error } = await response.json().catch(() => ({}));
-  throw new ApiError(response.status, hint || error || `the response has status ${response.status}`);
+  throw new ApiError(response.status, hint || error || (response.status === 401 ? PROXY_REFUSAL : `the response has status ${response.status}`));
 }

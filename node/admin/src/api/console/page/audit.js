@@ -3,6 +3,7 @@
 
 /** @import { AuditEntry, View } from './types.js' */
 import { get } from './api.js';
+import { isCluster } from './connection.js';
 import { alert, empty, h, redraw } from './dom.js';
 import { count, time } from './format.js';
 import { PAGE_ROWS, nothing, pager, searchBox, table } from './lists.js';
@@ -14,7 +15,7 @@ const loaded = new Loaded();
 
 /** @type {View} */
 export const auditView = {
-  section: 'Audit',
+  wants: {},
   leave: () => loaded.clear(),
   lead({ isAdministrator }) {
     if (!isAdministrator) return null;
@@ -27,7 +28,7 @@ export const auditView = {
       error && alert('error', error),
       value && value.missingNodes.length > 0 && alert('warning', `The entries of ${value.missingNodes.join(', ')} are missing.`),
       value ? h('section.panel', {}, entryTable(rows), pager(value.items.length)) : !error && empty('Loading…'),
-      h('p.soft', {}, 'These are the newest entries since each node started. The nodes’ logs have the others.'),
+      h('p.soft', {}, `These are the newest entries since ${isCluster() ? 'each node' : 'the server'} started. The log has the others.`),
     ];
   },
 };
@@ -48,7 +49,7 @@ function entryTable(/** @type {AuditEntry[]} */ entries) {
     { title: 'User', kind: 'wide', cell: ({ user, address }) => [user || '–', h('small', {}, address)] },
     { title: 'Act', cell: ({ act }) => act },
     { title: 'Object', kind: 'wide', cell: ({ object, detail }) => [object || '–', h('small', {}, detail)] },
-    { title: 'Node', cell: ({ node }) => nodeLink(node) },
+    { title: 'Node', ofCluster: true, cell: ({ node }) => nodeLink(node) },
     { title: 'Result', cell: outcome },
   ]);
 }

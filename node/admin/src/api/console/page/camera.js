@@ -1,29 +1,43 @@
 // @ts-check
-// The first part of a path's page, and all that staff see of it: the picture and the timeline. `Timeline` comes from
-// timeline.js, which the HLS page has too. The address follows a recording that plays, in `at`.
+// The first part of a path's page, and all that staff see of it: the picture and the timeline. The address follows a recording
+// that plays, in `at`.
 
-/** @import { Camera, Child, Viewer } from './types.js' */
-import { confirmAction, reporting } from './actions.js';
-import { credentials, explain, get, inUrl, nodeUrl, post } from './api.js';
-import { livePlayer, recordingMark, titles } from './cameras.js';
-import { alert, h, redraw } from './dom.js';
-import { count } from './format.js';
+/** @import { WeftPlayer } from './shared.js' */
+/** @import { Camera, Child, RecordingStatus, Viewer } from './types.js' */
+import { reporting } from './actions.js';
+import { authorizationHeader, credentials, get, nodeUrl } from './api.js';
+import { liveSource, problemNote, recordingMark, titles } from './cameras.js';
+import { alert, badge, h, redraw } from './dom.js';
 import { editForwards } from './forwards.js';
 import { share } from './links.js';
 import { Loaded } from './loaded.js';
 import { editCamera, removeCamera, renameCamera } from './path-form.js';
-import { playbackOffer } from './playback.js';
-import { href, route, toQuery } from './route.js';
+import { RECORDED, playbackOffer } from './playback.js';
+import { ProtectionList } from './protection.js';
+import { diskAllowance, keptFor } from './retention.js';
+import { href, pathLink, route, toQuery } from './route.js';
+import { Timeline } from './shared.js';
 import { menu } from './wall.js';
 
 /** Milliseconds between two updates of the address. Browsers limit their rate. */
 const ADDRESS_INTERVAL = 1000;
 
+/** Milliseconds between two requests for the state of the disks. */
+const STATUS_INTERVAL = 60000;
+
 /** The open timeline, and the `at` that this page has last read or written. @type {{ timeline: Timeline, at: string, timer: number } | null} */
 let open = null;
 
+/** The timeline changes it too, so it is not redrawn. @type {WeftPlayer | null} */
+let player = null;
+
 /** @type {Loaded<Viewer>} */
 const others = new Loaded();
+/** The camera's earlier names that still have footage. @type {Loaded<string[]>} */
+const earlier = new Loaded();
+/** @type {Loaded<RecordingStatus>} */
+const status = new Loaded();
+const protection = new ProtectionList();
 
 /**
  * @param {Viewer} viewer
@@ -35,31 +49,59 @@ export function cameraPage(viewer, state, moreActions) {
   const { path: name = '' } = route().parameters;
   const camera = viewer.items.find((one) => one.name === name);
   if (!camera) return [h('div.title', {}, h('h1', {}, name)), alert('', viewer.isAdministrator ? 'No path can have this name.' : 'There is no such camera, or you may not see it.')];
-  const timeline = camera.actions.includes('playback') ? timelineOf(camera, viewer) : null;
-  const slot = (/** @type {string} */ part) => h('div', { 'data-key': part, 'data-slot': part });
+  const { isAdministrator } = viewer;
+  const isGone = camera.kind === 'footage';
+  player ??= /** @type {WeftPlayer} */ (h('weft-player', { controls: true }));
+  const timeline = camera.actions.includes('playback') ? timelineOf(camera, viewer, player) : null;
+  const isReplaying = Boolean(timeline?.replay.isActive);
+  const hasTimeline = timeline !== null && !timeline.root.hidden;
+  if (hasTimeline && isAdministrator) timeline.recordings.protectedFootage = protection.of([name]).intervals;
   /** @type {(label: string, edit: (name: string) => Promise<void>) => HTMLElement} */
   const action = (label, edit) => h('button', { onclick: reporting(() => edit(name)) }, `${label}…`);
   return [
     h('div.title', {},
       h('h1', { dir: 'auto' }, camera.title || name), camera.title && h('span.soft', {}, name),
-      state || h('span.badge', { 'data-state': camera.ready ? 'live' : 'idle' }, camera.ready ? 'live' : 'offline'), recordingMark(camera),
+      isReplaying ? badge('replay') : state || badge(camera.ready ? 'live' : 'offline'), !isGone && recordingMark(camera),
       h('div.buttons.end', {}, cameraChoice(camera), !viewer.linkExpires && h('button', { onclick: () => share(camera, moment()) }, 'Share…'))),
-    h('section.panel.camera', {}, timeline?.replay.isActive ? slot('replay') : picture(camera, timeline), timeline && !timeline.root.hidden && slot('timeline')),
-    viewer.isAdministrator && (!timeline || timeline.root.hidden) && playbackOffer(camera, closeCamera),
-    viewer.isAdministrator && h('div.buttons.manage', {},
+    h('section.panel.camera', {}, h('div.picture', {}, picture(camera, player, timeline)), hasTimeline && slot('timeline')),
+    footageFacts(camera, viewer),
+    isAdministrator && !hasTimeline && playbackOffer(camera, closeCamera),
+    isAdministrator && !isGone && h('div.buttons.manage', {},
       action('Settings', () => editCamera(name, camera.tracks)), action('Forwards', editForwards), action('Rename', renameCamera), action('Remove', removeCamera), moreActions),
+    isAdministrator && protection.panel(titles([camera])),
   ];
 }
 
-/** @type {(camera: Camera, timeline: Timeline | null) => Child} */
-function picture(camera, timeline) {
-  if (camera.actions.includes('read')) return livePlayer(camera, { controls: true });
-  return h('div.screen', {}, !timeline ? 'You lack the permission to watch this path.' : timeline.root.hidden ? 'There are no recordings.' : 'Choose a time on the timeline.');
+const slot = (/** @type {string} */ part) => h('div', { 'data-key': part, 'data-slot': part });
+
+/** @type {(camera: Camera, player: WeftPlayer, timeline: Timeline | null) => Child} */
+function picture(camera, player, timeline) {
+  const hasTimeline = timeline && !timeline.root.hidden;
+  const mayWatch = camera.actions.includes('read');
+  const showsLive = mayWatch && !(camera.kind === 'footage' && hasTimeline);
+  player.authorization = authorizationHeader();
+  for (const [name, value] of Object.entries(liveSource(camera))) player.setAttribute(name, showsLive ? value : '');
+  if (timeline?.replay.isActive) return slot('player');
+  if (showsLive) return [slot('player'), !camera.ready && problemNote(camera)];
+  if (!timeline) return h('div.screen', {}, 'You lack the permission to watch this path.');
+  return h('div.screen', {}, mayWatch && 'No camera has this name now. ', hasTimeline ? 'Choose a time on the timeline.' : 'There are no recordings.');
+}
+
+/** @type {(camera: Camera, viewer: Viewer) => Child} */
+function footageFacts({ name, kind, recording, retentionSeconds, formerNames = [] }, { isAdministrator }) {
+  const withFootage = (/** @type {string} */ path) => get(`console/playback/list${toQuery({ path })}`).then((spans) => (spans.length ? [path] : []), () => []);
+  const names = earlier.use(formerNames.join(), async () => (await Promise.all(formerNames.map(withFootage))).flat()).value ?? [];
+  const isKept = kind !== 'footage' && retentionSeconds !== undefined && (RECORDED.includes(recording) || open?.timeline.root.hidden === false);
+  const all = isKept && isAdministrator && status.use(String(Math.floor(performance.now() / STATUS_INTERVAL)), () => get('v3/recordings/status')).value;
+  const allowed = all && diskAllowance(all, name);
+  return (isKept || names.length > 0) && h('p.soft.kept', {},
+    isKept && `Footage is kept for ${keptFor(retentionSeconds)}. `, allowed && ['The disk has room for ', allowed, '. '],
+    names.length > 0 && ['Footage from before it was renamed: ', names.map((path, index) => [index > 0 && ', ', pathLink(path)]), '.']);
 }
 
 /** Changing the camera keeps the time. */
 function cameraChoice(/** @type {Camera} */ camera) {
-  const names = titles([...others.use('all', () => get('v3/viewer/paths')).value?.items ?? [], camera]);
+  const names = titles([...others.use('all', () => get('v3/viewer/paths?cameras=1')).value?.items ?? [], camera]);
   const change = (/** @type {string} */ path) => { location.hash = href('path', { path, at: moment() }); };
   return names.size > 1 && menu('Camera', [...names], camera.name, change);
 }
@@ -67,15 +109,16 @@ function cameraChoice(/** @type {Camera} */ camera) {
 /** The time of the recording that plays, or nothing while live. */
 const moment = () => (open?.timeline.replay.isActive ? `${new Date(open.timeline.position).toISOString().slice(0, 19)}Z` : '');
 
-/** @type {(camera: Camera, viewer: Viewer) => Timeline} */
-function timelineOf({ name }, { isAdministrator }) {
+/** @type {(camera: Camera, viewer: Viewer, player: WeftPlayer) => Timeline} */
+function timelineOf({ name }, { isAdministrator }, player) {
   open ??= {
     timeline: new Timeline({
+      player,
       name,
       url: (file) => nodeUrl(`console/playback/${file}${toQuery({ path: name })}`),
       headers: credentials,
       changed: () => queueMicrotask(redraw),
-      protect: isAdministrator ? (interval, isProtected) => protect(name, interval, isProtected) : undefined,
+      protect: isAdministrator ? (...change) => protection.change(name, ...change) : undefined,
     }),
     at: '',
     timer: setInterval(writeAddress, ADDRESS_INTERVAL),
@@ -97,21 +140,11 @@ function writeAddress() {
   history.replaceState(null, '', href(page, { ...parameters, at: open.at }));
 }
 
-/** @type {(name: string, interval: Interval, isProtected: boolean) => Promise<string>} */
-async function protect(name, { start, end }, isProtected) {
-  const query = toQuery({ start: new Date(start).toISOString(), end: new Date(end).toISOString() });
-  const request = async (/** @type {string} */ verb) => count((await post(`v3/recordings/${verb}/${inUrl(name)}${query}`)).segments, 'segment');
-  if (isProtected) return request('protect').then((segments) => `Protected from deletion: ${segments}.`, explain);
-  const effect = h('p', {}, 'Whole segments lose their protection. Those that are older than their retention are then deleted.');
-  confirmAction('End the protection?', 'Unprotect', effect, async () => `No longer protected: ${await request('unprotect')}.`);
-  return '';
-}
-
-/** Puts the timeline and its screen into their slots, after a draw. */
-export function mountTimeline() {
-  for (const [name, content] of Object.entries(open ? { timeline: open.timeline.root, replay: open.timeline.replay.screen } : {})) {
+/** Puts the player and the timeline into their slots, after a draw. */
+export function mountCamera() {
+  for (const [name, content] of Object.entries({ player, timeline: open?.timeline.root })) {
     const slot = document.querySelector(`[data-slot=${name}]`);
-    if (slot && content.parentNode !== slot) slot.replaceChildren(content);
+    if (slot && content && content.parentNode !== slot) slot.replaceChildren(content);
   }
 }
 
@@ -119,5 +152,6 @@ export function closeCamera() {
   clearInterval(open?.timer);
   open?.timeline.close();
   open = null;
-  others.clear();
+  player = null;
+  for (const loaded of [others, earlier, status, protection]) loaded.clear();
 }

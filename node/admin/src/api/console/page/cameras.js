@@ -1,21 +1,30 @@
 // @ts-check
-// What the wall and a camera's page share: the live player, and the mark of recording.
+// What the wall and a camera's page share: the live source, its problem, and the mark of recording.
 
 /** @import { Camera } from './types.js' */
-import { authorizationHeader, inUrl, nodeUrl } from './api.js';
+import { inUrl, nodeUrl } from './api.js';
 import { h } from './dom.js';
+import { sentence, time } from './format.js';
+import { codecName, isVideoName } from './shared.js';
 
 export const hasVideo = (/** @type {string[]} */ tracks) => tracks.some((track) => isVideoName(codecName(track)));
 
-/** @type {(camera: Camera, attributes: Record<string, string | boolean>) => HTMLElement} */
-export function livePlayer({ name, smallRendition }, attributes) {
-  const src = nodeUrl(`console/media/${inUrl(name)}`).href;
-  return h('weft-player', { 'data-key': name, src, authorization: authorizationHeader(), 'small-rendition': smallRendition || false, ...attributes });
+/** The attributes of a camera's `<weft-player>`. */
+export const liveSource = (/** @type {Camera} */ { name, smallRendition }) => ({
+  src: nodeUrl(`console/media/${inUrl(name)}`).href, 'small-rendition': smallRendition ?? '',
+});
+
+/** A problem is shown in place of the player's own message, which knows less. */
+export function problemNote(/** @type {Camera} */ { ready, problems: [problem] = [] }) {
+  return problem && h('div.trouble', { 'data-covers': !ready },
+    h('strong', {}, `${ready ? problem.title : 'No picture'} since ${time(problem.since)}`),
+    problem.cause && h('span', { title: problem.cause }, sentence(problem.cause.replace('its source fails: ', ''))));
 }
 
-export function recordingMark(/** @type {Camera} */ { recording }) {
-  const text = { recording: 'Recording', stopped: 'Not being recorded' }[recording];
-  return text && h('span.recording', { 'data-recording': recording }, text);
+export function recordingMark(/** @type {Camera} */ { recording, problems = [] }) {
+  const isMissed = ['stopped', 'waiting'].includes(recording) || problems.some(({ code }) => code === 'notRecorded');
+  if (isMissed) return h('span.recording', { 'data-recording': 'stopped' }, 'Not being recorded');
+  return recording === 'recording' && h('span.recording', { 'data-recording': recording }, 'Recording');
 }
 
 /** The name to show for each path. */

@@ -6,7 +6,7 @@
 /** @import { Child, Effect, Plan, Step } from './types.js' */
 import { footer, openDialog, toast } from './actions.js';
 import { ApiError, getTagged, send } from './api.js';
-import { differences } from './configuration.js';
+import { differences } from './differences.js';
 import { alert, h } from './dom.js';
 import { sentence } from './format.js';
 

@@ -4,84 +4,71 @@
 /** @import { Child, Difference, Frame, Revision, View } from './types.js' */
 import { confirmAction, toast } from './actions.js';
 import { explain, get, post } from './api.js';
-import { badge, empty, h, panel, redraw } from './dom.js';
-import { number, sentence, time } from './format.js';
+import { isCluster } from './connection.js';
+import { differences, isSetting, settingLines } from './differences.js';
+import { alert, badge, empty, h, panel } from './dom.js';
+import { sentence, time } from './format.js';
 import { PAGE_ROWS, nothing, pager, searchBox } from './lists.js';
+import { Loaded } from './loaded.js';
 import { problemPanel } from './problems.js';
 import { refine, route } from './route.js';
+import { allUsers } from './users.js';
 
-/** @typedef {{ history: Revision[], shown: number, settings: string[][], inForce: string[][], changes: Difference[] | null }} Loaded */
+/** @typedef {{ history: Revision[], shown: number, settings: string[][], inForce: string[][], changes: Difference[] | null }} Shown */
 
 /** The problems that this page shows. */
 const CODES = ['fileNotLoaded', 'usersNotApplied', 'fileDiffers', 'permissionIgnored', 'pathUnplaceable'];
 
-/** The requested revisions and the last response. */
-let state = { key: '', error: '', loaded: /** @type {Loaded | null} */ (null) };
+/** @type {Loaded<Shown>} */
+const loaded = new Loaded();
 
 /** @type {View} */
 export const configurationView = {
-  section: 'Config',
   wants: {},
-  leave() {
-    state = { key: '', error: '', loaded: null };
-  },
+  leave: () => loaded.clear(),
   render(frame) {
-    refresh(frame.revision, Number(route().parameters.revision ?? frame.revision));
-    const retry = () => {
-      state.key = '';
-      redraw();
-    };
+    const wanted = Number(route().parameters.revision ?? frame.revision);
+    const { value, error } = loaded.use(`${frame.revision} ${wanted}`, () => load(wanted));
     return [
       h('div.title', {}, h('h1', {}, 'Configuration'), searchBox('Search keys and values')),
       problemPanel(frame, ({ code }) => CODES.includes(code)),
-      state.error && h('p.alert', { 'data-state': 'error' }, state.error, ' ', h('button', { onclick: retry }, 'Try again')),
-      state.loaded ? content(state.loaded, frame) : !state.error && empty('Loading…'),
+      error && alert('error', error, ' ', h('button', { onclick: () => loaded.clear() }, 'Try again')),
+      value ? content(value, frame) : !error && empty('Loading…'),
     ];
   },
 };
 
-/** @type {(current: number, wanted: number) => Promise<void>} */
-async function refresh(current, wanted) {
-  const key = `${current} ${wanted}`;
-  if (state.key === key) return;
-  const own = { ...state, key, error: '' };
-  state = own;
-  try {
-    own.loaded = await load(wanted);
-  } catch (error) {
-    own.error = explain(error);
-  }
-  redraw();
-}
-
-/** @type {(shown: number) => Promise<Loaded>} */
+/** @type {(shown: number) => Promise<Shown>} */
 async function load(shown) {
   /** @type {Revision[]} */
   const history = await get('cluster/config/history');
   const previous = history.sort((a, b) => b.revision - a.revision).find(({ revision }) => revision < shown);
-  const [{ says }, global, defaults, diff] = await Promise.all([
+  const [{ says }, global, defaults, users, diff] = await Promise.all([
     get(`cluster/config/revisions/${shown}`),
     get('v3/config/global/get'),
     get('v3/config/pathdefaults/get'),
+    allUsers(),
     previous && get(`cluster/config/diff?from=${previous.revision}&to=${shown}`),
   ]);
-  const lines = (/** @type {object} */ keys, prefix = '') => Object.entries(keys).map(([key, value]) => [prefix + key, text(value)]);
+  const lines = (/** @type {object} */ keys, prefix = '') => Object.entries(keys).flatMap(([key, value]) => (isSetting(key) ? settingLines(prefix + key, value) : []));
+  // The history has only the ids of users.
+  for (const entry of history) entry.what = entry.what.replace(/user ([\da-f-]{36})/, (_, id) => `user ${users.find((one) => one.id === id)?.user ?? '(removed)'}`);
   const inForce = [...lines(global), ...lines(defaults, 'pathDefaults.')];
   return { history, shown, settings: lines(says), inForce, changes: diff ? diff.differences : null };
 }
 
-/** @type {(loaded: Loaded, frame: Frame) => Child} */
+/** @type {(loaded: Shown, frame: Frame) => Child} */
 function content({ history, shown, settings, inForce, changes }, frame) {
   const { search = '', offset = 0, all = '' } = route().parameters;
   const found = (all ? inForce : settings).filter((setting) => setting.join(' ').toLowerCase().includes(search.trim().toLowerCase()));
   const rows = found.slice(Number(offset), Number(offset) + PAGE_ROWS).map(([key, value]) => h('div', {}, h('dt', {}, key), h('dd', {}, value)));
   const action = shown === frame.revision ? badge('current') : h('button', { onclick: () => restore(shown) }, 'Restore…');
-  const scopes = [['', `Set in revision ${shown}`], ['yes', `In effect on ${frame.status.node}`]].map(([value, title]) => (
+  const scopes = [['', `Set in revision ${shown}`], ['yes', isCluster() ? `In effect on ${frame.status.node}` : 'In effect']].map(([value, title]) => (
     h('button', { 'aria-pressed': String(all === value), onclick: () => refine({ all: value }) }, title)));
   const entry = (/** @type {Revision} */ { revision, what, user, node, time: at }) => (
     h('button.revision', { 'data-key': revision, 'aria-current': revision === shown, onclick: () => refine({ revision: String(revision), all: '' }) },
       sentence(what || 'the file').slice(0, -1),
-      h('small', {}, [`Revision ${revision}`, at && time(at), user, node].filter(Boolean).join(' · '))));
+      h('small', {}, [`Revision ${revision}`, at && time(at), user, isCluster() && node].filter(Boolean).join(' · '))));
   return h('div.columns.top', {},
     h('div.stack', {},
       panel(`Changes in revision ${shown}`, action, changes ? differences(changes) : empty('This is the oldest revision.')),
@@ -90,21 +77,12 @@ function content({ history, shown, settings, inForce, changes }, frame) {
     panel('History', null, history.map(entry)));
 }
 
-export function differences(/** @type {Difference[]} */ all) {
-  if (!all.length) return empty('No differences.');
-  const lines = all.slice(0, PAGE_ROWS).map(({ key, from, to }) => [
-    from !== null && h('del', {}, `− ${key}: ${text(from)}`),
-    to !== null && h('ins', {}, `+ ${key}: ${text(to)}`),
-  ]);
-  return h('div.diff', {}, lines, all.length > PAGE_ROWS && h('small.caption', {}, `and ${number(all.length - PAGE_ROWS)} more`));
-}
-
 /** Previews a rollback. It is refused if the configuration changes before the user confirms. */
 async function restore(/** @type {number} */ revision) {
   try {
     const trial = await post('cluster/config/rollback', { revision, dryRun: true });
     const warnings = /** @type {string[]} */ (trial.warnings).map((warning) => h('p.problem', {}, warning));
-    const preview = [h('p', {}, 'All nodes apply these changes at once.'), differences(trial.differences), warnings];
+    const preview = [h('p', {}, 'These changes apply at once.'), differences(trial.differences), warnings];
     confirmAction(`Restore revision ${revision}?`, 'Restore', preview, async () => {
       await post('cluster/config/rollback', { revision }, { 'If-Match': `"${trial.revision}"` });
       refine({ revision: '' });
@@ -114,5 +92,3 @@ async function restore(/** @type {number} */ revision) {
     toast(explain(error));
   }
 }
-
-const text = (/** @type {unknown} */ value) => (typeof value === 'string' && value ? value : JSON.stringify(value));

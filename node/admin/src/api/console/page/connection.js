@@ -8,6 +8,14 @@ import { route, toQuery } from './route.js';
 /** Milliseconds between attempts to connect, and between two requests for the viewer's paths. */
 const [RETRY, LIST_INTERVAL] = [1000, 3000];
 
+/** Milliseconds after which a repeated request for the paths counts as lost. */
+const LIST_TIMEOUT = 10000;
+
+let memberCount = 1;
+
+/** Whether the last frame had several nodes. A lone node's pages leave out all that concerns clusters. */
+export const isCluster = () => memberCount > 1;
+
 const sleep = (/** @type {number} */ milliseconds) => new Promise((done) => { setTimeout(done, milliseconds); });
 
 /**
@@ -20,19 +28,22 @@ export async function follow(view, signal, on) {
   while (!signal.aborted) {
     const attempt = new AbortController();
     const both = AbortSignal.any([signal, attempt.signal]);
-    const list = async () => {
+    const list = async (limit = both) => {
       const query = toQuery({ ...view.lists?.() ?? { itemsPerPage: 1 }, login: Number(takeNewLogin()) });
       /** @type {Viewer} */
-      const viewer = await get(`v3/viewer/paths${query}`, both);
+      const viewer = await get(`v3/viewer/paths${query}`, limit);
       both.throwIfAborted();
       on.viewer(viewer);
       return viewer;
     };
     const keepListing = async () => {
-      for (;;) await sleep(LIST_INTERVAL).then(list);
+      for (;;) await sleep(LIST_INTERVAL).then(() => list(AbortSignal.any([both, AbortSignal.timeout(LIST_TIMEOUT)])));
     };
     const keepStreaming = async () => {
-      for await (const frame of frames(toQuery({ ...route().parameters, ...view.wants }), both)) on.frame(frame);
+      for await (const frame of frames(toQuery({ ...route().parameters, ...view.wants }), both)) {
+        memberCount = frame.status.nodes.length;
+        on.frame(frame);
+      }
     };
     try {
       const { isAdministrator } = await list();

@@ -5,6 +5,7 @@
 import { alternatives, drain, move, undrain } from './actions.js';
 import { cameraPage, closeCamera } from './camera.js';
 import { POINTS, STEP, charts } from './charts.js';
+import { isCluster } from './connection.js';
 import { badge, empty, h, panel } from './dom.js';
 import { age, bitrate, count, milliseconds, number, percent, sentence } from './format.js';
 import { eventList, pathTable, sessionTable, sourceOf, table } from './lists.js';
@@ -17,7 +18,6 @@ const recorded = { step: 0, loads: /** @type {Load[]} */ ([]) };
 
 /** @type {View} */
 export const pathView = {
-  section: 'Paths',
   opensTo: 'staff',
   lists: () => ({ names: route().parameters.path || ',' }),
   wants: { paths: 1, sessions: 10, events: 12 },
@@ -41,7 +41,7 @@ export const pathView = {
         path.error && h('p.alert', { 'data-state': 'error' }, h('strong', {}, 'The source is failing. '), sentence(path.error)),
         path.record === 'stopped' && h('p.alert', { 'data-state': 'error' }, h('strong', {}, 'This path is not being recorded. '), h('a', { href: href('recordings', { search: name }) }, 'See why')),
       ],
-      h('div.columns', {}, panel('Route through the cluster', null, topology(frame, path)), panel('Stream', null, pathFacts(path, frame))),
+      h(isCluster() ? 'div.columns' : 'div.stack', {}, isCluster() && panel('Route through the cluster', null, topology(frame, path)), panel('Stream', null, pathFacts(path, frame))),
       charts(record(path.load, frame), [path.load], ['readers', 'inbound', 'outbound']),
       panel('Sessions', h('a', { href: href('sessions', { path: name }) }, `All (${number(frame.sessionCount)})`), sessionTable(frame)),
       events(frame),
@@ -51,7 +51,6 @@ export const pathView = {
 
 /** @type {View} */
 export const nodeView = {
-  section: 'Overview',
   wants: { paths: 10, sessions: 10, events: 6 },
   render(frame) {
     const [{ node }, { nodes, leader }] = [route().parameters, frame.status];
@@ -86,15 +85,14 @@ function facts(/** @type {Record<string, Child>} */ all) {
 /** @type {(path: Path, frame: Frame) => Child} */
 function pathFacts(path, frame) {
   return facts({
-    Owner: nodeLink(path.node),
+    ...(isCluster() && { Owner: nodeLink(path.node) }),
     Source: sourceOf(path),
     'Live for': path.state === 'live' && path.since && age(path.since, frame.time),
     ...Object.fromEntries(path.tracks.map((track, at) => [`Track ${at + 1}`, track])),
     ...Object.fromEntries(Object.entries(path.converted).map(([codec, readers]) => [`Converted to ${codec.replace('MPEG-4 Audio', 'AAC')}`, count(readers, 'reader')])),
     ...Object.fromEntries(Object.entries(path.renditions).map(([name, readers]) => [`Rendition ${name}`, count(readers, 'reader')])),
     ...Object.fromEntries(Object.entries(path.transcoders).map(([name, state]) => [`Transcoder ${name}`, state])),
-    'Relayed to': path.relays.map(([, to]) => to).sort().join(', '),
-    'Standby on': path.standbys.join(', '),
+    ...(isCluster() && { 'Relayed to': path.relays.map(([, to]) => to).sort().join(', '), 'Standby on': path.standbys.join(', ') }),
   });
 }
 

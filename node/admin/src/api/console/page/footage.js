@@ -1,66 +1,84 @@
 // @ts-check
 // The state of recordings: their problems, and the footage of each path, disk and second storage.
 
-/** @import { Amount, Child, Frame, PathFootage, RecordingStatus, View } from './types.js' */
+/** @import { Amount, Camera, Child, Column, Frame, PathFootage, RecordingStatus, View, Viewer } from './types.js' */
 import { confirmAction, reporting } from './actions.js';
-import { explain, get, post } from './api.js';
-import { badge, empty, h, panel, redraw } from './dom.js';
-import { age, bytes, count, number, sentence } from './format.js';
+import { get, post } from './api.js';
+import { recordingMark, titles } from './cameras.js';
+import { isCluster } from './connection.js';
+import { alert, badge, empty, h, panel } from './dom.js';
+import { age, bytes, count, number, sentence, time } from './format.js';
 import { PAGE_ROWS, nothing, pager, searchBox, table } from './lists.js';
-import { editRecordingDefaults, keptFor } from './retention.js';
+import { Loaded } from './loaded.js';
+import { RECORDED } from './playback.js';
+import { ProtectionList } from './protection.js';
+import { diskAllowance, editRecordingDefaults, keptFor } from './retention.js';
 import { nodeLink, pathLink, route, toQuery } from './route.js';
 
 /** Milliseconds between two requests. The nodes count their files for each. */
 const REFRESH = 10000;
 
-/** The last response, and what it was requested for. */
-let state = { key: '', error: '', status: /** @type {RecordingStatus | null} */ (null) };
+/** @type {Loaded<RecordingStatus>} */
+const loaded = new Loaded();
+/** The titles and problems of the rows that are shown. @type {Loaded<Viewer>} */
+const described = new Loaded();
+const protection = new ProtectionList();
 
 /** @type {View} */
 export const footageView = {
-  section: 'Recordings',
+  opensTo: 'staff',
+  lists: () => ({ itemsPerPage: PAGE_ROWS, page: Math.floor(Number(route().parameters.offset || 0) / PAGE_ROWS), search: route().parameters.search }),
   wants: {},
-  leave() {
-    state = { key: '', error: '', status: null };
-  },
-  render(frame) {
-    refresh(frame);
-    const { status, error } = state;
-    return [
-      h('div.title', {}, h('h1', {}, 'Recordings'), h('button.end', { onclick: reporting(editRecordingDefaults) }, 'Defaults…'), searchBox('Search name, state')),
-      error && h('p.alert', { 'data-state': 'error' }, error),
-      status ? content(status, frame) : !error && empty('Loading…'),
-    ];
+  leave: () => [loaded, described, protection].forEach((one) => one.clear()),
+  lead(viewer, frame) {
+    const title = h('div.title', {}, h('h1', {}, 'Recordings'),
+      viewer.isAdministrator && h('button.end', { onclick: reporting(editRecordingDefaults) }, 'Defaults…'), searchBox('Search cameras'));
+    if (!viewer.isAdministrator) return [title, h('section.panel', {}, staffTable(viewer.items), pager(viewer.itemCount))];
+    if (!frame) return null;
+    // The status is requested now and then, and at once when the configuration changes or a problem begins or ends.
+    const key = [Math.floor(performance.now() / REFRESH), frame.revision, frame.unrecorded, frame.problems.length].join();
+    const { value, error } = loaded.use(key, () => get('v3/recordings/status'));
+    return [title, error && alert('error', error), value ? content(value, frame, viewer, key) : !error && empty('Loading…')];
   },
 };
 
-/** Requests the status now and then, and at once when the configuration changes or a problem begins or ends. */
-async function refresh(/** @type {Frame} */ { revision, unrecorded, recordingProblems }) {
-  const key = `${Math.floor(performance.now() / REFRESH)} ${revision} ${unrecorded} ${recordingProblems.length}`;
-  if (key === state.key) return;
-  const current = Object.assign(state, { key });
-  try {
-    Object.assign(current, { status: await get('v3/recordings/status'), error: '' });
-  } catch (error) {
-    current.error = explain(error);
-  }
-  redraw();
+/** Staff get the way to each timeline, and nothing about disks. */
+function staffTable(/** @type {Camera[]} */ cameras) {
+  const playable = cameras.filter(({ actions, kind }) => actions.includes('playback') && kind !== 'rendition');
+  if (!playable.length) return nothing('There are no recordings that you may play.');
+  return table(playable, ({ name }) => name, [
+    { title: 'Camera', kind: 'wide', cell: ({ name, title }) => pathLink(name, title || name) },
+    { title: 'State', kind: 'wide', cell: (camera) => (camera.kind === 'footage' ? fateOf(camera.name, cameras) : recordingMark(camera) || 'Recording is off') },
+    { title: 'Kept for', kind: 'number', cell: ({ kind, recording, retentionSeconds = 0 }) => (kind === 'camera' && RECORDED.includes(recording) ? keptFor(retentionSeconds) : '–') },
+  ]);
 }
 
-/** @type {(status: RecordingStatus, frame: Frame) => Child} */
-function content({ paths, disks, storages, problems, missingNodes }, frame) {
+/** Explains a name that has only footage. @type {(name: string, cameras: Camera[]) => string} */
+function fateOf(name, cameras) {
+  const renamed = cameras.find(({ formerNames }) => formerNames?.includes(name));
+  return renamed ? `Earlier footage of ${renamed.title || renamed.name}` : 'Removed, or not sending';
+}
+
+/** @type {(status: RecordingStatus, frame: Frame, viewer: Viewer, key: string) => Child} */
+function content(status, frame, viewer, key) {
+  const { paths, disks, storages, problems, missingNodes } = status;
   const { search = '', offset = 0 } = route().parameters;
-  const found = paths.filter(({ name, state }) => `${name} ${state}`.toLowerCase().includes(search.toLowerCase()));
-  const where = (/** @type {string} */ node) => frame.status.nodes.length > 1 && h('strong', {}, `Node ${node}: `);
+  // The node has searched the titles.
+  const found = paths.filter(({ name, state }) => `${name} ${state}`.toLowerCase().includes(search.toLowerCase()) || viewer.items.some((one) => one.name === name));
+  const rows = found.slice(Number(offset), Number(offset) + PAGE_ROWS);
+  const query = toQuery({ names: rows.map(({ name }) => name).join() || ',' });
+  const cameras = [...viewer.items, ...described.use(key + query, () => get(`v3/viewer/paths${query}`)).value?.items ?? []];
+  const where = (/** @type {string} */ node) => isCluster() && h('strong', {}, `Node ${node}: `);
   // A stop is shown with its path.
   const general = problems.filter(({ kind }) => kind !== 'stopped');
   return [
     missingNodes.length > 0 && h('p.alert', { 'data-state': 'warning' }, `The recordings on ${missingNodes.join(', ')} are not counted.`),
     general.map(({ severity, node, message }) => h('p.alert', { 'data-state': severity }, where(node), sentence(message))),
-    panel('Paths', null, footageTable(found.slice(Number(offset), Number(offset) + PAGE_ROWS), frame), pager(found.length)),
+    h('section.panel', {}, footageTable(rows, cameras, status, frame), pager(found.length)),
+    protection.of(rows.filter(({ oldest }) => oldest).map(({ name }) => name)).panel(titles(cameras)),
     disks.length > 0 && panel('Disks', null, table(disks, ({ node, folder }) => `${node} ${folder}`, [
       { title: 'Folder', kind: 'wide', cell: ({ folder }) => folder },
-      { title: 'Node', cell: ({ node }) => nodeLink(node) },
+      { title: 'Node', ofCluster: true, cell: ({ node }) => nodeLink(node) },
       { title: 'Free', kind: 'number', cell: (disk) => h(disk.freeBytes <= disk.minFreeBytes ? 'b.problem' : 'span', {}, bytes(disk.freeBytes)) },
       { title: 'Recordings', kind: 'number', cell: ({ recordedBytes }) => bytes(recordedBytes) },
       { title: 'Per day', kind: 'number', cell: ({ bytesPerDay }) => bytes(bytesPerDay) },
@@ -74,20 +92,30 @@ function content({ paths, disks, storages, problems, missingNodes }, frame) {
   ];
 }
 
-/** @type {(paths: PathFootage[], frame: Frame) => Child} */
-function footageTable(paths, frame) {
-  if (!paths.length) return nothing('No path is recorded. Turn that on in a path’s settings, or in the defaults.');
+/** @type {(paths: PathFootage[], cameras: Camera[], status: RecordingStatus, frame: Frame) => Child} */
+function footageTable(paths, cameras, status, frame) {
+  if (!paths.length) return nothing('No camera is recorded. Turn that on in a camera’s settings, or in the defaults.');
+  const rows = paths.map((path) => {
+    const camera = cameras.find(({ name }) => name === path.name);
+    const stop = camera?.problems?.find(({ code }) => code === 'notRecorded');
+    const row = { ...path, title: camera?.title || path.name };
+    if (camera?.kind === 'footage') return { ...row, state: 'footage', reason: fateOf(path.name, cameras), retentionSeconds: null };
+    return stop ? { ...row, state: 'stopped', reason: `Since ${time(stop.since)}: ${stop.cause}` } : row;
+  });
   const note = (/** @type {PathFootage} */ { state, reason, missingCopies }) => (
     missingCopies > 0 ? h('small.problem', {}, 'Its copy is missing.') : reason && h(state === 'stopped' ? 'small.problem' : 'small', {}, sentence(reason)));
-  return table(paths, ({ name }) => name, [
-    { title: 'Path', kind: 'wide', cell: (path) => [pathLink(path.name), note(path)] },
+  /** @type {(title: string, key: 'stored' | 'uploadBacklog' | 'held', cell?: (path: PathFootage) => Child) => Column<typeof rows[number]>[]} */
+  const ifAny = (title, key, cell = (path) => size(path[key])) => (paths.some((path) => path[key]?.segments) ? [{ title, kind: 'number', cell }] : []);
+  return table(rows, ({ name }) => name, [
+    { title: 'Camera', kind: 'wide', cell: (path) => [pathLink(path.name, path.title), note(path)] },
     { title: 'State', kind: 'corner', cell: ({ state }) => badge(state) },
     { title: 'Kept for', kind: 'number', cell: ({ retentionSeconds }) => (retentionSeconds === null ? '–' : keptFor(retentionSeconds)) },
+    { title: 'Disk allows', kind: 'number', cell: ({ name, state }) => (state !== 'footage' && diskAllowance(status, name)) || '–' },
     { title: 'Oldest', kind: 'number', cell: ({ oldest }) => (oldest ? age(oldest, frame.time) : '–') },
     { title: 'On disks', kind: 'number', cell: ({ local }) => size(local) },
-    { title: 'Stored', kind: 'number', cell: ({ stored }) => size(stored) },
-    { title: 'To upload', kind: 'number', cell: ({ uploadBacklog }) => size(uploadBacklog) },
-    { title: 'Held', kind: 'number', cell: (path) => (path.held.segments ? h('button', { onclick: () => release(path) }, `${size(path.held)}…`) : '–') },
+    ...ifAny('Stored', 'stored'),
+    ...ifAny('To upload', 'uploadBacklog'),
+    ...ifAny('Held', 'held', (path) => (path.held.segments ? h('button', { onclick: () => release(path) }, `${size(path.held)}…`) : '–')),
   ]);
 }
 

@@ -1,8 +1,9 @@
 // @ts-check
 // The lists of paths, sessions and events. The node searches, sorts and paginates, so the browser holds only the visible rows.
 
-/** @import { Child, ClusterEvent, Frame, Path, View } from './types.js' */
+/** @import { Child, ClusterEvent, Column, Frame, Path, View } from './types.js' */
 import { kick } from './actions.js';
+import { isCluster } from './connection.js';
 import { badge, empty, h } from './dom.js';
 import { age, bitrate, bytes, number, protocol, time, titleOf } from './format.js';
 import { nodeLink, pathLink, refine, route } from './route.js';
@@ -16,7 +17,7 @@ const TYPING = 150;
 
 let typing = 0;
 
-export const pathsView = listView('Paths', 'Search name, node, state, codec', (frame) => [pathList(frame), frame.pathCount]);
+export const pathsView = listView('Paths', 'Search name, state, codec', (frame) => [pathList(frame), frame.pathCount]);
 export const sessionsView = listView('Sessions', 'Search path, address, user, agent', (frame) => [sessionTable(frame), frame.sessionCount]);
 export const eventsView = listView('Events', 'Search events', (frame) => [eventList(frame.events), frame.eventCount]);
 
@@ -25,9 +26,10 @@ export const eventsView = listView('Events', 'Search events', (frame) => [eventL
  * @template T
  * @param {T[]} rows
  * @param {(row: T) => string} key
- * @param {{ title: string, cell: (row: T) => Child, kind?: string, sort?: string | false }[]} columns
+ * @param {Column<T>[]} all
  */
-export function table(rows, key, columns) {
+export function table(rows, key, all) {
+  const columns = all.filter(({ ofCluster }) => !ofCluster || isCluster());
   const current = route().parameters.sort;
   const heads = columns.map(({ title, kind, sort }) => h('th', { class: kind || false, 'aria-sort': !!sort && sort === current && 'descending' },
     sort ? h('button', { onclick: () => refine({ sort: sort === current ? '' : sort }) }, title) : title));
@@ -37,17 +39,17 @@ export function table(rows, key, columns) {
 
 /** @type {(frame: Frame, isSortable: boolean) => Child} */
 export function pathTable({ paths, titles }, isSortable) {
-  if (!paths.length) return nothing('No paths. They appear when a client publishes or a source is configured.');
+  if (!paths.length) return nothing('There are no cameras. Add one, or publish a stream to this server.');
   /** @type {(key: 'inbound' | 'outbound') => (path: Path) => string} */
   const rate = (key) => ({ load }) => (load[key] ? bitrate(load[key]) : '–');
   const note = (/** @type {Path} */ { error, record, tracks }) => (
     error || record === 'stopped' ? h('small.problem', {}, error || 'Not being recorded') : h('small', {}, tracks.join(' · ')));
   return table(paths, ({ name }) => name, [
-    { title: 'Path', kind: 'wide', cell: (path) => [pathLink(path.name, titleOf(titles, path.name)), note(path)] },
+    { title: 'Camera', kind: 'wide', cell: (path) => [pathLink(path.name, titleOf(titles, path.name)), note(path)] },
     { title: 'State', kind: 'corner', cell: ({ state }) => badge(state) },
     { title: 'Source', kind: 'minor', cell: sourceOf },
-    { title: 'Owner', cell: ({ node }) => nodeLink(node) },
-    { title: 'Relayed to', kind: 'minor', cell: ({ relays }) => relays.map(([, to]) => to).sort().join(', ') || '–' },
+    { title: 'Owner', ofCluster: true, cell: ({ node }) => nodeLink(node) },
+    { title: 'Relayed to', ofCluster: true, kind: 'minor', cell: ({ relays }) => relays.map(([, to]) => to).sort().join(', ') || '–' },
     { title: 'Readers', kind: 'number', sort: isSortable && 'readers', cell: ({ load }) => number(load.readers) },
     { title: 'Inbound', kind: 'number', sort: isSortable && 'inbound', cell: rate('inbound') },
     { title: 'Outbound', kind: 'number', sort: isSortable && 'outbound', cell: rate('outbound') },
@@ -66,10 +68,10 @@ export function sessionTable(/** @type {Frame} */ { sessions, time: now }) {
   if (!sessions.length) return nothing('No clients are connected.');
   return table(sessions, ({ id, node }) => id + node, [
     { title: 'Client', kind: 'wide', cell: (one) => [one.user && `${one.user} · `, one.remoteAddr, clipped(one.userAgent)] },
-    { title: 'Path', kind: 'wide', cell: ({ path, query }) => [pathLink(path), clipped(query && `?${query}`)] },
+    { title: 'Camera', kind: 'wide', cell: ({ path, query }) => [pathLink(path), clipped(query && `?${query}`)] },
     { title: 'Role', cell: ({ state }) => badge(state) },
     { title: 'Protocol', cell: ({ list }) => protocol(list) },
-    { title: 'Node', cell: ({ node }) => nodeLink(node) },
+    { title: 'Node', ofCluster: true, cell: ({ node }) => nodeLink(node) },
     { title: 'Age', kind: 'number minor', cell: ({ created }) => age(created, now) },
     { title: 'Traffic', kind: 'number', sort: 'bytes', cell: (one) => bytes(one.inboundBytes + one.outboundBytes) },
     { title: 'Action', kind: 'number corner', cell: (one) => h('button', { onclick: () => kick(one), 'aria-label': `Kick ${one.remoteAddr}` }, 'Kick') },
@@ -79,8 +81,11 @@ export function sessionTable(/** @type {Frame} */ { sessions, time: now }) {
 export function eventList(/** @type {ClusterEvent[]} */ events) {
   if (!events.length) return nothing('No recent events.');
   return h('ol.events', {}, events.map((event) => h('li', { 'data-key': event.id, 'data-state': event.level },
-    h('span', {}, event.text), h('time', { datetime: event.time }, time(event.time)), h('small', {}, event.detail))));
+    h('span', {}, event.text), h('time', { datetime: event.time }, time(event.time)), h('small', {}, withoutIds(event.detail)))));
 }
+
+/** The id of a user or a token tells a person nothing. The audit trail has the names. */
+const withoutIds = (/** @type {string} */ text) => text.replace(/(user|link|login) [\da-f-]{36}/, 'a $1');
 
 export function searchBox(/** @type {string} */ placeholder) {
   const { page, parameters } = route();
@@ -110,14 +115,14 @@ function listView(section, placeholder, list) {
     const [[rows, total], { path, node }] = [list(frame), route().parameters];
     return [
       h('div.title', {},
-        h('h1', {}, section, path && [' of ', pathLink(path)], node && [' on ', nodeLink(node)]),
+        h('h1', {}, section === 'Paths' ? 'Cameras' : section, path && [' of ', pathLink(path)], node && [' on ', nodeLink(node)]),
         h('span.badge', {}, number(total)), section === 'Paths' && layoutControls(), searchBox(placeholder),
         section === 'Paths' && addCameraButton()),
       section !== 'Events' && gaps(frame).map((text) => text && h('p.alert', { 'data-state': 'warning' }, text)),
       h('section.panel', {}, rows, pager(total)),
     ];
   };
-  return { section, wants: { [section.toLowerCase()]: PAGE_ROWS }, render };
+  return { wants: { [section.toLowerCase()]: PAGE_ROWS }, render };
 }
 
 /** Why a list may be incomplete. */

@@ -13,13 +13,16 @@ export class Loaded {
   value = null;
   error = '';
   #key = '';
+  #requests = 0;
 
   /** @type {(key: string, load: () => Promise<T>) => this} */
   use(key, load) {
     if (key === this.#key) return this;
     this.#key = key;
+    this.#requests += 1;
+    const request = this.#requests;
     const settle = (/** @type {{ value?: T, error: string }} */ outcome) => {
-      if (key === this.#key) Object.assign(this, outcome);
+      if (key === this.#key && request === this.#requests) Object.assign(this, outcome);
       redraw();
     };
     load().then((value) => settle({ value, error: '' }), (error) => settle({ error: explain(error) }));

@@ -1,37 +1,25 @@
 // @ts-check
 // The console's shell: login, menu and alerts. Each response from the node redraws the current view.
 
-/** @import { Frame, View, Viewer } from './types.js' */
+/** @import { Frame, Viewer } from './types.js' */
 import { toast } from './actions.js';
-import { ApiError, explain, hasCredentials, setCredentials, stored } from './api.js';
-import { auditView } from './audit.js';
-import { mountTimeline } from './camera.js';
-import { configurationView } from './configuration.js';
-import { follow } from './connection.js';
-import { nodeView, pathView } from './details.js';
+import { ApiError, explain, hasCredentials, setCredentials, stored, usesSavedLogin } from './api.js';
+import { mountCamera } from './camera.js';
+import { follow, isCluster } from './connection.js';
 import { byId, empty, h, patch } from './dom.js';
-import { footageView } from './footage.js';
 import { time } from './format.js';
-import { linksView } from './links.js';
-import { eventsView, pathsView, sessionsView } from './lists.js';
-import { overviewView } from './overview.js';
+import { forgetLogin, saveLogin } from './logins.js';
+import { SHORTCUTS, mayOpen, pageOf, sectionMenu, sectionTabs } from './menu.js';
 import { problemBadge, urgent } from './problems.js';
 import { href, route } from './route.js';
-import { setupView } from './setup.js';
 import { updateThumbnails } from './thumbnails.js';
 import { measureTopology } from './topology.js';
-import { usersView } from './users.js';
-import { toggleFullScreen, wallView } from './wall.js';
-
-/** A page's position is its key. */
-const MENU = {
-  wall: wallView, overview: overviewView, paths: pathsView, sessions: sessionsView, events: eventsView, config: configurationView, recordings: footageView,
-  users: usersView, links: linksView, audit: auditView,
-};
-const VIEWS = new Map(Object.entries({ ...MENU, path: pathView, node: nodeView, setup: setupView }));
+import { toggleFullScreen } from './wall.js';
 
 /** Stands for the viewer on a page that needs no login. @type {Viewer} */
 const STRANGER = { user: null, isAdministrator: false, needsSetup: false, linkExpires: null, groups: [], itemCount: 0, items: [] };
+
+const SAVED_LOGIN_REFUSED = 'This device is no longer logged in: its login was revoked, or its user was changed.';
 
 const [main, login] = [byId('main'), /** @type {HTMLFormElement} */ (byId('login'))];
 
@@ -39,18 +27,20 @@ const [main, login] = [byId('main'), /** @type {HTMLFormElement} */ (byId('login
 let viewer = null;
 /** @type {Frame | null} */
 let frame = null;
-let view = overviewView;
+let { view } = pageOf(route().page);
 /** The page, with its path or node. */
 let subject = '';
 /** Whether `viewer` and `frame` belong to the present subject. */
 let isCurrent = { viewer: false, frame: false };
 /** Why there are no new responses. */
 let failure = '';
+/** A refused token is kept until the next login, because a node of an earlier release refuses a valid one too. */
+let isSavedLoginRefused = false;
 let connection = new AbortController();
 
 function navigate() {
   const { page, parameters: { token, ...parameters } } = route();
-  const wanted = VIEWS.get(page) || overviewView;
+  const wanted = pageOf(page).view;
   if (wanted.opensTo === 'everybody') login.hidden = true;
   else if (token) {
     // A link that expires is a login, and leaves the address so that it is not passed on by accident.
@@ -89,11 +79,21 @@ function connect() {
       draw();
     },
     failure(error) {
-      if (error instanceof ApiError && [401, 429].includes(error.status)) return askForLogin(hasCredentials() ? error.message : '');
+      if (error instanceof ApiError && [401, 429].includes(error.status)) {
+        isSavedLoginRefused = usesSavedLogin();
+        return askForLogin(isSavedLoginRefused ? SAVED_LOGIN_REFUSED : hasCredentials() ? error.message : '');
+      }
       failure = explain(error);
       return draw();
     },
   });
+}
+
+function logOut() {
+  login.stay.checked = false;
+  isSavedLoginRefused = false;
+  if (usesSavedLogin()) forgetLogin();
+  askForLogin();
 }
 
 /** Clears the credentials and all data loaded with them, then shows the login form. */
@@ -113,7 +113,7 @@ function askForLogin(refusal = '') {
 
 function draw() {
   const focused = document.activeElement;
-  document.title = `${failure || (frame && urgent(frame).length) ? '⚠ ' : ''}${view.section} · Weft`;
+  document.title = `${failure || problemCount() ? '⚠ ' : ''}${pageOf(route().page).section} · Weft`;
   main.hidden = byId('header').hidden = !login.hidden;
   main.classList.toggle('stale', failure !== '');
   patch(byId('header'), header());
@@ -121,7 +121,7 @@ function draw() {
   patch(main, content());
   if (frame && measureTopology()) patch(main, content());
   updateThumbnails();
-  mountTimeline();
+  mountCamera();
   // A row loses focus when it moves.
   if (focused instanceof HTMLElement && focused !== document.activeElement) focused.focus({ preventScroll: true });
 }
@@ -130,28 +130,26 @@ function content() {
   if (view.opensTo === 'everybody') return view.lead?.(STRANGER, null);
   const current = isCurrent.frame ? frame : null;
   const parts = viewer && isCurrent.viewer ? [view.lead?.(viewer, current), current && view.render?.(current)] : [];
-  return parts.some(Boolean) ? parts : !failure && empty('Loading…');
+  return [sectionTabs(viewer), parts.some(Boolean) ? parts : !failure && empty('Loading…')];
 }
 
-/** The pages that the viewer may open. */
-function pages() {
-  if (!viewer || viewer.linkExpires) return [];
-  return Object.entries(MENU).filter(([, { opensTo }]) => opensTo || viewer?.isAdministrator);
+/** Null if the viewer may not know it, or the node does not answer. */
+function problemCount() {
+  if (failure) return null;
+  return frame ? urgent(frame).length : viewer?.problemCount ?? null;
 }
 
 function header() {
-  const entry = (/** @type {[string, View]} */ [page, { section }]) => (
-    h('a', { href: href(page), 'aria-current': section === view.section && 'page' }, section));
-  const status = failure ? 'Offline' : frame && `Live from ${frame.status.node}`;
+  const status = failure ? 'Offline' : frame && isCluster() && `Live from ${frame.status.node}`;
   return [
     h('span.brand', {}, h('img', { src: 'icon.svg', alt: '', width: 26, height: 26 }), 'Weft'),
-    pages().length > 0 && h('nav', {}, pages().map(entry)),
+    sectionMenu(viewer),
     h('div.tools', {},
       viewer?.linkExpires && h('span', {}, `Link valid until ${time(viewer.linkExpires)}`),
-      frame && problemBadge(frame),
+      problemBadge(problemCount()),
       viewer && status && h('span.dot', { 'data-state': failure ? 'down' : 'up' }, status),
       h('button.theme', { onclick: switchTheme, 'aria-label': 'Switch between light and dark', title: 'Light or dark' }),
-      viewer && h('button.account', { onclick: () => askForLogin(), title: viewer.user || false }, viewer.user === null ? 'Log in' : 'Log out')),
+      viewer && h('button.account', { onclick: logOut, title: viewer.user || false }, viewer.user === null ? 'Log in' : 'Log out')),
   ];
 }
 
@@ -161,8 +159,8 @@ function alerts() {
   const alert = (title, text) => h('p.alert', { 'data-state': 'error' }, h('strong', {}, title), ' ', text);
   if (!frame) return failure && alert('No connection.', `${failure} Trying again…`);
   const { node, quorum } = frame.status;
-  if (failure) return alert(`No connection to node ${node}.`, `${failure} This is the state at ${time(frame.time)}. Trying again…`);
-  return !quorum && alert(`Node ${node} has no quorum.`, 'Running streams continue; new publishers and changes wait. Owners may be out of date.');
+  if (failure) return alert(isCluster() ? `No connection to node ${node}.` : 'No connection.', `${failure} This is the state at ${time(frame.time)}. Trying again…`);
+  return !quorum && isCluster() && alert(`Node ${node} has no quorum.`, 'Running streams continue; new publishers and changes wait. Owners may be out of date.');
 }
 
 /** Toggles the theme. Toggling back returns to the system setting. */
@@ -175,9 +173,9 @@ function switchTheme() {
 function onKey(/** @type {KeyboardEvent} */ event) {
   const isTyping = event.target instanceof Element && event.target.closest('input, select, dialog, form');
   if (isTyping || event.ctrlKey || event.metaKey || event.altKey) return;
-  const page = /^\d$/.test(event.key) && Object.keys(MENU)[Number(event.key)];
+  const page = /^\d$/.test(event.key) && SHORTCUTS[Number(event.key)];
   const search = /** @type {HTMLInputElement | null} */ (main.querySelector('input[type=search]'));
-  if (page && pages().some(([name]) => name === page)) location.hash = href(page);
+  if (page && mayOpen(viewer, page)) location.hash = href(page);
   if (event.key === 'f') toggleFullScreen();
   if (event.key === '/' && search) {
     event.preventDefault();
@@ -186,10 +184,12 @@ function onKey(/** @type {KeyboardEvent} */ event) {
   }
 }
 
-login.addEventListener('submit', (event) => {
+login.addEventListener('submit', async (event) => {
   event.preventDefault();
   setCredentials(login.user.value.trim(), login.secret.value);
   [login.secret.value, login.hidden] = ['', true];
+  if (isSavedLoginRefused) forgetLogin();
+  if (login.stay.checked) await saveLogin();
   navigate();
 });
 login.addEventListener('reset', () => {

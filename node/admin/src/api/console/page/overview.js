@@ -1,19 +1,19 @@
 // @ts-check
-// The start page: the cluster's health and any problems.
+// The server's or cluster's health and any problems.
 
 /** @import { Detour, Frame, View } from './types.js' */
 import { charts } from './charts.js';
+import { isCluster } from './connection.js';
 import { h, panel } from './dom.js';
-import { number } from './format.js';
+import { count, number } from './format.js';
 import { eventList, pathTable, table } from './lists.js';
-import { problemPanel } from './problems.js';
+import { problemPanel, urgent } from './problems.js';
 import { href, nodeLink } from './route.js';
 import { welcome } from './setup.js';
 import { legend, topology } from './topology.js';
 
 /** @type {View} */
 export const overviewView = {
-  section: 'Overview',
   // The diagram needs the names of more paths than the table shows.
   wants: { paths: 30, events: 12, sort: 'readers' },
   lead: (viewer, frame) => frame?.pathCount === 0 && welcome(viewer),
@@ -21,11 +21,11 @@ export const overviewView = {
     summary(frame),
     problemPanel(frame),
     charts(frame.history, Object.values(frame.loads)),
-    h('div.columns', {},
-      panel('Cluster', legend(), topology(frame)),
+    h(isCluster() ? 'div.columns' : 'div.stack', {},
+      isCluster() && panel('Cluster', legend(), topology(frame)),
       panel('Events', h('a', { href: href('events') }, 'All events'), h('div.scroll', { tabindex: 0 }, eventList(frame.events)))),
     detourPanel(frame.status.detours || []),
-    panel('Most watched', h('a', { href: href('paths') }, `All paths (${number(frame.pathCount)})`), pathTable({ ...frame, paths: frame.paths.slice(0, 6) }, false)),
+    panel('Most watched', h('a', { href: href('paths') }, `All cameras (${number(frame.pathCount)})`), pathTable({ ...frame, paths: frame.paths.slice(0, 6) }, false)),
   ],
 };
 
@@ -41,9 +41,9 @@ function detourPanel(/** @type {Detour[]} */ detours) {
 function summary(/** @type {Frame} */ frame) {
   const { nodes, leader, term } = frame.status;
   const up = nodes.filter(({ state }) => state === 'up').length;
-  const title = nodes.length === 1 ? `Node ${nodes[0].name} is ${nodes[0].state}`
-    : up === nodes.length ? `All ${up} nodes are up` : `${up} of ${nodes.length} nodes in service`;
-  return h('div.title', {},
-    h('h1', {}, title),
-    nodes.length > 1 && h('span.soft.end', {}, leader ? `Leader ${leader} · term ${term}` : 'No leader'));
+  const problems = urgent(frame).length;
+  const [title, detail] = isCluster()
+    ? [up === nodes.length ? `All ${up} nodes are up` : `${up} of ${nodes.length} nodes in service`, leader ? `Leader ${leader} · term ${term}` : 'No leader']
+    : [!up ? 'The server takes no new viewers' : problems ? `${count(problems, 'problem')} to look at` : 'No problems found', `Weft ${nodes[0]?.version}`];
+  return h('div.title', {}, h('h1', {}, title), !isCluster() && !up && nodeLink(frame.status.node), h('span.soft.end', {}, detail));
 }

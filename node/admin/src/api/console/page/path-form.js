@@ -1,7 +1,7 @@
 // @ts-check
 // The forms that add, change, rename and remove a camera.
 
-/** @import { Child, InternalUser, Keys } from './types.js' */
+/** @import { Child, InternalUser, Keys, Step } from './types.js' */
 import { ApiError, get, inUrl, post } from './api.js';
 import { invalid, openChange, original } from './change.js';
 import { cameraSearch, nodeChoice } from './discovery.js';
@@ -12,8 +12,12 @@ import { unusedPath } from './path-name.js';
 import { unplayableWarning } from './playback.js';
 import { retentionChanges, retentionFields, retentionOfNew } from './retention.js';
 import { href } from './route.js';
+import { codecName } from './shared.js';
+import { subStreamChanges, subStreamField, subStreamOf } from './sub-stream.js';
 
-const REDACTED = '<redacted>';
+export const REDACTED = '<redacted>';
+
+const BATCH = 'v3/config/paths/batch';
 
 /** What a clip shows before its event. */
 const PRE_ROLL = '5s';
@@ -34,7 +38,7 @@ export async function entryOf(/** @type {string} */ name) {
 }
 
 /** Splits a source into its address and its login. A password may contain `@` and `/`, so the last `@` before a host ends it. */
-function splitSource(/** @type {string} */ source) {
+export function splitSource(/** @type {string} */ source) {
   const [, scheme, user, password = '', rest] = source.match(/^([\w+]+:\/\/)([^:/@]*)(?::(?!\d+\/)(.*))?@([^@]*)$/) || [];
   if (!scheme) return { address: source === 'publisher' ? '' : source, user: '', password: '' };
   const decoded = (/** @type {string} */ text) => {
@@ -58,8 +62,13 @@ function sourceOf(form, before) {
   if (!typed.address.includes('://')) throw invalid(`The address needs its protocol, as in rtsp://${typed.address}`);
   // The stored password must not go to an address that it was not meant for.
   if (user && !password && old.password === REDACTED) throw invalid('Enter the password again, because the address or the user has changed');
+  return withLogin(typed.address, user, password);
+}
+
+/** @type {(address: string, user: string, password: string) => string} */
+export function withLogin(address, user, password) {
   const login = user || password ? `${encodeURIComponent(user)}:${encodeURIComponent(password)}@` : '';
-  return typed.address.replace('://', () => `://${login}`);
+  return address.replace('://', () => `://${login}`);
 }
 
 /** Without a name, it adds a camera. `tracks` are the codecs that it sends now. */
@@ -68,6 +77,7 @@ export async function editCamera(name = '', tracks = /** @type {string[]} */ ([]
   /** @type {Keys} */
   const keys = edits?.body ?? await get('v3/config/path-defaults/get');
   const { address, user, password } = splitSource(keys.source);
+  const sub = await subStreamOf(keys);
   const hasClips = keys.recordPreRoll !== '0s';
   const fields = [
     await nodeChoice(keys.sourceNodes),
@@ -79,6 +89,7 @@ export async function editCamera(name = '', tracks = /** @type {string[]} */ ([]
       'That of an ONVIF camera, or a URL: RTSP, RTMP, SRT, HLS or M-JPEG. Leave it empty if the camera or encoder sends its stream here.'),
     pair(field('User', 'user', { ...VERBATIM, value: user }),
       field('Password', 'password', { type: 'password', autocomplete: 'new-password', placeholder: password && 'Unchanged' })),
+    subStreamField(keys, sub),
     checkbox('Connect only while somebody watches', 'sourceOnDemand', keys.sourceOnDemand),
     checkbox('Record clips when an ONVIF camera detects something', 'clips', hasClips),
     retentionFields(keys),
@@ -101,16 +112,20 @@ export async function editCamera(name = '', tracks = /** @type {string[]} */ ([]
       const wanted = { title, source, sourceOnDemand: isPulled && form.has('sourceOnDemand'), sourceNodes, recordPreRoll };
       const sourceKeys = Object.entries(wanted).filter(([key, value]) => String(value) !== String(keys[key]));
       const body = { ...Object.fromEntries(sourceKeys), ...recording.changes };
-      if (name && !Object.keys(body).length) throw invalid('Nothing has been changed');
+      const small = await subStreamChanges(form, path, keys, body, sub);
+      if (name && !Object.keys(body).length && !small.batch) throw invalid('Nothing has been changed');
       const isTried = isPulled && ('source' in body || 'sourceNodes' in body);
       if (isTried) progress('Trying the camera…');
       const trial = isTried ? await post(route('try', path), { source, sourceNodes }) : null;
+      const subTrial = small.source && await post(route('try', path), { source: small.source, sourceNodes });
       return {
-        steps: [edits ? { method: 'PATCH', path: route('patch', path), body } : { method: 'POST', path: route('add', path), body }, ...recording.steps],
+        steps: [pathStep(edits ? 'patch' : 'add', path, { ...body, ...small.keys }, small.batch), ...recording.steps],
         verb: trial?.tracks.length === 0 ? `${name ? 'Save' : 'Add'} anyway` : '',
         hidesKeys: !name,
         effects: [
           trial && trialResult(trial),
+          /EXTM3U/.test(trial?.error) && h('p', {}, 'This may be the camera’s web page. Enter only its host, such as 192.168.1.20, to use ONVIF, or else its RTSP address.'),
+          subTrial?.tracks?.length === 0 && alert('error', h('strong', {}, 'The sub stream cannot be read. '), sentence(subTrial.error || '')),
           !name && title && h('p', {}, `Its path is ${path}.`),
           !isPulled && !name && h('p', {}, `Publish to it over any protocol, such as rtsp://${location.hostname}:8554/${path} with the default port.`),
           name && !edits && alert('warning', `${name} gets an entry of its own, and no longer takes the settings of a pattern such as all_others.`),
@@ -128,6 +143,15 @@ export async function editCamera(name = '', tracks = /** @type {string[]} */ ([]
       };
     },
   });
+}
+
+/**
+ * A camera and its sub stream change in one commit.
+ * @type {(verb: 'add' | 'patch', path: string, body: Keys, batch?: Keys) => Step}
+ */
+function pathStep(verb, path, body, batch) {
+  if (batch) return { method: 'POST', path: BATCH, body: { ...batch, [verb]: { ...batch[verb], [path]: body } } };
+  return { method: verb === 'add' ? 'POST' : 'PATCH', path: route(verb, path), body };
 }
 
 /** @type {(trial: { tracks: string[], image: string | null, error: string | null }) => Child} */
@@ -179,14 +203,17 @@ export async function renameCamera(/** @type {string} */ name) {
 
 export async function removeCamera(/** @type {string} */ name) {
   const [edits, users] = await Promise.all([ownEntry(name), usersOf(name)]);
+  const sub = await subStreamOf(edits.body);
+  const step = sub ? { method: 'POST', path: BATCH, body: { delete: [name, sub.name] } } : { method: 'DELETE', path: route('delete', name) };
   const effects = [
-    h('p', {}, 'Its viewers are disconnected, and its settings are removed.'),
+    h('p', {}, 'Its viewers are disconnected, and its settings are removed. Any footage stays under Recordings until it expires.'),
+    sub && h('p', {}, `Its sub stream ${sub.name} is removed too.`),
     users.length > 0 && h('p', {}, `These users keep their permissions for the name: ${users.map(({ user }) => user).join(', ')}.`),
   ];
   const done = () => {
     location.hash = href('paths');
     return `Removed ${name}.`;
   };
-  const plan = async () => ({ steps: [{ method: 'DELETE', path: route('delete', name) }], effects, done });
+  const plan = async () => ({ steps: [step], effects, done });
   openChange({ title: `Remove ${name}?`, verb: 'Remove', fields: null, edits, plan });
 }

@@ -7,11 +7,14 @@ import { openChange } from './change.js';
 import { alert, h } from './dom.js';
 import { Loaded } from './loaded.js';
 
+/** The states of a camera that is meant to be recorded. */
+export const RECORDED = ['recording', 'stopped', 'waiting'];
+
 /** @type {Step} */
 export const START_PLAYBACK = { method: 'PATCH', path: 'v3/config/global/patch', body: { playback: true } };
 
 export const playbackEffect = () => h('p', {},
-  'This node starts its playback server, so that the timeline can play recordings. They are open to whoever has the permission playback.');
+  'The playback server starts, so that the timeline can play recordings. They are open to whoever has the permission playback.');
 
 export const isPlaybackOff = async () => !(await get('v3/config/global/get')).playback;
 
@@ -24,14 +27,14 @@ for (const event of ['changed', 'hashchange']) window.addEventListener(event, ()
  * @type {(camera: Camera, onStarted: () => void) => Child}
  */
 export function playbackOffer({ name, recording }, onStarted) {
-  if (!['recording', 'stopped', 'waiting'].includes(recording) || !isOff.use(name, isPlaybackOff).value) return null;
+  if (!RECORDED.includes(recording) || !isOff.use(name, isPlaybackOff).value) return null;
   const done = () => {
     onStarted();
     return 'Playback is on.';
   };
   const plan = async () => ({ steps: [START_PLAYBACK], effects: playbackEffect(), done });
   const onclick = () => openChange({ title: 'Turn playback on?', verb: 'Turn on', fields: null, edits: null, plan });
-  return alert('notice', 'Its recordings have no timeline, because playback is off on this node. ', h('button', { onclick }, 'Turn playback on…'));
+  return alert('notice', 'Its recordings have no timeline, because playback is off on this server. ', h('button', { onclick }, 'Turn playback on…'));
 }
 
 /** Warns of video that can be recorded, but that no browser plays from a file. */

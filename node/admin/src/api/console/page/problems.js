@@ -2,8 +2,9 @@
 // Shows the list of problems. The node decides what is wrong; pages only choose which entries concern them.
 
 /** @import { Child, Frame, Problem } from './types.js' */
+import { isCluster } from './connection.js';
 import { h, panel } from './dom.js';
-import { age, count, number, sentence, time } from './format.js';
+import { age, count, number, sentence, time, titleOf } from './format.js';
 import { href, nodeLink, pathLink } from './route.js';
 
 /** The most subjects or nodes that an entry names. */
@@ -15,10 +16,9 @@ export const urgent = (/** @type {Frame} */ frame) => frame.problems.filter(({ s
 /** @type {(problem: Problem, type: string, name: string) => boolean} */
 export const isAbout = ({ subject }, type, name) => subject.type === type && subject.names.includes(name);
 
-/** A link to the whole list, if anything in it is urgent. */
-export function problemBadge(/** @type {Frame} */ frame) {
-  const problems = urgent(frame);
-  return problems.length > 0 && h('a.badge', { href: href('overview'), 'data-state': problems[0].severity }, count(problems.length, 'problem'));
+/** The number of urgent problems, as a link to the whole list. */
+export function problemBadge(/** @type {number | null} */ total) {
+  return total !== null && h('a.badge', { href: href('overview'), 'data-state': total ? 'error' : 'ok' }, total ? count(total, 'problem') : 'No problems');
 }
 
 /** @type {(frame: Frame, isShown?: (problem: Problem) => boolean) => Child} */
@@ -29,8 +29,9 @@ export function problemPanel(frame, isShown = () => true) {
 
 /** @type {(problem: Problem, frame: Frame) => Child} */
 function entry({ code, severity, title, subject, nodes, since, cause, remedy }, frame) {
-  const link = subject.type === 'path' ? pathLink : subject.type === 'node' ? nodeLink : String;
-  const showsNodes = subject.type !== 'node' && nodes.length > 0 && frame.status.nodes.length > 1;
+  const camera = (/** @type {string} */ path) => pathLink(path, titleOf(frame.titles, path));
+  const link = subject.type === 'path' ? camera : subject.type === 'node' && isCluster() ? nodeLink : String;
+  const showsNodes = subject.type !== 'node' && nodes.length > 0 && isCluster();
   return h('li', { 'data-key': `${code} ${subject.names[0]}`, 'data-state': severity, 'data-code': code },
     h('span', {}, `${title}: `, names(subject.names, subject.omitted, link), showsNodes && [' on ', names(nodes, 0, nodeLink)]),
     h('time', { datetime: since, title: `Since ${time(since)}` }, `for ${age(since, frame.time)}`),

@@ -1,7 +1,7 @@
 // @ts-check
 // The fields for recording and retention, and the form that sets them for all paths.
 
-/** @import { Child, Effect, Keys, Step } from './types.js' */
+/** @import { Child, Effect, Keys, RecordingStatus, Step } from './types.js' */
 import { get } from './api.js';
 import { dryRun, openChange, original } from './change.js';
 import { h } from './dom.js';
@@ -29,6 +29,16 @@ const UNIT_NAMES = { d: 'day', h: 'hour', m: 'minute', s: 'second' };
 export function keptFor(/** @type {number} */ seconds) {
   const [amount, unit] = inLargestUnit(seconds);
   return seconds ? count(amount, UNIT_NAMES[unit]) : 'ever';
+}
+
+/** How much footage fits on a camera's disk at the present rate of all cameras. It stands out if that is less than the retention. */
+export function diskAllowance(/** @type {RecordingStatus} */ { paths, disks }, /** @type {string} */ name) {
+  const path = paths.find((one) => one.name === name);
+  // The status does not tell which of a node's disks a path is on, so the fullest counts.
+  const days = Math.min(...disks.filter(({ node }) => !path?.node || node === path.node).map((disk) => disk.days ?? Infinity));
+  if (!path || days === Infinity) return null;
+  const text = days > 730 ? 'over 2 years' : days >= 2 ? count(Math.floor(days), 'day') : count(Math.floor(days * 24), 'hour');
+  return days * UNITS.d < (path.retentionSeconds ?? 0) ? h('b.problem', {}, `only ${text}`) : text;
 }
 
 export function retentionFields(/** @type {Keys} */ { record, recordDeleteAfter }) {

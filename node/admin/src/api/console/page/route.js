@@ -6,7 +6,7 @@ import { h } from './dom.js';
 
 export function route() {
   const [, page, query] = location.hash.match(/^#([^?]*)(.*)/) || [];
-  return { page: page || 'overview', parameters: Object.fromEntries(new URLSearchParams(query)) };
+  return { page: page || 'wall', parameters: Object.fromEntries(new URLSearchParams(query)) };
 }
 
 /** Builds a query string, omitting empty parameters. */

@@ -21,13 +21,12 @@ const checked = new Loaded();
 
 /** @type {View} */
 export const setupView = {
-  section: 'Setup',
   opensTo: 'everybody',
   leave: () => checked.clear(),
   lead() {
     const { token = '' } = route().parameters;
     const { value, error } = checked.use(`token ${token}`, () => post('v3/setup/check', { token }));
-    if (error) return h('div.panel.card', {}, h('h1', {}, 'Set up Weft'), alert('error', error), h('a', { href: href('overview') }, 'Go to the console'));
+    if (error) return h('div.panel.card', {}, h('h1', {}, 'Set up Weft'), alert('error', error), h('a', { href: href('wall') }, 'Go to the console'));
     return value ? setupForm(token, value.anonymous) : empty('Loading…');
   },
 };
@@ -37,7 +36,7 @@ function setupForm(token, anonymous) {
   const open = [...ANONYMOUS_ACTIONS].flatMap(([action, title]) => {
     const entries = anonymous.filter(({ permissions }) => permissions.some((one) => one.action === action));
     const ips = entries.flatMap((entry) => entry.ips);
-    const where = entries.some((entry) => !entry.ips.length) ? 'anywhere' : ips.every((ip) => ['127.0.0.1', '::1'].includes(ip)) ? 'the node’s machine' : ips.join(', ');
+    const where = entries.some((entry) => !entry.ips.length) ? 'anywhere' : ips.every((ip) => ['127.0.0.1', '::1'].includes(ip)) ? 'the server’s machine' : ips.join(', ');
     return entries.length ? [checkbox(`${title}, from ${where}`, 'keep', action === 'metrics', action)] : [];
   });
   const problem = h('p.problem', { role: 'alert' });
@@ -68,7 +67,7 @@ function setupForm(token, anonymous) {
 }
 
 export const setupNotice = (/** @type {Viewer} */ { needsSetup }) => needsSetup && alert('warning', h('strong', {}, 'There is no administrator yet. '),
-  'To create one, open the setup link that the node has printed, or run ', h('code', {}, 'weft setup'), ' on its machine for a new one.');
+  'To create one, open the setup link that Weft has printed, or run ', h('code', {}, 'weft setup'), ' on its machine for a new one.');
 
 export const addCameraButton = (classes = '') => h(`button.primary${classes}`, { onclick: reporting(() => editCamera()) }, 'Add camera…');
 

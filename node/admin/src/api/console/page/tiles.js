@@ -1,8 +1,9 @@
 // @ts-check
 // The list of paths as tiles with thumbnails.
 
-/** @import { Child, Frame, Path } from './types.js' */
+/** @import { Frame, Path } from './types.js' */
 import { hasVideo } from './cameras.js';
+import { isCluster } from './connection.js';
 import { badge, h } from './dom.js';
 import { bitrate, count, titleOf } from './format.js';
 import { href, refine, route } from './route.js';
@@ -31,7 +32,7 @@ export function layoutControls() {
 
 function tile(/** @type {Path} */ path, /** @type {string} */ title) {
   const { name, state, node, tracks, error, load, record } = path;
-  const figures = [node && `Node ${node}`, record === 'recording' && 'Recording', (state === 'live' || load.readers > 0) && count(load.readers, 'reader'), load.inbound > 0 && bitrate(load.inbound)];
+  const figures = [isCluster() && node && `Node ${node}`, record === 'recording' && 'Recording', (state === 'live' || load.readers > 0) && count(load.readers, 'reader'), load.inbound > 0 && bitrate(load.inbound)];
   return h('a.tile.panel', { 'data-key': name, href: href('path', { path: name }) },
     preview(path),
     h('div.about', {},

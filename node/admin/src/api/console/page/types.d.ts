@@ -35,7 +35,7 @@ export interface RecordingProblem { kind: string; severity: string; subject: str
 export interface Amount { segments: number; bytes: number }
 
 export interface PathFootage {
-  name: string; state: string; reason: string | null; oldest: string | null; missingCopies: number; retentionSeconds: number | null;
+  name: string; node: string | null; state: string; reason: string | null; oldest: string | null; missingCopies: number; retentionSeconds: number | null;
   local: Amount; stored: Amount | null; uploadBacklog: Amount; held: Amount;
 }
 
@@ -57,11 +57,19 @@ export interface Frame {
 /** A path as its viewer may know it. */
 export interface Camera {
   name: string; title: string; actions: string[]; linkActions: string[]; ready: boolean; tracks: string[]; recording: string; smallRendition: string | null;
+  /** A node of an earlier release, behind the same load balancer, leaves these out. */
+  kind?: 'camera' | 'rendition' | 'footage'; formerNames?: string[]; retentionSeconds?: number;
+  problems?: { code: string; title: string; since: string; cause: string | null }[];
 }
 
 export interface Viewer {
   user: string | null; isAdministrator: boolean; needsSetup: boolean; linkExpires: string | null; groups: string[]; itemCount: number; items: Camera[];
+  problemCount?: number | null;
 }
+
+export interface SavedLogin { id: string; user: string; note: string; created: string }
+
+export interface ProtectedFootage { path: string; start: string; end: string; notes: { start: string; end: string; note: string }[] }
 
 export interface AccessLink { id: string; path: string; action: string; expires: string; user: string; note: string }
 
@@ -105,10 +113,11 @@ export type Child = Node | string | false | null | undefined | Child[];
 
 export type Parameters = Record<string, string | number>;
 
+/** A column of a table. One that is `ofCluster` is left out on a lone node. */
+export interface Column<T> { title: string; cell(row: T): Child; kind?: string; sort?: string | false; ofCluster?: boolean }
+
 /** A page of the console. */
 export interface View {
-  /** The menu entry that it belongs to. */
-  section: string;
   /** Who may open it, besides administrators. */
   opensTo?: 'staff' | 'everybody';
   /** Parameters for `/v3/viewer/paths`, which is then requested again every few seconds. */

@@ -20,17 +20,16 @@ export const PATH_ACTIONS = new Map([
   ['read', ['Live', 'watch']], ['playback', ['Recordings', 'play back']], ['publish', ['Publish', 'publish to']], ['ptz', ['PTZ', 'move']], ['talk', ['Talk', 'talk through']],
 ]);
 
-const OTHER_ACTIONS = new Map([['api', 'administer everything'], ['metrics', 'read metrics'], ['pprof', 'read profiles']]);
+const OTHER_ACTIONS = new Map([['api', 'change all settings'], ['metrics', 'read metrics'], ['pprof', 'read profiles']]);
 
 /** @type {Loaded<{ users: InternalUser[], method: string, areUsed: boolean }>} */
 const loaded = new Loaded();
 
 /** @returns {Promise<InternalUser[]>} */
-const allUsers = async () => (await get(`${USERS}/list?itemsPerPage=100000`)).items;
+export const allUsers = async () => (await get(`${USERS}/list?itemsPerPage=100000`)).items;
 
 /** @type {View} */
 export const usersView = {
-  section: 'Users',
   wants: {},
   leave: () => loaded.clear(),
   lead(viewer, frame) {
@@ -56,7 +55,7 @@ const nameOf = (/** @type {{ user: string }} */ { user }) => (user === 'any' ? '
 /** Says what permissions allow, such as `watch door, yard`. */
 export function describe(/** @type {Permission[]} */ permissions) {
   return [...new Set(permissions.map(({ action }) => action))].map((action) => {
-    const paths = permissions.filter((one) => one.action === action).map(({ path }) => path);
+    const paths = permissions.filter((one) => one.action === action).map(({ path }) => path ?? '');
     return OTHER_ACTIONS.get(action) ?? `${PATH_ACTIONS.get(action)?.[1] ?? action} ${paths.includes('') ? 'all paths' : paths.join(', ')}`;
   }).join('; ');
 }
@@ -91,10 +90,16 @@ function permissionFields(permissions, names) {
       paths.map((path) => h('div', {}, h('span', { title: path }, names.get(path) || path || 'All paths'), boxes(path || 'all paths', (action) => `${action} ${path}`, (action) => has(permissions, action, path)))),
       h('div', {}, h('input', { name: 'other', ...VERBATIM, placeholder: 'Other path', 'aria-label': 'Another path', title: 'A name, or ~ and a regular expression' }),
         boxes('the other path', (action) => action, () => false))),
-    h('div.checks', {}, checkbox('Administrator', 'permission', has(permissions, 'api', ''), 'api '),
+    h('div.checks', { onchange: letAdministratorWatch }, checkbox('Administrator', 'permission', has(permissions, 'api', ''), 'api '),
       checkbox('Metrics', 'permission', has(permissions, 'metrics', ''), 'metrics '),
       has(permissions, 'pprof', '') && checkbox('Profiles', 'permission', true, 'pprof ')),
   ];
+}
+
+/** The permission `api` alone shows no picture, which is rarely meant. */
+function letAdministratorWatch(/** @type {{ target: HTMLInputElement }} */ { target }) {
+  if (target.value !== 'api ' || !target.checked) return;
+  for (const box of target.form?.querySelectorAll('input') ?? []) box.checked ||= ['read ', 'playback '].includes(box.value);
 }
 
 /** @returns {Permission[]} */
@@ -118,7 +123,7 @@ async function editUser(id, viewer) {
   const isAnybody = old.user === 'any';
   const fields = [
     !isAnybody && pair(field('Name', 'user', { ...VERBATIM, value: old.user, required: true }),
-      field('Password', 'pass', { type: 'password', autocomplete: 'new-password', required: !id, placeholder: old.pass && 'Unchanged' })),
+      field('Password', 'pass', { type: 'password', autocomplete: 'new-password', required: !id, minlength: 8, placeholder: old.pass && 'Unchanged' }, 'At least 8 characters.')),
     permissionFields(old.permissions, titles(cameras.items)),
     field('Only from these addresses', 'ips', { ...VERBATIM, value: old.ips.join(', '), placeholder: 'Anywhere' }, 'Such as 192.168.1.0/24, separated by commas.'),
   ];
@@ -158,7 +163,7 @@ function changeEffects(old, next, hasNewPassword) {
   return [
     gained.length > 0 && h('p', {}, `${name} may ${describe(gained)}.`),
     lost.length > 0 && h('p', {}, `${name} loses the permission to ${describe(lost)}. Sessions and links that rely on it end.`),
-    old.id && (hasNewPassword || next.user !== old.user) && h('p', {}, `The login changes. The sessions and links of ${old.user} end.`),
+    old.id && (hasNewPassword || next.user !== old.user) && h('p', {}, `The login changes. The sessions, links and saved logins of ${old.user} end.`),
     String(next.ips) !== String(old.ips) && h('p', {}, `This holds ${next.ips.length ? `only from ${next.ips.join(', ')}` : 'from anywhere'}.`),
   ];
 }
@@ -173,9 +178,11 @@ function warnings(users, old, next, viewer) {
     .filter(({ action, path }) => PATH_ACTIONS.has(action) && !path);
   return [
     concernsViewer && !own.length && alert('error', h('strong', {}, 'You lose your own access to these pages. '),
-      after.some(isAdministrator) ? 'Another administrator can give it back.' : 'No administrator is left: run weft setup on the node’s machine to create one.'),
+      after.some(isAdministrator) ? 'Another administrator can give it back.' : 'No administrator is left: run weft setup on the server’s machine to create one.'),
     concernsViewer && own.length > 0 && own.every(({ ips }) => ips.length) && String(next?.ips) !== String(old.ips)
       && alert('warning', 'You lose your own access unless your address is among those.'),
+    next && isAdministrator(next) && ![...next.permissions, ...open].some(({ action }) => action === 'read')
+      && alert('warning', `${nameOf(next)} sees no live picture without the permission Live.`),
     next?.user !== 'any' && open.length > 0 && alert('warning', `Everybody may still ${describe(open)} without a login. Edit that entry to end it.`),
   ];
 }
@@ -184,7 +191,7 @@ function warnings(users, old, next, viewer) {
 async function removeUser(id, viewer) {
   const [edits, users] = await Promise.all([original(`${USERS}/get/${id}`), allUsers()]);
   const name = nameOf(edits.body);
-  const effects = [h('p', {}, `${name} may no longer ${describe(edits.body.permissions) || 'log in'}. Sessions and links end at once.`), warnings(users, edits.body, null, viewer)];
+  const effects = [h('p', {}, `${name} may no longer ${describe(edits.body.permissions) || 'log in'}. Sessions, links and saved logins end at once.`), warnings(users, edits.body, null, viewer)];
   const plan = async () => ({ steps: [{ method: 'DELETE', path: `${USERS}/delete/${id}` }], effects, hidesKeys: true, done: () => `Removed ${name}.` });
   openChange({ title: `Remove ${name}?`, verb: 'Remove', fields: null, edits, plan });
 }

@@ -3,10 +3,10 @@
 
 /** @import { Camera, Child, View, Viewer } from './types.js' */
 import { footer, openDialog, reporting } from './actions.js';
-import { get, stored } from './api.js';
-import { hasVideo, livePlayer, recordingMark, titles } from './cameras.js';
+import { authorizationHeader, get, stored } from './api.js';
+import { hasVideo, liveSource, problemNote, recordingMark, titles } from './cameras.js';
 import { invalid } from './change.js';
-import { empty, h } from './dom.js';
+import { alert, empty, h } from './dom.js';
 import { checkbox, field, textOf } from './fields.js';
 import { count, number } from './format.js';
 import { href, refine, route } from './route.js';
@@ -25,39 +25,44 @@ function layout() {
 
 /** @type {View} */
 export const wallView = {
-  section: 'Wall',
   opensTo: 'staff',
   lists() {
     const { group, paths, tiles, page } = layout();
     // Chosen paths keep their order, so the page is cut here.
     const names = paths && (paths.split(',').slice(page * tiles, (page + 1) * tiles).join() || ',');
-    return { names, group, itemsPerPage: tiles, page: paths ? 0 : page };
+    return { cameras: 1, names, group, itemsPerPage: tiles, page: paths ? 0 : page };
   },
   lead(viewer) {
     const { group, paths, tiles, page } = layout();
     const chosen = paths.split(',').filter(Boolean);
     const total = paths ? chosen.length : viewer.itemCount;
     if (!total && !group) return viewer.isAdministrator ? welcome(viewer) : empty('There are no cameras that you may watch yet.');
-    const cameras = [...viewer.items].sort((a, b) => chosen.indexOf(a.name) - chosen.indexOf(b.name));
+    const place = (/** @type {Camera} */ camera) => chosen.findIndex((name) => namesOf(camera).includes(name));
+    const cameras = [...viewer.items].sort((a, b) => place(a) - place(b));
+    const gone = chosen.slice(page * tiles, (page + 1) * tiles).filter((name) => !cameras.flatMap(namesOf).includes(name));
     const columns = Math.ceil(Math.sqrt(Math.min(tiles, total)));
     const rows = Math.ceil(Math.min(tiles, total) / columns);
     /** @type {(label: string, to: number) => HTMLElement} */
     const turn = (label, to) => h('button', { 'aria-disabled': String(to < 0 || to * tiles >= total), onclick: () => to >= 0 && to * tiles < total && refine({ page: to }) }, label);
     return [
       h('div.title', {},
-        h('h1', {}, 'Wall'),
+        h('h1', {}, 'Live'),
         total > tiles && h('div.buttons', {}, turn('Previous', page - 1), turn('Next', page + 1)),
-        h('span.soft', {}, total > tiles ? `${number(page * tiles + 1)}–${number(Math.min(total, (page + 1) * tiles))} of ${number(total)}` : count(total, 'camera')),
+        h('span.soft', {}, total > tiles ? `${number(page * tiles + 1)}–${number(Math.min(total, (page + 1) * tiles))} of ${number(total)}` : count(total - gone.length, 'camera')),
         h('div.buttons.end', {},
           groupChoice(viewer),
           menu('Tiles', TILE_COUNTS.map((one) => [String(one), count(one, 'tile')]), String(tiles), (value) => refine({ tiles: value, page: 0 })),
           h('button', { onclick: reporting(() => choose(viewer)) }, 'Choose…'),
           document.fullscreenEnabled && h('button', { onclick: toggleFullScreen, 'aria-keyshortcuts': 'f' }, 'Full screen'),
           viewer.isAdministrator && addCameraButton())),
+      gone.length > 0 && alert('warning', `Removed, or not sending: ${gone.join(', ')}.`),
       cameras.length ? h('div.live-wall', { style: `--columns: ${columns}; --rows: ${rows}`, 'data-columns': columns }, cameras.map(tile)) : empty('No camera is left here.'),
     ];
   },
 };
+
+/** A bookmark may have a camera's earlier name. */
+const namesOf = (/** @type {Camera} */ { name, formerNames = [] }) => [name, ...formerNames];
 
 export function toggleFullScreen() {
   if (document.fullscreenElement) document.exitFullscreen();
@@ -68,7 +73,8 @@ function tile(/** @type {Camera} */ camera) {
   const { name, actions, tracks } = camera;
   const note = !actions.includes('read') ? actions.includes('playback') ? 'Recordings only' : 'You lack the permission to watch' : tracks.length > 0 && !hasVideo(tracks) && 'Audio only';
   return h('a.cell', { 'data-key': name, href: href('path', { path: name }) },
-    note ? h('div.screen', {}, note) : livePlayer(camera, { transports: TILE_TRANSPORTS, 'no-audio': true }),
+    note ? h('div.screen', {}, note) : h('weft-player', { ...liveSource(camera), authorization: authorizationHeader(), transports: TILE_TRANSPORTS, 'no-audio': true }),
+    problemNote(camera),
     h('div.caption', {}, h('strong', { dir: 'auto' }, camera.title || name), recordingMark(camera)));
 }
 
@@ -99,7 +105,7 @@ async function choose(/** @type {Viewer} */ viewer) {
   const groups = savedGroups(viewer);
   const [known = ''] = [...groups].find(([, all]) => all === paths) || [];
   const chosen = paths ? paths.split(',') : [];
-  const labels = titles([...viewer.items, ...(await get('v3/viewer/paths')).items]);
+  const labels = titles([...viewer.items, ...(await get('v3/viewer/paths?cameras=1')).items]);
   const names = new Set([...chosen, ...labels.keys()]);
   const show = (/** @type {string} */ selection, /** @type {() => void} */ close) => {
     savedGroups(viewer, groups);

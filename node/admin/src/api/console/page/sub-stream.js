@@ -1,0 +1,44 @@
+// @ts-check
+// The camera form's field for a sub stream. That is a path of its own, pulled on demand, which the camera names as its rendition.
+
+/** @import { Child, Keys } from './types.js' */
+import { invalid } from './change.js';
+import { VERBATIM, field, textOf } from './fields.js';
+import { REDACTED, entryOf, splitSource, withLogin } from './path-form.js';
+
+/** Loads the entry of a camera's sub stream, if its `renditions` are one pulled path. */
+export async function subStreamOf(/** @type {Keys} */ { renditions }) {
+  const name = renditions.length === 1 && (renditions[0].path ?? renditions[0]);
+  const entry = typeof name === 'string' && name && await entryOf(name);
+  return entry && entry.body.sourceOnDemand && !entry.body.record ? /** @type {Keys} */ ({ ...entry.body, name }) : null;
+}
+
+/**
+ * Other renditions are left to the configuration.
+ * @type {(keys: Keys, sub: Keys | null) => Child}
+ */
+export const subStreamField = (keys, sub) => (sub || !keys.renditions.length) && field('Sub stream', 'sub',
+  { ...VERBATIM, value: sub ? splitSource(sub.source).address : '', inputmode: 'url', placeholder: 'Optional' },
+  'The URL of the camera’s smaller stream, for the wall. It gets the same login. An ONVIF camera needs none.');
+
+/**
+ * Returns the camera's changed keys, the sub stream's part of a batch, and a source to try.
+ * @type {(form: FormData, path: string, camera: Keys, changed: Keys, sub: Keys | null) => Promise<{ keys?: Keys, batch?: Keys, source?: string }>}
+ */
+export async function subStreamChanges(form, path, camera, changed, sub) {
+  const address = textOf(form, 'sub');
+  if (!address) return sub ? { keys: { renditions: [] }, batch: { delete: [sub.name] } } : {};
+  if (!address.includes('://')) throw invalid(`The sub stream needs its protocol, as in rtsp://${address}`);
+  const { sourceNodes } = { ...camera, ...changed };
+  if (sub && address === splitSource(sub.source).address && !changed.source) {
+    return changed.sourceNodes ? { batch: { patch: { [sub.name]: { sourceNodes } } } } : {};
+  }
+  const typed = splitSource(address);
+  const { user, password } = typed.user ? typed : splitSource(changed.source ?? camera.source);
+  if (password === REDACTED) throw invalid('Enter the password again, because the sub stream’s address has changed');
+  const source = withLogin(typed.address, user, password);
+  if (sub) return { source, batch: { patch: { [sub.name]: { source, sourceNodes } } } };
+  const name = `${path}-sub`;
+  const entry = { source, sourceNodes, sourceOnDemand: true, record: false };
+  return { source, keys: { renditions: [{ name: 'sub', path: name }] }, batch: { add: { [name]: entry } } };
+}

@@ -1,0 +1,24 @@
+// Type declarations for the globals that the page scripts use or define. This file is not served.
+
+interface Window {
+  /** The iPhone variant of Media Source Extensions. */
+  ManagedMediaSource: typeof MediaSource;
+
+  /** For embedding. */
+  WeftPlayer: unknown;
+  WeftSession: unknown;
+  WeftReader: unknown;
+  WeftPublisher: unknown;
+  /** Aliases for compatibility with MediaMTX. */
+  MediaMTXWebRTCReader: unknown;
+  MediaMTXWebRTCPublisher: unknown;
+
+  /** The instances that the publisher page creates. */
+  publisher: import('./webrtc/publisher.js').WeftPublisher | null;
+  page: unknown;
+}
+
+interface HTMLVideoElement {
+  /** The only full screen of an iPhone. */
+  webkitEnterFullscreen?(): void;
+}

@@ -1,0 +1,85 @@
+//! The player, the timeline and the built-in pages. `docs/internals/player.md` describes their modules.
+//!
+//! Each file in `scripts/` is served as one script, which `linker` joins with the modules that it imports.
+
+mod linker;
+
+use std::collections::BTreeMap;
+use std::sync::LazyLock;
+
+use weft_serve::http::Body;
+
+/// The content security policy: own scripts, inline styles, and connections to any host, for other cluster nodes.
+pub const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'unsafe-inline'; connect-src *; \
+     media-src * blob:; img-src 'self' data: blob:; base-uri 'none'; form-action 'none'";
+
+/// The timeline's style sheet.
+pub const TIMELINE_STYLE: &str = include_str!("timeline/timeline.css");
+
+/// The name under which the element's script is served.
+pub const PLAYER_SCRIPT: &str = "weft-player.js";
+
+macro_rules! modules {
+    ($($name:literal)*) => { &[$(($name, include_str!($name))),*] };
+}
+
+const MODULES: &[(&str, &str)] = modules!(
+    "common/codecs.js" "common/dom.js" "common/mp4.js" "common/requests.js" "common/retry.js" "common/time.js"
+    "common/trouble.js" "common/waiting.js"
+    "hls/playback.js" "hls/playlist.js" "hls/quality.js" "hls/requests.js" "hls/session.js" "hls/switch.js"
+    "hls/track.js" "hls/transport.js"
+    "page/capture.js" "page/controls.js" "page/login.js" "page/page.js" "page/poster.js" "page/screen.js"
+    "page/ways.js"
+    "player/attempt.js" "player/camera.js" "player/display.js" "player/element.js" "player/fallback.js"
+    "player/live.js" "player/mse.js" "player/overlay.js" "player/progress.js" "player/socket.js"
+    "player/steering.js"
+    "scripts/hls-page.js" "scripts/hls-timeline-page.js" "scripts/publisher.js" "scripts/reader.js"
+    "scripts/shared.js" "scripts/weft-player.js"
+    "timeline/chunks.js" "timeline/clip.js" "timeline/download.js" "timeline/preview.js" "timeline/recordings.js"
+    "timeline/replay.js" "timeline/ruler.js" "timeline/scale.js" "timeline/timeline.js"
+    "webrtc/connection.js" "webrtc/lip-sync.js" "webrtc/publisher.js" "webrtc/reader.js" "webrtc/session.js"
+    "webrtc/talk.js" "webrtc/transport.js"
+);
+
+static SCRIPTS: LazyLock<BTreeMap<&str, String>> = LazyLock::new(|| {
+    let entries = MODULES.iter().filter_map(|(path, _)| Some((path.strip_prefix("scripts/")?, *path)));
+    entries.map(|(name, path)| (name, linker::link(MODULES, path).expect("a test links every script"))).collect()
+});
+
+/// Returns a file of `scripts/`, with all that it imports.
+pub fn script(name: &'static str) -> &'static str {
+    &SCRIPTS[name]
+}
+
+/// Builds the player page, which loads `script` from the same directory and has a further style sheet.
+pub fn player_page(script: &str, style: &str) -> Body {
+    page(&include_str!("page/player.html").replace("{{script}}", script), style)
+}
+
+/// Builds the page that publishes a camera or a screen.
+pub fn publisher_page() -> Body {
+    page(include_str!("page/publisher.html"), "")
+}
+
+fn page(html: &str, style: &str) -> Body {
+    let style = [include_str!("page/style.css"), style].concat();
+    Body::from(html.replace("{{style}}", &style).replace("{{login}}", include_str!("page/login.html")))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_script_links_and_every_module_is_used() {
+        for (path, _) in MODULES {
+            assert!(SCRIPTS.values().any(|script| script.contains(&format!("modules['{path}'] ="))), "{path}");
+        }
+    }
+
+    #[test]
+    fn there_is_one_feeder() {
+        let feeders = MODULES.iter().filter(|(_, text)| text.contains("appendBuffer")).map(|(path, _)| *path);
+        assert_eq!(Vec::from_iter(feeders), ["player/mse.js"]);
+    }
+}

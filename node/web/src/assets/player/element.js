@@ -1,0 +1,255 @@
+// @ts-check
+// `<weft-player>`: plays a path in any page. docs/player.md lists its attributes, properties and events.
+//
+//     <script src="http://HOST:8888/weft-player.js"></script>
+//     <weft-player src="http://HOST:8888/cam" controls></weft-player>
+
+/** @import { TransportHost } from './attempt.js' */
+/** @import { PlayerRequest } from './live.js' */
+import { element } from '../common/dom.js';
+import { loginHeaders } from '../common/requests.js';
+import { keepTrying } from '../common/retry.js';
+import { SECOND } from '../common/time.js';
+import { Trouble } from '../common/trouble.js';
+import { every } from '../common/waiting.js';
+import { runAttempt } from './attempt.js';
+import { CAMERA_STYLE, CameraButtons } from './camera.js';
+import { Display } from './display.js';
+import { liveRounds } from './live.js';
+import { Overlay, PLAYER_STYLE } from './overlay.js';
+
+const DEFAULT_TRANSPORTS = 'webrtc websocket hls mjpeg';
+
+/** A player up to this many device pixels wide takes the small rendition. */
+const SMALL_PLAYER_PIXELS = 720;
+
+/** Milliseconds for which a player may be hidden or change its size before that takes effect. */
+const SETTLE_DELAY = 500;
+
+/** The attributes that are properties too: those with text, and those that are only present or absent. */
+const TEXT_ATTRIBUTES = { src: 'src', transports: 'transports', smallRendition: 'small-rendition', nodes: 'nodes' };
+const FLAG_ATTRIBUTES = { controls: 'controls', noAudio: 'no-audio' };
+
+export class WeftPlayer extends HTMLElement {
+  static observedAttributes = Object.values({ ...TEXT_ATTRIBUTES, ...FLAG_ATTRIBUTES });
+
+  /** Why nothing plays. */
+  message = '';
+
+  /** @type {Overlay | null} */
+  #parts = null;
+  #authorization = '';
+  /** The request that is being played, as text. */
+  #current = '';
+  /** What the picture shows: a path's URL, or `recording`. */
+  #subject = '';
+  /** @type {((host: TransportHost) => Promise<unknown>) | null} */
+  #recording = null;
+  #playback = new AbortController();
+  #connection = new AbortController();
+  #isVisible = false;
+  #isBlockedByPolicy = false;
+  /** The state that `statechange` has last reported. */
+  #reported = 'stopped  ';
+  #timer = 0;
+  /** @type {CameraButtons | null} */
+  #buttons = null;
+
+  /** The parts are made on first use, because a page may create elements only to compare them. */
+  get #overlay() { return this.#parts ??= new Overlay(this, new Display(() => this.#draw())); }
+
+  get #display() { return this.#overlay.display; }
+
+  get state() { return this.#display.state; }
+
+  get transport() { return this.#display.transport; }
+
+  get video() { return this.#display.video; }
+
+  get paused() { return this.#display.isPaused; }
+
+  /** For Weft's own pages, as are `facts`, `playRecording` and the event `draw`. */
+  get trouble() {
+    const { trouble } = this.#display;
+    // A blocked request looks like a failure of the network or the decoder.
+    return this.#isBlockedByPolicy && ['silent', 'undecodable'].includes(trouble?.kind ?? '') ? Trouble.of('policy') : trouble;
+  }
+
+  get facts() { return this.#display.facts; }
+
+  /** The value of the `Authorization` header, which keeps credentials out of URLs. */
+  get authorization() { return this.#authorization; }
+
+  set authorization(value) {
+    this.#authorization = value || '';
+    this.#schedule(0);
+  }
+
+  play() { this.#display.setPaused(false); }
+
+  pause() { this.#display.setPaused(true); }
+
+  /** Connects again, even after a refusal. */
+  reload() {
+    this.#current = 'outdated';
+    this.#update();
+  }
+
+  /** Plays a transport of the timeline in place of the live stream. Null returns to that. */
+  playRecording(/** @type {((host: TransportHost) => Promise<unknown>) | null} */ transport) {
+    this.#recording = transport;
+    this.toggleAttribute('data-recording', transport !== null);
+    this.reload();
+  }
+
+  connectedCallback() {
+    if (!this.shadowRoot) this.#setUp();
+    this.#connection = new AbortController();
+    const { signal } = this.#connection;
+    const settle = () => this.#schedule(this.#current ? SETTLE_DELAY : 0);
+    const intersection = new IntersectionObserver((entries) => {
+      this.#isVisible = entries[entries.length - 1].isIntersecting;
+      settle();
+    });
+    for (const observer of [intersection, new ResizeObserver(settle)]) {
+      observer.observe(this);
+      signal.addEventListener('abort', () => observer.disconnect());
+    }
+    for (const event of ['visibilitychange', 'fullscreenchange']) document.addEventListener(event, settle, { signal });
+    for (const event of ['click', 'keydown']) window.addEventListener(event, () => { this.#display.inputAt = performance.now(); }, { signal, capture: true });
+    document.addEventListener('securitypolicyviolation', ({ disposition, effectiveDirective, blockedURI }) => {
+      const isOwn = effectiveDirective === 'media-src' || (effectiveDirective === 'connect-src' && blockedURI.includes(`//${this.#request()?.source.host}`));
+      this.#isBlockedByPolicy ||= isOwn && disposition === 'enforce';
+    }, { signal });
+    every(SECOND, signal, () => this.#draw());
+    this.#schedule(0);
+  }
+
+  disconnectedCallback() {
+    this.#connection.abort();
+    // An element that is only moved is connected again by then.
+    this.#schedule(0);
+  }
+
+  attributeChangedCallback() {
+    this.#schedule(0);
+  }
+
+  #setUp() {
+    // A property that was set before this script had loaded hides the accessor.
+    for (const name of ['authorization', ...Object.keys({ ...TEXT_ATTRIBUTES, ...FLAG_ATTRIBUTES })]) {
+      const early = Object.getOwnPropertyDescriptor(this, name);
+      if (early && Reflect.deleteProperty(this, name)) Reflect.set(this, name, early.value);
+    }
+    // React writes an attribute instead.
+    this.#authorization ||= this.getAttribute('authorization') ?? '';
+    this.removeAttribute('authorization');
+    const root = this.attachShadow({ mode: 'open' });
+    root.append(this.#display.still, this.video, ...this.#overlay.parts);
+    addStyle(root, PLAYER_STYLE + CAMERA_STYLE);
+    this.video.addEventListener('click', () => this.#recording && this.#display.setPaused(!this.paused));
+  }
+
+  #schedule(/** @type {number} */ milliseconds) {
+    if (!this.shadowRoot) return;
+    clearTimeout(this.#timer);
+    this.#timer = window.setTimeout(() => this.#update(), milliseconds);
+  }
+
+  /** Starts, restarts or stops playback. */
+  #update() {
+    const display = this.#display;
+    const recording = this.isConnected ? this.#recording : null;
+    const request = !recording && this.#isWatched() ? this.#request() : null;
+    this.video.controls = this.hasAttribute('controls') && !recording;
+    const next = recording ? 'recording' : request ? JSON.stringify(request) : '';
+    if (next === this.#current) return;
+    this.#current = next;
+    this.#playback.abort();
+    this.#playback = new AbortController();
+    const { signal } = this.#playback;
+    this.#buttons = request && !this.hasAttribute('data-page') ? new CameraButtons(request, this.video, signal) : null;
+
+    const subject = this.#recording ? 'recording' : this.getAttribute('src') ?? '';
+    if (this.#subject && subject !== this.#subject) {
+      display.clear();
+      display.isPaused = false;
+    }
+    this.#subject = subject;
+    const attempt = recording ? () => runAttempt('recording', recording, display, signal, { isRecording: true, acceptsAudioOnly: true })
+      : request && liveRounds(request, display, signal);
+    if (!attempt) return display.show('stopped', null);
+    display.show('connecting', request && display.movedAt === null ? Trouble.of('connecting') : null);
+    keepTrying(signal, attempt, (trouble) => display.showTrouble(trouble));
+  }
+
+  /** A hidden player stops, unless it is heard, is shown elsewhere, or is a page of its own. */
+  #isWatched() {
+    const isCovered = document.fullscreenElement && this.getRootNode() === document && !document.fullscreenElement.contains(this);
+    const isSeen = (this.#isVisible && !document.hidden && !isCovered) || document.pictureInPictureElement === this;
+    const isHeard = !this.video.muted && !this.video.paused;
+    return this.isConnected && (isSeen || isHeard || this.hasAttribute('data-page'));
+  }
+
+  /** @returns {PlayerRequest | null} */
+  #request() {
+    const src = this.getAttribute('src');
+    if (!src) return null;
+    const source = new URL(src, document.baseURI);
+    // `fetch` refuses a URL with credentials.
+    const { Authorization = this.#authorization } = loginHeaders({ user: decodeURIComponent(source.username), pass: decodeURIComponent(source.password) });
+    Object.assign(source, { username: '', password: '', hash: '' });
+    source.pathname = source.pathname.replace(/\/(whep|index\.m3u8|stream\.\w+)$/, '');
+    const isSmall = this.clientWidth * Math.min(window.devicePixelRatio, 2) <= SMALL_PLAYER_PIXELS && !source.searchParams.has('rendition');
+    return {
+      source,
+      headers: { Accept: '*/*; login=form', ...(Authorization && { Authorization }) },
+      transports: (this.getAttribute('transports') || DEFAULT_TRANSPORTS).toLowerCase().split(/[\s,]+/).filter(Boolean),
+      rendition: (isSmall && this.getAttribute('small-rendition')) || '',
+      wantsAudio: !this.hasAttribute('no-audio'),
+      hasLoginForm: this.hasAttribute('data-page'),
+      nodes: this.getAttribute('nodes')?.split(',').filter(Boolean) ?? null,
+    };
+  }
+
+  #draw() {
+    this.message = this.#overlay.draw(this.trouble, this.#recording !== null);
+    const buttons = this.#buttons;
+    if (!this.hasAttribute('controls')) buttons?.root.remove();
+    else if (buttons && !buttons.signal.aborted && this.state === 'playing') {
+      if (!buttons.root.parentNode) this.shadowRoot?.append(buttons.root);
+      buttons.load();
+    }
+    this.dispatchEvent(new Event('draw'));
+    const state = `${this.state} ${this.transport} ${this.message}`;
+    if (state === this.#reported) return;
+    this.#reported = state;
+    this.dispatchEvent(new Event('statechange'));
+  }
+}
+
+/** Unlike a `<style>`, an adopted sheet needs no permission from the page's Content-Security-Policy. Safari has them since 16.4. */
+function addStyle(/** @type {ShadowRoot} */ root, /** @type {string} */ text) {
+  if (!root.adoptedStyleSheets) return root.append(element('style', '', {}, text));
+  const sheet = new CSSStyleSheet();
+  sheet.replaceSync(text);
+  root.adoptedStyleSheets = [sheet];
+}
+
+/** Defines the element, unless another script has. */
+export function definePlayer() {
+  if (customElements.get('weft-player')) return;
+  for (const [property, name] of Object.entries({ ...TEXT_ATTRIBUTES, ...FLAG_ATTRIBUTES })) {
+    const isFlag = property in FLAG_ATTRIBUTES;
+    Object.defineProperty(WeftPlayer.prototype, property, {
+      get() { return isFlag ? this.hasAttribute(name) : this.getAttribute(name) ?? ''; },
+      set(value) {
+        // Frameworks pass an attribute without a value as an empty string.
+        if (value || value === '') this.setAttribute(name, isFlag ? '' : value);
+        else this.removeAttribute(name);
+      },
+    });
+  }
+  window.WeftPlayer = WeftPlayer;
+  customElements.define('weft-player', WeftPlayer);
+}

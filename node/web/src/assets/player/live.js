@@ -1,0 +1,67 @@
+// @ts-check
+// Connects the live transports to the fallback and the retry loop.
+
+/** @import { Outcome, TransportHost } from './attempt.js' */
+import { codecName, isVideoName } from '../common/codecs.js';
+import { StoredText } from '../common/dom.js';
+import { fileBelow } from '../common/requests.js';
+import { Trouble } from '../common/trouble.js';
+import { delay } from '../common/waiting.js';
+import { playHls } from '../hls/transport.js';
+import { playWebRtc } from '../webrtc/transport.js';
+import { runAttempt } from './attempt.js';
+import { Display } from './display.js';
+import { TransportFallback } from './fallback.js';
+import { playMjpeg, playSocket } from './socket.js';
+
+/**
+ * @typedef {object} PlayerRequest
+ * @property {URL} source
+ * @property {Record<string, string>} headers the viewer's credentials
+ * @property {string[]} transports
+ * @property {string} rendition preferred to the original
+ * @property {boolean} wantsAudio
+ * @property {boolean} hasLoginForm a refusal then shows the form at once, although another protocol might be allowed
+ * @property {string[] | null} nodes other nodes for WebRTC; null to stay on this one
+ *
+ * @typedef {object} LiveParts
+ * @property {(file: string) => URL} url the URL of a file below the path, with the query of `src`
+ * @property {string[]} knownVideo the video codecs that earlier transports could not play
+ * @property {Map<string, any>} memory what transports keep between their attempts, by URL
+ * @property {AbortSignal} lifetime ends with the last attempt
+ *
+ * @typedef {TransportHost & PlayerRequest & LiveParts} LiveHost
+ */
+
+/** @type {Map<string, (host: LiveHost) => Promise<unknown>>} */
+const TRANSPORTS = new Map(Object.entries({ webrtc: playWebRtc, websocket: playSocket, hls: playHls, mjpeg: playMjpeg }));
+
+/**
+ * Returns the attempt that the retry loop repeats.
+ * @type {(request: PlayerRequest, display: Display, lifetime: AbortSignal) => () => Promise<Outcome>}
+ */
+export function liveRounds(request, display, lifetime) {
+  const memory = new Map();
+  const fallback = new TransportFallback(request, {
+    blockedAt: (name) => new StoredText('sessionStorage', `weft-blocked ${name} ${request.source.origin}`),
+    async wait(milliseconds, signal) {
+      // A change of transport would replace a paused picture.
+      do await delay(milliseconds, signal); while (display.isPaused);
+    },
+    attempt({ name, rendition }, signal, { isProbe, knownVideo = [], ...options }) {
+      const url = (/** @type {string} */ file) => {
+        const own = fileBelow(request.source, file);
+        if (rendition) own.searchParams.set('rendition', rendition);
+        return own;
+      };
+      const transport = async (/** @type {TransportHost} */ host) => {
+        const play = TRANSPORTS.get(name);
+        if (!play) throw Trouble.of('off');
+        const leaveOut = (/** @type {string[]} */ codecs) => host.leaveOut(codecs.filter((codec) => request.wantsAudio || isVideoName(codecName(codec))));
+        return play({ ...request, ...host, leaveOut, url, knownVideo, memory, lifetime });
+      };
+      return runAttempt(name, transport, isProbe ? new Display(() => {}) : display, signal, options);
+    },
+  });
+  return () => fallback.round(lifetime);
+}

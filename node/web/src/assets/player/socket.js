@@ -1,0 +1,207 @@
+// @ts-check
+// MP4 and M-JPEG over WebSocket, for `<weft-player>`. stream/websocket.rs describes the subprotocol.
+
+/** @import { TransportHost } from './attempt.js' */
+/** @import { LiveHost } from './live.js' */
+import { isVideo, kindsOf } from '../common/codecs.js';
+import { Trouble, isMixed } from '../common/trouble.js';
+import { childOf } from '../common/waiting.js';
+import { Feeder, bufferedRanges, canFeed, hasMse, openSource } from './mse.js';
+import { steerLive } from './steering.js';
+
+/** The names for `?codecs=`, with a typical codec string of each. */
+const SOCKET_CODECS = {
+  h264: 'avc1.42e01e', h265: 'hvc1.1.6.L93.B0', av1: 'av01.0.04M.08', vp9: 'vp09.00.10.08', aac: 'mp4a.40.2', opus: 'opus', flac: 'flac', ac3: 'ac-3',
+};
+
+/** Seconds of media to keep ahead. Each stall adds a step, and time takes it off again. */
+const RESERVE = { min: 0.15, step: 0.15, max: 2, decayPerSecond: 0.01 };
+
+/** Seconds beyond the reserve from which playback skips. */
+const SKIP_FROM = 1;
+
+/** Seconds for which fragments may arrive without adding playable time. That happens when one track has no frames. */
+const STARVATION_TIMEOUT = 2.5;
+
+/** Seconds by which the newest fragment may fall behind. The node cannot skip what a proxy has already buffered. */
+const LAG_MAX = 5;
+
+/** Bytes that may wait for a decoder that cannot keep up. */
+const SOCKET_BACKLOG_MAX = 32e6;
+
+/**
+ * Reads a stream until the connection fails.
+ * @param {LiveHost} host
+ * @param {URL} url
+ * @param {(data: ArrayBuffer | string) => void} receive gets media, and the type of the media that follows
+ * @returns {Promise<never>}
+ */
+function readSocket({ signal, headers, leaveOut }, url, receive) {
+  return new Promise((_, fail) => {
+    if (isMixed(url)) throw Trouble.unanswered(url);
+    const login = headers.Authorization && btoa(headers.Authorization).replace(/=/g, '').replace(/\+/g, '-').replace(/\//g, '_');
+    const socket = new WebSocket(url.href.replace(/^http/, 'ws'), ['weft', ...(login ? [`weft.authorization.${login}`] : [])]);
+    socket.binaryType = 'arraybuffer';
+    // A socket that the page's policy blocks reports only an error.
+    socket.onerror = socket.onclose = () => fail(socket.protocol ? Trouble.of('ended') : Trouble.unanswered(url));
+    socket.onmessage = ({ data }) => {
+      const { type, value, status } = typeof data === 'string' ? JSON.parse(data) : { type: 'media', value: data, status: 0 };
+      try {
+        if (type === 'error') throw socketTrouble(status, value, Boolean(login) || /[?&](token|jwt|pass)=/.test(url.search));
+        if (type === 'leftOut') leaveOut(value);
+        else if (type === 'mse' || type === 'media') receive(value);
+      } catch (error) {
+        fail(error);
+      }
+    };
+    signal.addEventListener('abort', () => Object.assign(socket, { onmessage: null }).close());
+  });
+}
+
+/** @type {(status: number, message: string, hasCredentials: boolean) => Trouble} */
+function socketTrouble(status, message, hasCredentials) {
+  const [, codecs] = message.match(/none of the codecs \(([^)]*)\)/) || [];
+  return codecs ? Object.assign(Trouble.of('unplayable'), { codecs: codecs.split(', ') }) : Trouble.answered(status, message, hasCredentials);
+}
+
+/** Judges the flow of one connection. All times are in seconds. */
+export class SocketFlow {
+  #reserve = RESERVE.min;
+  #stall = { at: 0, position: -Infinity };
+  #end = 0;
+  /** The arrival of the first fragment that has not moved the end. */
+  #starvedSince = Infinity;
+  /** The least difference between the clock and the end of the media. */
+  #leastOffset = Infinity;
+
+  reserve(/** @type {number} */ now) {
+    return Math.max(RESERVE.min, this.#reserve - (now - this.#stall.at) * RESERVE.decayPerSecond);
+  }
+
+  /** @type {(position: number, now: number) => void} */
+  stalled(position, now) {
+    // A browser reports one stall many times.
+    if (position - this.#stall.position < RESERVE.step) return;
+    this.#reserve = Math.min(this.reserve(now) + RESERVE.step, RESERVE.max);
+    this.#stall = { at: now, position };
+  }
+
+  /** @type {(end: number, now: number) => 'starved' | 'lagging' | null} */
+  appended(end, now) {
+    if (end === this.#end) {
+      this.#starvedSince = Math.min(this.#starvedSince, now);
+      return now - this.#starvedSince > STARVATION_TIMEOUT ? 'starved' : null;
+    }
+    this.#end = end;
+    this.#starvedSince = Infinity;
+    this.#leastOffset = Math.min(this.#leastOffset, now - end);
+    return now - end - this.#leastOffset > LAG_MAX ? 'lagging' : null;
+  }
+}
+
+/** Holds messages while the feeder is busy. */
+class SocketInbox {
+  /** @type {(ArrayBuffer | string)[]} */
+  #queue = [];
+  #bytes = 0;
+  #wake = () => {};
+
+  push(/** @type {ArrayBuffer | string} */ data) {
+    this.#queue.push(data);
+    this.#bytes += typeof data === 'string' ? 0 : data.byteLength;
+    if (this.#bytes > SOCKET_BACKLOG_MAX) throw Trouble.of('still');
+    this.#wake();
+  }
+
+  /** Returns a media type, or all media up to the next one. */
+  async take() {
+    if (!this.#queue.length) await new Promise((done) => { this.#wake = () => done(null); });
+    const typeAt = this.#queue.findIndex((data) => typeof data === 'string');
+    if (typeAt === 0) return String(this.#queue.shift());
+    const pieces = /** @type {ArrayBuffer[]} */ (this.#queue.splice(0, typeAt < 0 ? Infinity : typeAt));
+    const joined = new Uint8Array(pieces.reduce((bytes, piece) => bytes + piece.byteLength, 0));
+    let at = 0;
+    for (const piece of pieces) {
+      joined.set(new Uint8Array(piece), at);
+      at += piece.byteLength;
+    }
+    this.#bytes -= joined.length;
+    return joined;
+  }
+}
+
+/** Plays the messages of one connection, and returns the reason for replacing it. */
+async function feedSocket(/** @type {TransportHost} */ host, /** @type {SocketInbox} */ inbox) {
+  const { video, signal } = host;
+  const flow = new SocketFlow();
+  const now = () => performance.now() / 1000;
+  video.addEventListener('waiting', () => !video.seeking && video.played.length && flow.stalled(video.currentTime, now()), { signal });
+  /** @type {Feeder | undefined} */
+  let feeder;
+  for (;;) {
+    const data = await inbox.take();
+    if (typeof data === 'string') {
+      const codecs = data.split('"')[1].split(',');
+      if (!codecs.every(canFeed)) throw Object.assign(Trouble.of('unplayable'), { codecs: codecs.filter((codec) => !canFeed(codec)) });
+      host.report(kindsOf(codecs));
+      feeder?.changeCodecs(codecs);
+      feeder ??= new Feeder(await openSource(host), codecs, signal);
+    } else if (feeder) {
+      await feeder.append(data);
+      const fault = flow.appended(feeder.end, now());
+      if (fault) return fault;
+      steerLive(video, bufferedRanges(video), { reserve: flow.reserve(now()), skipFrom: SKIP_FROM });
+    }
+  }
+}
+
+export async function playSocket(/** @type {LiveHost} */ host) {
+  if (!hasMse()) throw Trouble.of('incapable');
+  let { wantsAudio, leaveOut } = host;
+  while (!host.signal.aborted) {
+    const url = host.url('stream.mp4');
+    const taken = Object.entries(SOCKET_CODECS).filter(([, codec]) => (wantsAudio || isVideo(codec)) && canFeed(codec));
+    url.searchParams.set('codecs', taken.map(([name]) => name).join());
+    const connection = childOf(host.signal);
+    const own = { ...host, leaveOut, signal: connection.signal };
+    const inbox = new SocketInbox();
+    const fault = await Promise.race([readSocket(own, url, (data) => inbox.push(data)), feedSocket(own, inbox)]);
+    connection.abort();
+    if (fault === 'lagging') continue;
+    if (!wantsAudio) throw Trouble.of('still');
+    // An owner of an earlier release does not fill absent audio, and a browser plays only while all tracks have frames.
+    wantsAudio = false;
+    leaveOut = () => {};
+  }
+}
+
+export async function playMjpeg(/** @type {LiveHost} */ host) {
+  let frames = 0;
+  const canvas = document.createElement('canvas');
+  let isDecoding = false;
+  const draw = (/** @type {ImageBitmap} */ image) => {
+    if (host.signal.aborted) return;
+    if (canvas.width !== image.width || canvas.height !== image.height) Object.assign(canvas, { width: image.width, height: image.height });
+    canvas.getContext('2d')?.drawImage(image, 0, 0);
+    image.close();
+    frames += 1;
+    if (host.video.srcObject) return;
+    host.report({ hasVideo: true, hasAudio: false, frames: () => frames });
+    host.video.srcObject = canvas.captureStream();
+  };
+  // A message has whole parts. Any after the first are a backlog, and are skipped.
+  const receive = (/** @type {ArrayBuffer | string} */ data) => {
+    if (isDecoding || typeof data === 'string') return;
+    const head = /^[^]*?Content-Length: (\d+)\r\n\r\n/.exec(String.fromCharCode(...new Uint8Array(data.slice(0, 100))));
+    if (!head) return;
+    isDecoding = true;
+    const file = new Blob([data.slice(head[0].length, head[0].length + Number(head[1]))], { type: 'image/jpeg' });
+    createImageBitmap(file).then(draw, () => {}).finally(() => { isDecoding = false; });
+  };
+  try {
+    await readSocket({ ...host, leaveOut: () => {} }, host.url('stream.mjpeg'), receive);
+  } catch (error) {
+    // That a stream is no M-JPEG says nothing about why the other transports have failed.
+    throw error instanceof Trouble && error.kind === 'unplayable' ? Trouble.of('off') : error;
+  }
+}

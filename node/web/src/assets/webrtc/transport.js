@@ -1,0 +1,52 @@
+// @ts-check
+// WebRTC for `<weft-player>`. The player decides what follows a failure, so the reader tries each node only once.
+
+/** @import { LiveHost } from '../player/live.js' */
+import { Trouble } from '../common/trouble.js';
+import { sum } from './connection.js';
+import { keepLipSync } from './lip-sync.js';
+import { WeftReader } from './reader.js';
+
+/** Milliseconds to wait for video after the first audio. */
+const VIDEO_WAIT = 1000;
+
+/** @type {(host: LiveHost) => Promise<unknown>} */
+export const playWebRtc = ({ video, signal, url, headers, nodes, memory, leaveOut, keepFrame, report }) => new Promise((_, fail) => {
+  if (!window.RTCPeerConnection) throw Trouble.of('incapable');
+  const { href } = url('whep');
+  const [endpoint, ...others] = memory.get(href) ?? [href, ...nodes ?? []];
+  let stream = new MediaStream();
+  let frames = 0;
+  const hasVideo = () => stream.getVideoTracks().length > 0;
+  const show = () => {
+    if (signal.aborted || !stream.active) return;
+    report({ hasVideo: hasVideo(), hasAudio: stream.getAudioTracks().length > 0 });
+    if (video.srcObject !== stream) video.srcObject = stream;
+  };
+  // The last frame stays until new video arrives or none is expected.
+  const trackAdded = () => (hasVideo() ? show() : setTimeout(show, VIDEO_WAIT));
+  const reader = new WeftReader({
+    url: endpoint,
+    nodes: others,
+    staysOnNode: !nodes,
+    headers,
+    element: video,
+    onLeftOut: leaveOut,
+    onRoundFailed: fail,
+    onTracks(next) { stream = next; },
+    onTrack: ({ track }) => (track.muted ? track.addEventListener('unmute', trackAdded) : trackAdded()),
+    onStats(stats) { frames = sum(stats, 'inbound-rtp', [hasVideo() ? 'framesDecoded' : 'packetsReceived']); },
+    onState(state) {
+      if (state !== 'waiting') return;
+      // Browsers paint black once the stream has ended.
+      keepFrame();
+      video.srcObject = null;
+    },
+  });
+  signal.addEventListener('abort', () => {
+    memory.set(href, reader.endpoints);
+    reader.close();
+  });
+  report({ session: reader, frames: () => frames });
+  keepLipSync(() => reader.connection, () => !video.paused && !video.muted, signal).catch(fail);
+});

@@ -1,0 +1,75 @@
+// Embeds `<weft-player>` in pages of another origin, and disturbs it.
+//
+//     node element.mjs HLS_PORT_URL FOLDER_FOR_SCREENSHOTS
+//
+// The user `owner` may read `door`.
+
+import assert from 'node:assert/strict';
+import { createServer } from 'node:http';
+import { openConsole } from './steps.mjs';
+
+const [hls, folder] = process.argv.slice(2);
+const { page, until, shot, plays, run } = await openConsole(folder, 'element');
+const SCRIPT = `<script src="${hls}/weft-player.js"></script>`;
+const player = (attributes) => `${SCRIPT}<weft-player src="${hls.replace('://', '://owner:secret@')}/door" ${attributes}></weft-player>`;
+const shows = (text) => until((text) => document.querySelector('weft-player').shadowRoot.textContent.includes(text), text);
+const state = () => page.$eval('weft-player', (one) => one.state);
+
+let html = '';
+const site = createServer((_, response) => response.writeHead(200, { 'Content-Type': 'text/html' }).end(`<!doctype html>${html}`));
+await new Promise((done) => { site.listen(0, '127.0.0.1', done); });
+function open(content, tab = page) {
+  html = content;
+  return tab.goto(`http://127.0.0.1:${site.address().port}/`);
+}
+
+// While `isCut` is set, WebSockets deliver nothing.
+await page.evaluateOnNewDocument(() => {
+  window.WebSocket = class extends WebSocket {
+    set onmessage(receive) { super.onmessage = (event) => window.isCut || receive?.(event); }
+  };
+});
+
+await run({
+  async 'properties may be set before the script has loaded'() {
+    const early = { src: `${hls}/door`, authorization: 'Bearer owner:secret', transports: 'websocket' };
+    await open(`<weft-player id=p></weft-player><script>Object.assign(p, ${JSON.stringify(early)})</script>${SCRIPT}`);
+    await plays(1, 'websocket');
+    await page.$eval('weft-player', (one, src) => { one.src = src; }, `${hls}/absent`);
+    await shows('not live yet');
+    await open(`<weft-player src="${early.src}" authorization="${early.authorization}"></weft-player>${SCRIPT}`);
+    await plays(1, 'webrtc');
+  },
+  async 'the viewer’s pause stays, and shows its age'() {
+    await open(`<button onclick="p.video.pause()">Pause</button>${player('id=p')}`);
+    await plays(1);
+    await page.click('button');
+    await shows('Picture from');
+    assert.equal(await state(), 'paused');
+    await shot('paused');
+    await page.click('weft-player >>> [part=play]');
+    await plays(1);
+  },
+  async 'a stopped picture shows its age'() {
+    await open(player('transports="websocket hls"'));
+    await plays(1, 'websocket');
+    await page.evaluate(() => { window.isCut = true; });
+    await shows('Picture from');
+    assert.equal(await state(), 'waiting');
+  },
+  async 'it returns to its first transport'() {
+    await plays(1, 'hls');
+    await page.evaluate(() => { window.isCut = false; });
+    await plays(1, 'websocket');
+  },
+  async 'a policy that blocks it is named'() {
+    const tab = await page.browser().newPage();
+    for (const transport of ['websocket', 'hls']) {
+      const under = (policy) => open(`<meta http-equiv="Content-Security-Policy" content="default-src 'self' ${hls} ${policy}">${player(`transports=${transport}`)}`, tab);
+      await under('');
+      await tab.waitForFunction(() => document.querySelector('weft-player').message.includes('Content-Security-Policy'), { polling: 50 });
+      await under(`${hls.replace('http', 'ws')}; media-src blob:`);
+      await tab.waitForFunction(() => document.querySelector('weft-player').state === 'playing', { polling: 50 });
+    }
+  },
+});
