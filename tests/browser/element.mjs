@@ -62,6 +62,18 @@ await run({
     await page.evaluate(() => { window.isCut = false; });
     await plays(1, 'websocket');
   },
+  async 'the last frame outlasts its connection'() {
+    await open(player('controls transports="webrtc"'));
+    await plays(1, 'webrtc');
+    await page.$eval('weft-player', (one) => {
+      window.fetch = async () => new Response('', { status: 404 });
+      one.facts.session.connection.getStats = async () => new Map();
+    });
+    await shows('is offline');
+    await shot('offline');
+    const middle = await page.screenshot({ clip: { x: 100, y: 100, width: 1000, height: 200 } });
+    assert.ok(middle.length > 5000, 'the picture is blank');
+  },
   async 'a policy that blocks it is named'() {
     const tab = await page.browser().newPage();
     for (const transport of ['websocket', 'hls']) {

@@ -145,7 +145,8 @@ export class WeftPlayer extends HTMLElement {
     this.#authorization ||= this.getAttribute('authorization') ?? '';
     this.removeAttribute('authorization');
     const root = this.attachShadow({ mode: 'open' });
-    root.append(this.#display.still, this.video, ...this.#overlay.parts);
+    // The last frame lies on top, because a video with controls is opaque even without a source.
+    root.append(this.video, this.#display.still, ...this.#overlay.parts);
     addStyle(root, PLAYER_STYLE + CAMERA_STYLE);
     this.video.addEventListener('click', () => this.#recording && this.#display.setPaused(!this.paused));
   }

@@ -10,8 +10,9 @@ import { STALE_MIN } from './progress.js';
 
 export const PLAYER_STYLE = `
 :host { position: relative; display: block; aspect-ratio: 16 / 9; overflow: hidden; background: #000; color: #fff; container-type: inline-size; }
-:host([hidden]), [hidden] { display: none !important; }
+:host([hidden]), [hidden], canvas[width="0"] { display: none !important; }
 video, canvas { position: absolute; inset: 0; width: 100%; height: 100%; object-fit: contain; }
+canvas { pointer-events: none; }
 .status { position: absolute; inset: 0; display: grid; place-content: center; gap: 4px; padding: 12px; background: #0b0d14b0; text-align: center;
   font: clamp(11px, 4.5cqi, 15px)/1.35 system-ui, sans-serif; overflow-wrap: anywhere; pointer-events: none; }
 .status span { color: #c5cadb; font-size: .9em; }
