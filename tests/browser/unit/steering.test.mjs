@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SocketFlow } from '../../../node/web/src/assets/player/socket.js';
-import { afterHole, steerLive } from '../../../node/web/src/assets/player/steering.js';
+import { BurstMeter, afterHole, steerLive } from '../../../node/web/src/assets/player/steering.js';
 
 /** Returns the position and the rate after one step. */
 function steer(state, keepsRate = false) {
@@ -36,4 +36,9 @@ test('a stall raises the reserve for a while', () => {
 test('a socket that starves or lags is noticed', () => {
   const flow = new SocketFlow();
   assert.deepEqual([[1, 1], [1, 2], [1, 5], [2, 8]].map(([end, now]) => flow.appended(end, now)), [null, null, 'starved', 'lagging']);
+});
+
+test('only repeated pauses are bursts', () => {
+  const meter = new BurstMeter();
+  assert.deepEqual([0, 1, 7, 13, 50].map((now) => meter.observe(now, now)), [0, 0, 1, 6, 0]);
 });

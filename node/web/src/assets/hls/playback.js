@@ -7,7 +7,7 @@ import { isVideo, kindsOf } from '../common/codecs.js';
 import { Trouble } from '../common/trouble.js';
 import { delay, every } from '../common/waiting.js';
 import { Feeder, bufferedRanges, canFeed, openSource } from '../player/mse.js';
-import { steerLive } from '../player/steering.js';
+import { BurstMeter, steerLive } from '../player/steering.js';
 import { choose } from './playlist.js';
 import { Quality } from './quality.js';
 import { VariantSwitch } from './switch.js';
@@ -99,9 +99,12 @@ export class HlsPlayback {
     const { video, signal, tracks } = this;
     const source = await openSource(this.host);
     for (const track of tracks) track.feeder = new Feeder(source, track.codecs, signal);
+    const bursts = new BurstMeter();
     every(100, signal, () => {
       const reserve = tracks[0].list.holdBack || tracks[0].list.target * 1.5;
-      steerLive(video, bufferedRanges(video), { reserve, skipFrom: reserve + 2, slowsDown: true });
+      const ranges = bufferedRanges(video);
+      const burst = bursts.observe(ranges[ranges.length - 1]?.end ?? 0, performance.now() / 1000);
+      steerLive(video, ranges, { reserve, skipFrom: reserve + 2 + burst, slowsDown: true });
     });
     await Promise.race(tracks.map((track) => track.run()));
   }

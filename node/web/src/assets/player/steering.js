@@ -20,6 +20,9 @@ const DRIFT_TOLERANCE = 0.15;
 /** WebKit buffers again whenever the rate changes. So it plays at the normal rate, with at least this reserve. */
 const WEBKIT_RESERVE = 1;
 
+/** How long a pause in the arrival of media is remembered. */
+const BURST_MEMORY = 20;
+
 export const isWebKit = () => navigator.vendor?.startsWith('Apple');
 
 /**
@@ -56,4 +59,20 @@ export function steerLive(video, ranges, { reserve, skipFrom, slowsDown }, keeps
 function nextRate(/** @type {number} */ rate, /** @type {number} */ excess) {
   if (Math.abs(excess) > DRIFT_TOLERANCE) return 1 + Math.sign(excess) * RATE_STEP;
   return Math.sign(excess) === Math.sign(rate - 1) ? rate : 1;
+}
+
+/** Notices media that keeps arriving in bursts, as with very late audio. Skipping to the end of each would show almost nothing. */
+export class BurstMeter {
+  /** The recent moments at which the buffer has grown. @type {{ end: number, at: number, pause: number }[]} */
+  #steps = [];
+
+  /**
+   * Returns the second longest recent pause, so that a single stall does not count.
+   * @type {(end: number, now: number) => number}
+   */
+  observe(end, now) {
+    const last = this.#steps[this.#steps.length - 1];
+    if (end !== last?.end) this.#steps = [...this.#steps.filter(({ at }) => now - at < BURST_MEMORY), { end, at: now, pause: last ? now - last.at : 0 }];
+    return this.#steps.map(({ pause }) => pause).sort((a, b) => b - a)[1] ?? 0;
+  }
 }
