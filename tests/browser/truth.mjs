@@ -56,4 +56,15 @@ await run({
     await press('dialog .primary', 'Revoke');
     await sees('#refusal', 'no longer logged in');
   },
+  async 'logging out ends a login that another tab has saved'() {
+    await press('[name=stay]', '', 'Space');
+    await fill({ user: 'owner', secret: 'secret\n' });
+    await sees('td', 'This browser');
+    // This is the state of a tab that was opened earlier.
+    await page.evaluate(() => sessionStorage.setItem(`weft-console ${location.pathname}`, `Basic ${btoa('owner:secret')}`));
+    await page.reload();
+    await press('.account', 'Log out');
+    await page.reload();
+    await sees('#login');
+  },
 });

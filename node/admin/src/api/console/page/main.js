@@ -92,7 +92,8 @@ function connect() {
 function logOut() {
   login.stay.checked = false;
   isSavedLoginRefused = false;
-  if (usesSavedLogin()) forgetLogin();
+  // Even if another tab has saved it, because a reload would log in with it.
+  forgetLogin();
   askForLogin();
 }
 
