@@ -34,6 +34,24 @@ await run({
     await plays(2);
     await sees('.title', '3 cameras');
   },
+  async 'its name can be used again after a rename'() {
+    const rename = async (from, to) => {
+      await go(`path?path=${from}`);
+      await sees('.title .soft', from);
+      await press('button', 'Rename');
+      await fill({ name: `${to}\n` });
+      await confirm('Rename');
+    };
+    await rename('till', 'counter');
+    await go('wall');
+    await press('button', 'Add camera');
+    await fill({ name: 'till', address: camera, user: 'cam', password: 'right', sub: `${camera}?small\n` });
+    await confirm('Add');
+    await press('button', 'Remove');
+    await sees('dialog p', 'till-sub-2 is removed too');
+    await confirm('Remove');
+    await rename('counter', 'till');
+  },
   async 'a new password is reviewed in words'() {
     await go('path?path=till');
     await press('button', 'Settings');

@@ -38,7 +38,9 @@ export async function subStreamChanges(form, path, camera, changed, sub) {
   if (password === REDACTED) throw invalid('Enter the password again, because the sub stream’s address has changed');
   const source = withLogin(typed.address, user, password);
   if (sub) return { source, batch: { patch: { [sub.name]: { source, sourceNodes } } } };
-  const name = `${path}-sub`;
+  // A renamed camera keeps the path of its sub stream.
+  let name = `${path}-sub`;
+  for (let number = 2; await entryOf(name); number += 1) name = `${path}-sub-${number}`;
   const entry = { source, sourceNodes, sourceOnDemand: true, record: false };
   return { source, keys: { renditions: [{ name: 'sub', path: name }] }, batch: { add: { [name]: entry } } };
 }
