@@ -82,7 +82,8 @@ function picture(camera, player, timeline) {
   player.authorization = authorizationHeader();
   for (const [name, value] of Object.entries(liveSource(camera))) player.setAttribute(name, showsLive ? value : '');
   if (timeline?.replay.isActive) return slot('player');
-  if (showsLive) return [slot('player'), !camera.ready && problemNote(camera)];
+  const note = problemNote(camera);
+  if (showsLive) return [slot('player'), !camera.ready && note];
   if (!timeline) return h('div.screen', {}, 'You lack the permission to watch this path.');
   return h('div.screen', {}, mayWatch && 'No camera has this name now. ', hasTimeline ? 'Choose a time on the timeline.' : 'There are no recordings.');
 }
