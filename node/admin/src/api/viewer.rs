@@ -10,6 +10,7 @@ use axum::{Extension, Json};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use utoipa::ToSchema;
+use weft_base::text::without_url_paths;
 use weft_config::{EffectiveConfig, PathRename};
 use weft_proto::id::PathName;
 use weft_recording::problems::ProblemSeverity;
@@ -169,10 +170,10 @@ async fn list(
     let mut items = Vec::new();
     for path in page {
         let kind = known.kind(path, &visible, &in_force.config);
-        let mut item =
-            describe(path, kind, states.get(path.as_str()).unwrap_or(&Value::Null), &rights, &in_force).await?;
+        let state = states.get(path.as_str()).unwrap_or(&Value::Null);
+        let mut item = describe(path, kind, state, &rights, &in_force).await?;
         item.former_names = renames.iter().filter(|it| it.to == item.name).map(|it| it.from.clone()).collect();
-        item.problems = problems_of(&item.name, &problems, rights.is_administrator);
+        item.problems = problems_of(&item.name, state, &problems, rights.is_administrator);
         items.push(item);
     }
     Ok(Json(ViewerView {
@@ -187,11 +188,18 @@ async fn list(
     }))
 }
 
-fn problems_of(path: &str, problems: &[ProblemEntry], shows_cause: bool) -> Vec<PathProblemView> {
+fn problems_of(path: &str, state: &Value, problems: &[ProblemEntry], shows_cause: bool) -> Vec<PathProblemView> {
     let is_about =
         |it: &&ProblemEntry| it.subject.kind == SubjectKind::Path && it.subject.names.iter().any(|name| name == path);
     let view = |problem: &ProblemEntry| {
-        let ProblemEntry { code, title, since, cause, .. } = problem.clone();
+        let ProblemEntry { code, title, mut since, mut cause, .. } = problem.clone();
+        // An entry for several paths has the time of the first, and perhaps its cause too.
+        if problem.subject.names.len() > 1
+            && matches!(code.as_str(), "sourceFailing" | "notRecorded")
+            && let (Some(error), Some(time)) = (state["sourceError"].as_str(), state["sourceErrorTime"].as_str())
+        {
+            (since, cause) = (time.to_owned(), without_url_paths(error));
+        }
         PathProblemView { code, title, since, cause: shows_cause.then_some(cause) }
     };
     problems.iter().filter(is_about).map(view).collect()

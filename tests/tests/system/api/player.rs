@@ -130,6 +130,19 @@ fn viewers_learn_kinds_and_problems() {
 }
 
 #[test]
+fn cameras_with_one_cause_have_their_own_times() {
+    let shop = Shop::start();
+    let since = |name: &str| {
+        let problems = || shop.listed(OWNER, &format!("names={name}"), "problems");
+        wait::until("the problem", 30, || problems()[0][0]["since"].as_str().map(str::to_owned))
+    };
+    let first = since("yard");
+    let entry = json!({"source": format!("rtsp://cam:wrong@{}/cam", shop.camera.rtsp_address())});
+    assert_eq!(send_as(shop.server.api_address(), OWNER, "POST", "/v3/config/paths/add/shed", &entry).status, 200);
+    assert!(since("shed") > first);
+}
+
+#[test]
 fn removed_camera_is_not_recorded_by_a_pattern() {
     let mut shop = Shop::start();
     wait::until("the camera", 30, || (shop.listed(OWNER, "names=small", "ready")[0] == true).then_some(()));
