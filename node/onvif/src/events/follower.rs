@@ -91,7 +91,7 @@ impl EventFollower {
         let config = self.services.config.load();
         let needs_events = config.paths.record(path).is_some_and(|(_, it)| !it.enabled && !it.pre_roll.is_zero());
         let falls_back =
-            state.is_down() && needs_events && self.may_fall_back && cameras.history.contains(&self.history_entry);
+            state.is_down() && needs_events && self.may_fall_back && cameras.history.inherit(&self.history_entry);
         if falls_back {
             cameras.record_clip(path, ClipCause::Fallback, CLIP_STEP);
         }

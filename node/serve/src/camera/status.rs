@@ -72,12 +72,20 @@ impl CameraEventState {
 }
 
 impl EventHistory {
-    /// Whether a path's events have worked with this camera.
-    pub fn contains(&self, entry: &WorkingEvents) -> bool {
+    /// Whether this camera's events have worked for any path. The path inherits that, because it may have been renamed.
+    pub fn inherit(&self, entry: &WorkingEvents) -> bool {
+        let has_worked = self.contains(entry) || self.paths.lock().values().any(|address| *address == entry.address);
+        if has_worked {
+            self.add(entry);
+        }
+        has_worked
+    }
+
+    fn contains(&self, entry: &WorkingEvents) -> bool {
         self.paths.lock().get(&entry.path) == Some(&entry.address)
     }
 
-    /// Notes that they have.
+    /// Notes that a path's events have worked with this camera.
     pub fn add(&self, entry: &WorkingEvents) {
         if !self.contains(entry) {
             self.paths.lock().insert(entry.path.clone(), entry.address.clone());

@@ -47,6 +47,20 @@ fn path_records_while_its_events_are_down() {
 }
 
 #[test]
+fn renamed_path_keeps_recording() {
+    let _limit = Deadline::seconds(150);
+    let camera = OnvifCamera::start(&[]);
+    let server = Server::with_paths("", &format!("  door: {{source: '{}', recordPreRoll: 2s}}\n", camera.source()));
+    let api = server.api_address();
+    wait_events(api, "door", "subscribed");
+    camera.add_habit("no-subscriptions");
+    camera.restart_services();
+    wait_events(api, "door", "failing");
+    change(api, "POST", "paths/rename/door", &json!({"name": "gate"}));
+    assert_eq!(wait_events(api, "gate", "failing")["recordingFallback"], true);
+}
+
+#[test]
 fn fallback_displaces_nothing_on_a_full_disk() {
     let _limit = Deadline::seconds(300);
     let camera = OnvifCamera::start(&[]);
