@@ -71,6 +71,7 @@ impl EventSubscriber<'_> {
         let token = PushReceiver::new_token();
         let mut pause = Duration::ZERO;
         let mut is_pushed = false;
+        let mut has_pulled = false;
         let mut refreshed = Instant::now();
         while !self.stop.is_cancelled() {
             if pause == RETRY_PAUSE_MAX && refreshed.elapsed() > REFRESH_INTERVAL {
@@ -84,7 +85,9 @@ impl EventSubscriber<'_> {
             let addresses = *self.device.client.transport.addresses.lock();
             let inbox =
                 if is_pushed { addresses.and_then(|addresses| self.receiver.open(&token, addresses)) } else { None };
-            let Err(error) = self.subscribe(inbox).await else { continue };
+            let result = self.subscribe(inbox).await;
+            has_pulled |= self.has_worked && !is_pushed;
+            let Err(error) = result else { continue };
             let device = host_and_port(self.device.source.as_str());
             debug!(device, "subscribing to the camera's events again: {}", self.device.explain(&error));
             // A subscription that has worked is replaced at once. Some cameras refuse to renew any.
@@ -92,8 +95,8 @@ impl EventSubscriber<'_> {
                 pause = Duration::ZERO;
                 continue;
             }
-            // Pushing is tried right after a pull point has failed.
-            is_pushed = !is_pushed && self.receiver.is_listening();
+            // Pushing is tried right after a pull point has failed, unless one has worked: blocked posts go unnoticed.
+            is_pushed = !is_pushed && !has_pulled && self.receiver.is_listening();
             if !is_pushed {
                 self.report_failure(&error);
                 pause = match error {

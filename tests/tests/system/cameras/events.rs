@@ -7,7 +7,7 @@ use weft_tests::onvif::OnvifCamera;
 use weft_tests::server::Server;
 use weft_tests::{http, ports, wait};
 
-use super::EventReceiver;
+use super::{EventReceiver, wait_events};
 use crate::recording::{files, playback_address};
 
 pub(super) const MOTION: &str = "tns1:RuleEngine/CellMotionDetector/Motion";
@@ -88,6 +88,19 @@ fn pushed_events_arrive() {
     camera.wait("subscribed", 1);
     camera.notify(MOTION, "IsMotion", "true");
     assert_eq!(receiver.wait(1)["kind"], "motion");
+}
+
+#[test]
+fn camera_with_pull_points_is_not_asked_to_push() {
+    let _limit = Deadline::seconds(120);
+    let camera = OnvifCamera::start(&[]);
+    let keys = format!("onvifEventAddress: 127.0.0.1:{}\n", ports::tcp());
+    let server = Server::with_paths(&keys, &format!("  door: {{source: '{}'}}\n", camera.source()));
+    wait_events(server.api_address(), "door", "subscribed");
+    camera.add_habit("push-only");
+    camera.restart_services();
+    wait_events(server.api_address(), "door", "failing");
+    assert_eq!(camera.reports("subscribed").len(), 1);
 }
 
 #[test]
