@@ -52,7 +52,8 @@ impl ConnectionLogin {
     pub(super) fn failed(&mut self, status: Option<StatusCode>, end: SourceEnd) -> SourceEnd {
         let Some(account) = &self.account else { return end };
         match (&self.progress, status) {
-            (LoginProgress::Sent { .. }, Some(StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN)) => {}
+            // A 403 is about the stream. Counting it would hold up the streams that this user may read.
+            (LoginProgress::Sent { .. }, Some(StatusCode::UNAUTHORIZED)) => {}
             // This connection no longer shows that the login works.
             (LoginProgress::Accepted { .. }, Some(StatusCode::UNAUTHORIZED)) => self.progress = LoginProgress::NotSent,
             _ => return end,
@@ -60,5 +61,29 @@ impl ConnectionLogin {
         let hold = account.refused(without_secrets(&end.to_string(), &self.url), false);
         self.progress = LoginProgress::NotSent;
         hold.into()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use weft_proto::id::PathName;
+
+    use super::*;
+
+    #[actix::test]
+    async fn forbidden_stream_is_not_a_wrong_login() {
+        let url = Url::parse("rtsp://guest:right@forbidding.invalid/1").unwrap();
+        let account = LoginAccount::of(&PathName::new("cam").unwrap(), &url, LoginUse::Stream).unwrap();
+        for (status, is_counted) in [(StatusCode::FORBIDDEN, false), (StatusCode::UNAUTHORIZED, true)] {
+            let mut login = ConnectionLogin {
+                account: Some(account.clone()),
+                url: url.to_string(),
+                progress: LoginProgress::NotSent,
+            };
+            login.before_sending().await.unwrap();
+            let end = login.failed(Some(status), SourceEnd::Closed);
+            assert_eq!(matches!(end, SourceEnd::Login(_)), is_counted);
+            assert_eq!(account.is_refused(), is_counted);
+        }
     }
 }
