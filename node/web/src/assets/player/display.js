@@ -25,6 +25,8 @@ export class Display {
   /** The time of the last click or key in the page. */
   inputAt = -Infinity;
   #leftFullScreenAt = -Infinity;
+  /** Whether the video plays according to its events. A pause is not undone before its event has been judged. */
+  #isStarted = false;
 
   /** @param {() => void} changed */
   constructor(changed) {
@@ -32,13 +34,14 @@ export class Display {
     const { video } = this;
     video.addEventListener('pause', () => { this.isPaused ||= this.#isViewersPause(); });
     video.addEventListener('play', () => { this.isPaused &&= video.paused; });
+    for (const event of ['play', 'pause', 'loadedmetadata']) video.addEventListener(event, () => { this.#isStarted = !video.paused; });
     video.addEventListener('webkitendfullscreen', () => { this.#leftFullScreenAt = performance.now(); });
   }
 
   #isViewersPause() {
     const { video } = this;
     // The event also fires when the source ends or is replaced, and when an iPhone leaves full screen.
-    if (!video.readyState || video.ended || video.error || performance.now() - this.#leftFullScreenAt < 2 * GESTURE_DURATION) return false;
+    if (!video.paused || !video.readyState || video.ended || video.error || performance.now() - this.#leftFullScreenAt < 2 * GESTURE_DURATION) return false;
     // A page sees no input from media keys, headphones or a floating window, and only some from the browser's controls.
     if (!video.muted || document.pictureInPictureElement) return true;
     return video.controls ? navigator.userActivation?.isActive ?? true : performance.now() - this.inputAt < GESTURE_DURATION;
@@ -47,6 +50,7 @@ export class Display {
   setPaused(/** @type {boolean} */ isPaused) {
     this.isPaused = isPaused;
     if (isPaused) this.video.pause();
+    else this.#isStarted = !this.video.paused;
     this.resume();
     this.changed();
   }
@@ -54,7 +58,7 @@ export class Display {
   /** Starts the video unless the viewer has paused it. */
   resume() {
     const { video } = this;
-    if (this.isPaused || !video.paused || !video.readyState || video.ended) return;
+    if (this.isPaused || this.#isStarted || !video.paused || !video.readyState || video.ended) return;
     video.play().catch(({ name }) => {
       if (name !== 'NotAllowedError') return;
       // Browsers allow muted playback, except to save power. The viewer must then start it.
