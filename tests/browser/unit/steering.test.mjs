@@ -21,6 +21,10 @@ test('WebKit keeps its rate, and a larger reserve', () => {
 
 test('a paused video stays', () => assert.deepEqual(steer({ currentTime: 6, paused: true }), [6, 1]));
 
+test('only a seek that hangs is replaced', () => {
+  assert.deepEqual([8, 6].map((currentTime) => steer({ currentTime, seeking: true })[0]), [8, 9.75]);
+});
+
 test('holes are skipped', () => {
   const ranges = [{ start: 0, end: 2 }, { start: 4, end: 6 }];
   assert.deepEqual([1, 1.9, 3, 7].map((time) => afterHole(ranges, time, 0.2)), [null, 4.001, 4.001, null]);

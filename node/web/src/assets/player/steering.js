@@ -17,6 +17,9 @@ const RATE_STEP = 0.08;
 /** Media arrives in pieces, so the reserve varies by this much without any drift. */
 const DRIFT_TOLERANCE = 0.15;
 
+/** A seek into a gap in the audio never ends, although the time counts as buffered. It is given up at this excess. */
+const SEEK_EXCESS_MAX = 2.5;
+
 /** WebKit buffers again whenever the rate changes. So it plays at the normal rate, with at least this reserve. */
 const WEBKIT_RESERVE = 1;
 
@@ -42,7 +45,7 @@ export function steerLive(video, ranges, { reserve, skipFrom, slowsDown }, keeps
   const next = afterHole(ranges, video.currentTime, video.readyState < 3 && !video.seeking ? 0.5 : 0.03);
   if (next !== null) {
     video.currentTime = Math.max(next, wanted);
-  } else if (video.paused || video.seeking) {
+  } else if (video.paused || (video.seeking && excess < SEEK_EXCESS_MAX)) {
     // The viewer or the decoder needs the position to stay.
   } else if (excess > skipFrom) {
     video.currentTime = Math.max(newest.start + 0.001, wanted);

@@ -36,7 +36,7 @@ export const wallView = {
     const { group, paths, tiles, page } = layout();
     const chosen = paths.split(',').filter(Boolean);
     const total = paths ? chosen.length : viewer.itemCount;
-    if (!total && !group) return viewer.isAdministrator ? welcome(viewer) : empty('There are no cameras that you may watch yet.');
+    if (!total && !group) return [h('h1', {}, 'Live'), viewer.isAdministrator ? welcome(viewer) : empty('There are no cameras that you may watch yet.')];
     const place = (/** @type {Camera} */ camera) => chosen.findIndex((name) => namesOf(camera).includes(name));
     const cameras = [...viewer.items].sort((a, b) => place(a) - place(b));
     const gone = chosen.slice(page * tiles, (page + 1) * tiles).filter((name) => !cameras.flatMap(namesOf).includes(name));
