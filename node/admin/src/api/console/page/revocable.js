@@ -20,7 +20,8 @@ const REFRESH = 10000;
 export function revocableList({ title, kind, none, name, columns }) {
   /** @type {Loaded<{ items: T[], itemCount: number }>} */
   const loaded = new Loaded();
-  const revoke = (/** @type {T} */ row) => confirmAction(`Revoke ${name(row)}?`, 'Revoke', h('p', {}, 'Whoever is using it is disconnected at once.'), async () => {
+  const effect = `Whoever is using it is disconnected at once.${kind === 'logins' ? ' Links that were shared from there stay valid until you revoke them too.' : ''}`;
+  const revoke = (/** @type {T} */ row) => confirmAction(`Revoke ${name(row)}?`, 'Revoke', h('p', {}, effect), async () => {
     await send('DELETE', `v3/${kind}/delete/${row.id}`);
     loaded.clear();
     window.dispatchEvent(new Event('changed'));
