@@ -14,7 +14,7 @@
 | ignores-stop | accepts Stop without effect |
 | hangs-up-on-OPERATION | closes the connection instead of answering that request |
 | denies-OPERATION | calls the login wrong for that request |
-| new-password, locked | refuses every token; says that it has locked the client out |
+| new-password, locked | refuses every login; says that it has locked the client out |
 | push-only | has no pull points, and posts its notifications |
 | recorder | has eight channels, with the profiles main1 to main8, and allows three subscriptions |
 | mute | has no back channel |

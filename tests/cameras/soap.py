@@ -69,6 +69,9 @@ class SoapHandler(BaseHTTPRequestHandler):
 
     def has_digest(self) -> bool:
         fields = dict(re.findall(r'(\w+)="?([^",]*)', self.headers.get("Authorization", "")))
+        if fields and "new-password" in self.camera.habits:
+            report(event="wrong login")
+            return False
         nonces = [str(self.camera.boots), fields.get("nc", ""), fields.get("cnonce", ""), "auth"]
         return fields.get("response") == md5(md5(USER, "camera", PASSWORD), *nonces, md5("POST", self.path))
 

@@ -85,6 +85,11 @@ impl SoapClient {
         self.memory.lock().revision
     }
 
+    /// Whether the login goes only into an HTTP header, so that the clock does not matter.
+    pub(crate) fn uses_challenge(&self) -> bool {
+        self.memory.lock().accepted == Some(CHALLENGE)
+    }
+
     /// Describes the clock and the login, for a bug report.
     pub(crate) fn facts(&self) -> [(&'static str, String); 2] {
         let memory = self.memory.lock();

@@ -1,6 +1,6 @@
 //! One camera or recorder with one login. It outlives the attempts of its paths, which may run on any worker.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -40,6 +40,8 @@ pub(crate) struct Device {
     /// Locked while the catalog is being read.
     reading: tokio::sync::Mutex<CatalogReading>,
     denials: Mutex<VecDeque<DeniedRequest>>,
+    /// The operations that have succeeded since their last refusal.
+    allowed: Mutex<BTreeSet<&'static str>>,
 }
 
 #[derive(Default)]
@@ -65,6 +67,7 @@ impl Device {
             streams: Mutex::default(),
             reading: tokio::sync::Mutex::default(),
             denials: Mutex::default(),
+            allowed: Mutex::default(),
         }
     }
 
@@ -141,8 +144,14 @@ impl Device {
         for _ in 0..2 {
             let revision = self.client.revision();
             match self.client.send(call).await {
+                // This has cost two logins, for the old nonce and the new one. A third would leave none for an early retry.
+                Err(error @ OnvifError::Login(_))
+                    if self.client.uses_challenge() && self.allowed.lock().remove(request.operation) =>
+                {
+                    return Err(error);
+                }
                 Err(OnvifError::Login(_)) => self.verify_login(&catalog, true).await?,
-                result => return result.inspect(|_| self.denials.lock().retain(|denied| denied.request != *request)),
+                result => return result.inspect(|_| self.note_allowed(request)),
             }
             if self.client.revision() == revision {
                 break;
@@ -195,6 +204,11 @@ impl Device {
         self.client.set_clock_offset(entry::probe(transport, catalog.entry.clone(), None).await?.reply.clock_offset());
         let call = SoapCall { url, request: &version.get_profiles(), timeout: transport.timeout };
         self.client.log_in(call, is_follow_up).await.map(drop)
+    }
+
+    fn note_allowed(&self, request: &SoapRequest) {
+        self.denials.lock().retain(|denied| denied.request != *request);
+        self.allowed.lock().insert(request.operation);
     }
 
     fn is_denied(&self, request: &SoapRequest) -> bool {

@@ -33,8 +33,17 @@ fn budget_covers_all_channels_and_survives_a_kill() {
 
 #[test]
 fn changed_password_pauses_the_events() {
+    assert_events_return_after_a_refusal(&[]);
+}
+
+#[test]
+fn refused_digest_is_retried_soon() {
+    assert_events_return_after_a_refusal(&["digest"]);
+}
+
+fn assert_events_return_after_a_refusal(habits: &[&str]) {
     let _limit = Deadline::seconds(120);
-    let camera = OnvifCamera::start(&[]);
+    let camera = OnvifCamera::start(habits);
     let server = Server::with_paths("", &format!("  door: {{source: '{}'}}\n", camera.source()));
     wait_events(server.api_address(), "door", "subscribed");
     camera.add_habit("new-password");
