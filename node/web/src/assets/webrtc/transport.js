@@ -2,6 +2,7 @@
 // WebRTC for `<weft-player>`. The player decides what follows a failure, so the reader tries each node only once.
 
 /** @import { LiveHost } from '../player/live.js' */
+import { codecName, isVideoName } from '../common/codecs.js';
 import { Trouble } from '../common/trouble.js';
 import { sum } from './connection.js';
 import { keepLipSync } from './lip-sync.js';
@@ -31,7 +32,11 @@ export const playWebRtc = ({ video, signal, url, headers, nodes, memory, leaveOu
     staysOnNode: !nodes,
     headers,
     element: video,
-    onLeftOut: leaveOut,
+    onLeftOut(codecs) {
+      // The list also has the further layers of a video that is played.
+      const getsVideo = reader.connection?.getTransceivers().some(({ receiver, currentDirection }) => receiver.track.kind === 'video' && currentDirection === 'recvonly');
+      leaveOut(codecs.filter((codec) => !getsVideo || !isVideoName(codecName(codec))));
+    },
     onRoundFailed: fail,
     onTracks(next) { stream = next; },
     onTrack: ({ track }) => (track.muted ? track.addEventListener('unmute', trackAdded) : trackAdded()),
