@@ -2,6 +2,7 @@
 //
 //     node site.mjs CONSOLE_URL FOLDER_FOR_SCREENSHOTS
 
+import assert from 'node:assert/strict';
 import { openConsole } from './steps.mjs';
 
 const [url, folder] = process.argv.slice(2);
@@ -47,6 +48,13 @@ await run({
   async move() {
     await (await inPlayer('button', 'PTZ')).press('Enter');
     await shots('controls');
+    // A new size may restart the video, as another transport does.
+    await page.$eval('weft-player', (player) => new Promise((resolve) => {
+      player.transports = 'webrtc websocket';
+      setTimeout(resolve);
+    }));
+    await plays(1);
+    assert(await (await inPlayer('[aria-label="Pan left"]')).isVisible(), 'the buttons stay open');
     await (await inPlayer('[aria-label="Pan left"]')).press('Space', { delay: 2500 });
     await (await inPlayer('select', '<i>Gate')).select('1');
   },

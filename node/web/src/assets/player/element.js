@@ -54,6 +54,9 @@ export class WeftPlayer extends HTMLElement {
   #timer = 0;
   /** @type {CameraButtons | null} */
   #buttons = null;
+  /** The camera and the login that the buttons are for, as text. */
+  #camera = '';
+  #cameraUse = new AbortController();
 
   /** The parts are made on first use, because a page may create elements only to compare them. */
   get #overlay() { return this.#parts ??= new Overlay(this, new Display(() => this.#draw())); }
@@ -92,6 +95,7 @@ export class WeftPlayer extends HTMLElement {
   /** Connects again, even after a refusal. */
   reload() {
     this.#current = 'outdated';
+    this.#updateButtons(null);
     this.#update();
   }
 
@@ -169,7 +173,7 @@ export class WeftPlayer extends HTMLElement {
     this.#playback.abort();
     this.#playback = new AbortController();
     const { signal } = this.#playback;
-    this.#buttons = request && !this.hasAttribute('data-page') ? new CameraButtons(request, this.video, signal) : null;
+    this.#updateButtons(this.hasAttribute('data-page') ? null : request);
 
     const subject = this.#recording ? 'recording' : this.getAttribute('src') ?? '';
     if (this.#subject && subject !== this.#subject) {
@@ -182,6 +186,16 @@ export class WeftPlayer extends HTMLElement {
     if (!attempt) return display.show('stopped', null);
     display.show('connecting', request && display.movedAt === null ? Trouble.of('connecting') : null);
     keepTrying(signal, attempt, (trouble) => display.showTrouble(trouble));
+  }
+
+  /** The buttons outlast a change of the rendition, so that turning a phone neither closes them nor ends a talk. */
+  #updateButtons(/** @type {PlayerRequest | null} */ request) {
+    const camera = request ? JSON.stringify([request.source, request.headers]) : '';
+    if (camera === this.#camera) return;
+    this.#camera = camera;
+    this.#cameraUse.abort();
+    this.#cameraUse = new AbortController();
+    this.#buttons = request && new CameraButtons(request, this.video, this.#cameraUse.signal);
   }
 
   /** A hidden player stops, unless it is heard, is shown elsewhere, or is a page of its own. */
