@@ -42,7 +42,8 @@ fn errors_name_their_cause() {
     let _limit = Deadline::seconds(90);
     let habits: [&[&str]; 4] = [&["wrong-clock"], &["digest"], &["wrong-clock", "secret-time"], &["off"]];
     let [token, digest, clock, off] = habits.map(OnvifCamera::start);
-    let wrong = |camera: &OnvifCamera| camera.source().replace("w0rd", "wr0ng");
+    // The cameras have one host, so equal typos would share a budget.
+    let wrong = |camera: &OnvifCamera| camera.source().replace("w0rd", &format!("wr0ng{}", camera.address.port()));
     let cases = [
         (wrong(&token), "wrong user or password"),
         (wrong(&digest), "wrong user or password"),

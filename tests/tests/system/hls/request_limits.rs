@@ -45,7 +45,7 @@ fn api_lists_and_kicks_sessions() {
     let hls = server.hls_address();
     let bare = get(hls, "/cam?muted=0");
     assert_eq!((bare.status, bare.header("location")), (302, Some("./cam/?muted=0")));
-    assert!(get(hls, "/cam/").text().contains("<video"));
+    assert!(get(hls, "/cam/").text().contains("<weft-player"));
     let checked = get(hls, "/cam/index.m3u8?token=secret");
     assert_eq!(checked.header("location"), Some("index.m3u8?token=secret&cookieCheck=1"));
     let playlist = join(hls);

@@ -49,7 +49,7 @@ fn keyframe_is_decoded_once_and_revalidated() {
     // A path may have the name of a snapshot.
     let _publisher = publish(&one_group, &server.rtsp("cam/snapshot.jpg"));
     server.wait_ready("cam/snapshot.jpg");
-    assert!(get(hls, "/cam/snapshot.jpg/").text().contains("<video"));
+    assert!(get(hls, "/cam/snapshot.jpg/").text().contains("<weft-player"));
     let target = "/cam/snapshot.jpg/snapshot.jpg";
     std::thread::scope(|scope| {
         for width in (16..96).step_by(8) {
