@@ -483,7 +483,7 @@ pathDefaults:
   ###############################################
   # Source
 
-  # Where the stream comes from: `publisher`, `redirect`, or a URL that a node pulls (`rtsp`, `rtmp`, HLS over `http`) or listens on (`udp+mpegts`, `udp+rtp`).
+  # Where the stream comes from: `publisher`, `redirect`, or a URL that a node pulls (`rtsp`, `onvif`, `rtmp`, `srt`, `whep`, HLS or M-JPEG over `http`) or listens on (`udp+mpegts`, `udp+rtp`, `srt`).
   source: publisher
   # SHA-256 of the source's certificate; without it the certificate must be trusted.
   sourceFingerprint: ''

@@ -1,4 +1,4 @@
-# Health checks for a canary. `upgrade` runs these queries itself, or passes them to Argo Rollouts. See docs/canary.md.
+# Health checks for a canary. `upgrade` runs these queries itself, or passes them to Argo Rollouts. See docs/cluster/canary.md.
 # Each query returns 1 for a healthy canary. Any other result fails, including an empty one.
 apiVersion: argoproj.io/v1alpha1
 kind: AnalysisTemplate

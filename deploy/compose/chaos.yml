@@ -1,4 +1,4 @@
-# Lets `weft-chaos` run experiments on the three nodes; see docs/chaos.md. Use a separate Compose project, because a cluster
+# Lets `weft-chaos` run experiments on the three nodes; see docs/operate/chaos.md. Use a separate Compose project, because a cluster
 # reads its users from the file only when it forms.
 
 x-node: &node

@@ -1,4 +1,4 @@
-# Gives the nodes the host's Intel or AMD GPU. It needs the image with ffmpeg; see docs/transcoding.md.
+# Gives the nodes the host's Intel or AMD GPU. It needs the image with ffmpeg; see docs/watch/transcoding.md.
 
 x-gpu: &gpu
   devices: ["/dev/dri:/dev/dri"]

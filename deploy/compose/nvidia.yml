@@ -1,4 +1,4 @@
-# Gives the nodes the host's NVIDIA GPUs. It needs the image with ffmpeg; see docs/transcoding.md.
+# Gives the nodes the host's NVIDIA GPUs. It needs the image with ffmpeg; see docs/watch/transcoding.md.
 
 x-gpu: &gpu
   deploy:

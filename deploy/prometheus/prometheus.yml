@@ -1,4 +1,4 @@
-# Scrapes each node of one Weft cluster; give another cluster a job of its own, named weft-SOMETHING. See docs/metrics.md.
+# Scrapes each node of one Weft cluster; give another cluster a job of its own, named weft-SOMETHING. See docs/reference/metrics.md.
 global:
   scrape_interval: 15s
   evaluation_interval: 15s

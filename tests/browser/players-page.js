@@ -23,7 +23,7 @@
     'hls-js': (open, url) => openHls(open, url, true),
     'hls-js-whole': (open, url) => openHls(open, url, false),
     shaka: openShaka,
-    // These two have the settings of docs/renditions.md. A headless browser also drops frames, for which Shaka Player would
+    // These two have the settings of docs/watch/renditions.md. A headless browser also drops frames, for which Shaka Player would
     // avoid a variant.
     'hls-js-quick': (open, url) => openHls(open, url, false, { abrEwmaFastLive: 0.3, abrEwmaSlowLive: 0.6 }),
     'shaka-quick': (open, url) => openShaka(open, url, {

@@ -43,7 +43,7 @@ def get(resource: str) -> Any:
 
 
 def documented(pattern: str) -> str:
-    found = re.search(pattern, (DEPLOY.parent / "docs/kubernetes.md").read_text(), re.DOTALL)
+    found = re.search(pattern, (DEPLOY.parent / "docs/cluster/kubernetes.md").read_text(), re.DOTALL)
     assert found, pattern
     return found[0]
 

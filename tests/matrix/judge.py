@@ -110,7 +110,7 @@ def _continuity(cell, feed, sessions):
     if feed.video_gap != NEVER or cell.output == "snapshot":
         return
     for session in sessions:
-        # A reader may skip the end of the cached group to catch up (docs/srt.md).
+        # A reader may skip the end of the cached group to catch up (docs/publish/srt.md).
         next_keyframe = (session.joined // feed.encoding.keyframe_seconds + 1) * feed.encoding.keyframe_seconds
         times = [picture.source for picture in session.pictures if picture.source >= next_keyframe]
         if times and (gap := _longest_gap(times, min(times), max(times))) > STALL_SECONDS:

@@ -60,5 +60,5 @@ def unpack(system: str, into: Path) -> Path:
 
 def documented(heading: str, language: str) -> str:
     """The first code block in this language below a heading of the installation guide."""
-    section = (ROOT / "docs/install.md").read_text().split(f"# {heading}\n", 1)[1]
+    section = (ROOT / "docs/start/install.md").read_text().split(f"# {heading}\n", 1)[1]
     return str(re.findall(rf"```{language}\n(.*?)```", section, re.DOTALL)[0])

@@ -1,4 +1,4 @@
-"""The files of a release, and their verification exactly as docs/install.md describes it."""
+"""The files of a release, and their verification exactly as docs/start/install.md describes it."""
 
 import json
 import os

@@ -1,4 +1,4 @@
-# See docs/kubernetes.md.
+# See docs/cluster/kubernetes.md.
 
 image:
   # Required. There is no public image: build deploy/Dockerfile and push it to your registry.
@@ -128,7 +128,7 @@ persistence:
   storageClass: ""
 
 # A second volume for each pod, mounted at the default `recordPath`. Adding it to an existing release takes the steps in
-# docs/kubernetes.md, because Kubernetes does not allow a StatefulSet's volumes to change.
+# docs/cluster/kubernetes.md, because Kubernetes does not allow a StatefulSet's volumes to change.
 recordings:
   enabled: false
   size: 100Gi

@@ -182,7 +182,7 @@ fn sources(layers: &mut Layers, config: &Config) {
             None if kind == "rpiCamera" => {
                 let message = format!(
                     "path `{name}`: Weft has no built-in camera driver, so the path stays empty; run `rpicam-vid` with \
-                     `runOnInit` instead, as in docs/sources.md, section \"Raspberry Pi cameras\""
+                     `runOnInit` instead, as in docs/publish/sources.md, section \"Raspberry Pi cameras\""
                 );
                 layers.warnings.push(Problem::new(&setting, message));
             }

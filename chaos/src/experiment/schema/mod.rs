@@ -1,5 +1,5 @@
-//! The experiment file format: Chaos Mesh's field names inside Chaos Toolkit's envelope. `docs/chaos-reference.md`
-//! describes each field.
+//! The experiment file format: Chaos Mesh's field names inside Chaos Toolkit's envelope.
+//! `docs/reference/chaos-reference.md` describes each field.
 
 mod chaos_mesh;
 mod file;

@@ -46,7 +46,7 @@ This is not a Job, whose message would be hidden in a log, and whose failure wou
 
   {{- /* If no node runs, as after an installation with a wrong image, there is neither a quorum nor a stream to lose. */}}
   {{- if and $unready $anyRuns }}
-    {{- fail (printf "not ready: %s. This upgrade stops other pods, which can cost the quorum. Nothing was changed. Wait until all pods are ready, or add --set checkReady=false if the upgrade is the repair: see \"Upgrades\" in docs/kubernetes.md" (join ", " $unready)) }}
+    {{- fail (printf "not ready: %s. This upgrade stops other pods, which can cost the quorum. Nothing was changed. Wait until all pods are ready, or add --set checkReady=false if the upgrade is the repair: see \"Upgrades\" in docs/cluster/kubernetes.md" (join ", " $unready)) }}
   {{- end }}
 {{- end }}
 {{- end }}
@@ -55,7 +55,7 @@ This is not a Job, whose message would be hidden in a log, and whose failure wou
 {{- define "weft.requireRecordingsClaim" -}}
 {{- with lookup "apps/v1" "StatefulSet" .Release.Namespace (include "weft.name" .) }}
 {{- if eq (len .spec.volumeClaimTemplates) 1 }}
-{{- fail "Kubernetes cannot add a volume to an existing StatefulSet: follow \"Add the volume to an existing release\" in docs/kubernetes.md" }}
+{{- fail "Kubernetes cannot add a volume to an existing StatefulSet: follow \"Add the volume to an existing release\" in docs/cluster/kubernetes.md" }}
 {{- end }}
 {{- end }}
 {{- end }}
@@ -77,7 +77,7 @@ the new port, or removes both.
   {{- $shares := eq (toString $.Values.config.webrtcLocalTCPAddress) ":8189" }}
   {{- if and (not $serverSide) (ne $shared $shares) }}
     {{- $advice := ternary "Use :8190 instead" "Keep it" $shares }}
-    {{- fail (printf "changing config.webrtcLocalTCPAddress to or from :8189 would lose a port, because UDP has the same number. %s, or see \"WebRTC media\" in docs/kubernetes.md" $advice) }}
+    {{- fail (printf "changing config.webrtcLocalTCPAddress to or from :8189 would lose a port, because UDP has the same number. %s, or see \"WebRTC media\" in docs/cluster/kubernetes.md" $advice) }}
   {{- end }}
 {{- end }}
 {{- end }}

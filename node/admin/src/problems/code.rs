@@ -1,4 +1,5 @@
-//! The table of codes. A released code keeps its name and its meaning, and `docs/troubleshooting.md` has a row for each.
+//! The table of codes. A released code keeps its name and its meaning, and `docs/operate/troubleshooting.md` has a row
+//! for each.
 
 use std::time::Duration;
 
@@ -153,7 +154,7 @@ mod tests {
 
     #[test]
     fn troubleshooting_page_has_exactly_these_codes() {
-        let page = read("docs/troubleshooting.md");
+        let page = read("docs/operate/troubleshooting.md");
         let rows = page.lines().filter_map(|line| line.strip_prefix("| **"));
         let documented: Vec<String> = rows.map(|row| row.split(" | ").take(2).collect::<Vec<_>>().join(" ")).collect();
         let codes = ProblemCode::ALL.iter().map(|code| format!("{}** {}", code.name(), code.severity().name()));

@@ -8,7 +8,7 @@ pub(super) static SOURCE: &[Key] = &[
         "source",
         Text,
         "publisher",
-        "Where the stream comes from: `publisher`, `redirect`, or a URL that a node pulls (`rtsp`, `rtmp`, HLS over `http`) or listens on (`udp+mpegts`, `udp+rtp`).",
+        "Where the stream comes from: `publisher`, `redirect`, or a URL that a node pulls (`rtsp`, `onvif`, `rtmp`, `srt`, `whep`, HLS or M-JPEG over `http`) or listens on (`udp+mpegts`, `udp+rtp`, `srt`).",
     )
     .shared()
     .served(),

@@ -19,7 +19,7 @@ const USERS: &str = "authInternalUsers:
   - {user: any, ips: [127.0.0.1], permissions: [{action: api}]}
 ";
 
-/// As in docs/console.md.
+/// As in docs/operate/console.md.
 const WEBSOCKETS: &str =
     "proxy_http_version 1.1; proxy_set_header Upgrade $http_upgrade; proxy_set_header Connection $http_connection;";
 

@@ -135,7 +135,7 @@ fn fail2ban_finds_wrong_passwords() {
     server.wait_log(&["publisher joined", "user=publish"]);
     server.wait_log(&["publisher left", "user=publish"]);
 
-    let manual = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/audit.md")).unwrap();
+    let manual = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/secure/audit.md")).unwrap();
     let filter = manual.split("```").find_map(|block| block.strip_prefix("ini")).unwrap();
     let [log_file, filter_file] = ["weft.log", "weft.conf"].map(|name| server.folder().join(name));
     std::fs::write(&log_file, server.process.log()).unwrap();

@@ -1,4 +1,4 @@
-//! The Compose target, set up as `docs/chaos.md` says. `tests/docker` runs it: it needs a container engine.
+//! The Compose target, set up as `docs/operate/chaos.md` says. `tests/docker` runs it: it needs a container engine.
 
 use weft_tests::chaos::ChaosTool;
 use weft_tests::compose::Project;

@@ -1,4 +1,4 @@
-//! Follows `docs/install.md` and then `docs/cluster.md` on three machines.
+//! Follows `docs/start/install.md` and then `docs/cluster/cluster.md` on three machines.
 
 use std::fs;
 use std::path::Path;
@@ -33,7 +33,7 @@ fn get(machine: &Machine, route: &str) -> Option<Value> {
 /// The page's configuration, for the machine with this number.
 fn configuration(network: &Network, number: usize) -> String {
     let name = NAMES[number];
-    let page = Page::read("docs/cluster.md");
+    let page = Page::read("docs/cluster/cluster.md");
     let mut text = page.examples("yaml")[0].code.replace(": a", &format!(": {name}"));
     for (number, name) in NAMES.iter().enumerate() {
         text = text.replace(&format!("{name}.example"), &network.machine(number).address().to_string());

@@ -67,7 +67,7 @@ fn troubleshooting_messages_exist_in_source() {
     let lines: Vec<String> = files.flat_map(|file| file.code).map(|(_, line)| line.trim().to_owned()).collect();
     // A string literal continues after a backslash at the end of a line.
     let source = lines.join("\n").replace("\\\n", "");
-    let page = Page::read("docs/troubleshooting.md");
+    let page = Page::read("docs/operate/troubleshooting.md");
     let messages: Vec<&str> = page.text.lines().filter_map(|row| row.strip_prefix("| `")?.split('`').next()).collect();
     assert!(messages.len() >= 20, "failed to parse the page");
     for message in messages {

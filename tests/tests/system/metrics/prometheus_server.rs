@@ -55,9 +55,9 @@ fn assert_well_formed(page: &str, folder: &Path) {
 
 /// Asserts that the rules and the manual mention only existing series, and that all Weft series are documented.
 fn assert_documented(page: &str) {
-    let manual = read("docs/metrics.md");
+    let manual = read("docs/reference/metrics.md");
     for name in page.lines().filter_map(|line| line.strip_prefix("# TYPE ")?.split(' ').next()) {
-        assert!(!is_own(name) || manual.contains(name), "docs/metrics.md lacks {name}");
+        assert!(!is_own(name) || manual.contains(name), "docs/reference/metrics.md lacks {name}");
     }
     let texts = manual + &read("deploy/prometheus/alerts.yml");
     for name in texts.split(|c: char| !c.is_alphanumeric() && c != '_').filter(|word| is_own(word)) {

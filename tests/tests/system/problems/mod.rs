@@ -24,7 +24,7 @@ fn read_all(folder: &Path) -> String {
 /// A unit test keeps the page equal to the table of codes.
 #[test]
 fn every_code_is_seen_to_start_and_end() {
-    let page = fs::read_to_string(rust_files::root().join("docs/troubleshooting.md")).unwrap();
+    let page = fs::read_to_string(rust_files::root().join("docs/operate/troubleshooting.md")).unwrap();
     let codes: Vec<&str> = page.lines().filter_map(|row| row.strip_prefix("| **")?.split('*').next()).collect();
     assert!(codes.len() > 30, "failed to parse the page");
     let tests = read_all(&rust_files::root().join("tests/tests/system"));

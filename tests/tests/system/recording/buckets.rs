@@ -26,7 +26,7 @@ fn prepare(service: &S3Service, path: &str, days: std::ops::Range<u64>) {
 
 #[test]
 fn recipe_for_minio_works() {
-    let manual = fs::read_to_string(rust_files::root().join("docs/storage.md")).unwrap();
+    let manual = fs::read_to_string(rust_files::root().join("docs/record/storage.md")).unwrap();
     let recipe = manual.split_once("### MinIO").unwrap().1;
     let block = |language| recipe.split_once(&format!("```{language}\n")).unwrap().1.split_once("```").unwrap().0;
     let service = S3Service::start();

@@ -1,5 +1,5 @@
 // @ts-check
-// `<weft-player>`: plays a path in any page. docs/player.md lists its attributes, properties and events.
+// `<weft-player>`: plays a path in any page. docs/watch/player.md lists its attributes, properties and events.
 //
 //     <script src="http://HOST:8888/weft-player.js"></script>
 //     <weft-player src="http://HOST:8888/cam" controls></weft-player>
