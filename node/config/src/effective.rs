@@ -274,6 +274,8 @@ pub struct ImportedConfig {
     pub own: Vec<String>,
     /// Warnings for the user.
     pub warnings: Vec<Problem>,
+    /// Whether `all_others` is among the paths only because the file lists none.
+    pub(crate) has_implicit_path: bool,
 }
 
 /// Loads a file's text for import, without environment variables or flags.
@@ -285,5 +287,6 @@ pub fn import(name: &str, text: &str) -> Result<ImportedConfig, ConfigErrors> {
     }
     let shared = SharedConfig::of(&loaded.layers);
     let own = loaded.layers.global.keys().filter(|name| edit::is_own(name)).map(|name| (*name).to_owned());
-    Ok(ImportedConfig { shared, own: own.collect(), warnings: loaded.warnings })
+    let has_implicit_path = loaded.layers.has_implicit_path();
+    Ok(ImportedConfig { shared, own: own.collect(), warnings: loaded.warnings, has_implicit_path })
 }

@@ -39,6 +39,7 @@ mod forward_url;
 mod hook_names;
 pub mod hooks;
 mod http_server;
+mod import_merge;
 mod items;
 mod json;
 mod key_set;

@@ -302,6 +302,9 @@ pub(super) enum ConfigCommand {
     Import {
         /// The file
         file: PathBuf,
+        /// Keep the paths, named users and settings that the file does not mention
+        #[arg(long)]
+        merge: bool,
         #[command(flatten)]
         change: ChangeArgs,
         #[command(flatten)]

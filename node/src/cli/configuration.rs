@@ -15,7 +15,7 @@ use super::table::{some, table, text, time};
 use super::{complain, say};
 
 /// Imports a file's shared keys into the cluster.
-pub(super) fn import(client: &ApiClient, file: &Path, args: ChangeArgs) -> Exit {
+pub(super) fn import(client: &ApiClient, file: &Path, merge: bool, args: ChangeArgs) -> Exit {
     let contents = match encoding::read(file) {
         Ok(saved) => saved.text,
         Err(error) => {
@@ -23,7 +23,11 @@ pub(super) fn import(client: &ApiClient, file: &Path, args: ChangeArgs) -> Exit 
             return Exit::Configuration;
         }
     };
-    let request = json!({"name": file.display().to_string(), "text": contents});
+    let mut request = json!({"name": file.display().to_string(), "text": contents});
+    // Earlier releases refuse the field.
+    if merge {
+        request["merge"] = true.into();
+    }
     change(client, "/cluster/config/import", request, args)
 }
 

@@ -72,8 +72,8 @@ where
     };
     match cli.command {
         Some(CliCommand::Config(ConfigCommand::Check { file })) => config::check(file, source),
-        Some(CliCommand::Config(ConfigCommand::Import { file, change, ask })) => {
-            configuration::import(&api(ask), &file, change)
+        Some(CliCommand::Config(ConfigCommand::Import { file, merge, change, ask })) => {
+            configuration::import(&api(ask), &file, merge, change)
         }
         Some(CliCommand::Config(ConfigCommand::Diff { from, to, ask })) => configuration::diff(&api(ask), from, to),
         Some(CliCommand::Config(ConfigCommand::History(ask))) => configuration::history(&api(ask)),

@@ -186,6 +186,9 @@ struct ImportRequest {
     name: String,
     /// Its contents.
     text: String,
+    /// Keep the paths, named users and settings that the file does not mention.
+    #[serde(default)]
+    merge: bool,
     /// Only report what would change.
     #[serde(default)]
     dry_run: bool,
@@ -209,18 +212,21 @@ struct ChangeResponse {
 }
 
 async fn import_file(State(source): ConfigState, caller: Caller, head: ChangeHead, body: Bytes) -> ConfigResult {
-    let ImportRequest { name, text, dry_run } = request(&body, "{\"name\": …, \"text\": …}")?;
+    let ImportRequest { name, text, merge, dry_run } = request(&body, "{\"name\": …, \"text\": …}")?;
     let read = tokio::task::spawn_blocking(move || (import(&name, &text), name)).await;
     let (imported, name) = read.map_err(|error| ConfigError::Internal(error.to_string()))?;
     let imported = imported.map_err(|errors| EditError::Invalid(errors.to_string()))?;
     let warnings = imported.warnings.iter().map(ToString::to_string).collect();
-    apply_change(
-        source,
-        Edit::Import(name, imported.shared),
-        write_request(&head, &caller)?,
-        (dry_run || head.is_dry_run, imported.own, warnings),
-    )
-    .await
+    let mut write = write_request(&head, &caller)?;
+    let shared = if merge {
+        let in_force = source.in_force();
+        // The result must not undo a change that this node has not applied yet.
+        write.expected = Some(write.expected.unwrap_or(u64::MAX).min(in_force.revision));
+        imported.merged_into(&in_force.shared)
+    } else {
+        imported.shared
+    };
+    apply_change(source, Edit::Import(name, shared), write, (dry_run || head.is_dry_run, imported.own, warnings)).await
 }
 
 /// A revision to roll back to.

@@ -87,7 +87,7 @@ impl SettingsCheck {
             cause += "; the cluster admits anonymous clients, and this node refuses them";
         }
         let remedy = "make the file and the console agree, or see what `weft config import FILE --dry-run` would do; an \
-                      import also removes what the file lacks";
+                      import also removes what the file lacks, unless it has `--merge`";
         Some(ProblemFinding::new(ProblemCode::UsersNotApplied, SubjectKind::File, file_name(config), cause, remedy))
     }
 }
@@ -140,7 +140,8 @@ fn unapplied_settings(config: &EffectiveConfig, is_edge: bool) -> Option<Problem
     let remedy = if is_edge {
         "add these paths through a core node"
     } else {
-        "`weft config diff` shows the differences; `weft config import FILE` applies the file, and removes what it lacks"
+        "`weft config diff` shows the differences; `weft config import FILE` applies the file, and removes what it \
+         lacks unless you add `--merge`"
     };
     Some(ProblemFinding::new(ProblemCode::FileDiffers, SubjectKind::File, file_name(config), cause, remedy))
 }

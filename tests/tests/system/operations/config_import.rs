@@ -57,3 +57,17 @@ fn paths_added_by_api_cause_no_warning() {
     cluster.wait("the node's report", |cluster| cluster.nodes[1].log().contains("importing that file removes 1 path"));
     assert!(!cluster.nodes[1].log().contains("differs from the configuration"));
 }
+
+#[test]
+fn merge_keeps_paths_added_by_api() {
+    let _limit = Deadline::seconds(90);
+    let server = Server::start();
+    assert_eq!(send_json(&server, "POST", "/v3/config/paths/add/door", "{}").status, 200);
+    let file = server.folder().join("more.yml");
+    std::fs::write(&file, "paths: {yard: {}}").unwrap();
+    let api = format!("--api=http://{}", server.api_address());
+    tools::run(Command::new(tools::weft()).args(["config", "import", "--merge", &api]).arg(&file));
+    for path in ["door", "yard"] {
+        assert_eq!(server.api(&format!("/v3/config/paths/get/{path}")).status, 200, "{path}");
+    }
+}
