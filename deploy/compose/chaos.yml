@@ -7,4 +7,14 @@ x-node: &node
   # weft-chaos monitors the nodes itself.
   healthcheck: {interval: 1m}
 
-services: {a: *node, b: *node, c: *node}
+# The tool connects to the containers' own addresses. Without published ports, this project can run beside another.
+services:
+  a:
+    <<: *node
+    ports: !reset []
+  b:
+    <<: *node
+    ports: !reset []
+  c:
+    <<: *node
+    ports: !reset []

@@ -1,4 +1,4 @@
-# Keeps each node's recordings in a host folder on another disk; see README.md.
+# Keeps each node's recordings in a host folder on another disk; see docs/cluster/compose.md.
 # These are not named volumes, because Docker would store those on the same disk as the nodes' state.
 
 services:
@@ -14,3 +14,16 @@ services:
   d:
     volumes:
       - {type: bind, source: "${RECORDINGS}/d", target: /var/lib/weft/recordings}
+
+  # Prepares the folders of stopped nodes: `run --rm move-recordings a b c`.
+  move-recordings:
+    image: busybox:1.37
+    profiles: [tools]
+    entrypoint: [sh, /move-recordings.sh]
+    volumes:
+      - ./move-recordings.sh:/move-recordings.sh:ro
+      - {type: bind, source: "${RECORDINGS}", target: /disk}
+      - state-a:/state/a
+      - state-b:/state/b
+      - state-c:/state/c
+      - state-d:/state/d

@@ -99,8 +99,9 @@ def test_compose_adds_a_folder_to_each_node() -> None:
     for compose in compose_programs():
         assert "name a folder" in attempt(compose, *files, "config").stderr
         merged = yaml.safe_load(run("env", "RECORDINGS=/disk", compose, *files, "--profile=more", "config"))
-        assert set(merged["services"]) == set("abcd")
-        for name, service in merged["services"].items():
+        assert set(merged["services"]) - {"pool", "secret", "move-recordings"} == set("abcd")
+        for name in "abcd":
+            service = merged["services"][name]
             assert f"state-{name}" in str(service["volumes"])
             mounts = {(one["source"], one["target"]) for one in service["volumes"] if isinstance(one, dict)}
             assert (f"/disk/{name}", f"{WORKING_FOLDER}/recordings") in mounts

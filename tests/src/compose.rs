@@ -36,7 +36,7 @@ pub struct Container<'a> {
 const SECONDS: u64 = 30;
 
 impl Project {
-    /// Performs the setup steps from `deploy/compose/README.md`.
+    /// Copies the files of the nodes, without the balancer, and gives them a secret.
     pub fn prepare() -> Self {
         let set =
             |name: &str| std::env::var(name).unwrap_or_else(|_| panic!("{name} is not set: tests/docker sets it"));

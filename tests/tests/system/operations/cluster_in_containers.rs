@@ -1,4 +1,4 @@
-//! Follows the README of `deploy/compose`: start the cluster, kill a node mid-stream, add a fourth node, shut down.
+//! Runs the nodes of `deploy/compose`: start the cluster, kill a node mid-stream, add a fourth node, shut down.
 //!
 //! This test needs a container engine, so `tests/docker` runs it.
 
