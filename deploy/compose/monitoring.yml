@@ -1,13 +1,11 @@
-# Adds Prometheus, Grafana, an OpenTelemetry collector and Jaeger to the cluster:
-#
-#     docker-compose -f docker-compose.yml -f monitoring.yml up -d
+# Adds Prometheus, Grafana, an OpenTelemetry collector and Jaeger to the cluster. See docs/cluster/compose.md.
 #
 # Their ports stay on loopback regardless of WEFT_BIND, because they have no authentication.
 
 x-monitored: &monitored
-  volumes: ["./monitoring/weft.yml:/etc/weft/weft.yml:ro"]
-
-x-collector: &collector OTEL_EXPORTER_OTLP_ENDPOINT=http://collector:4318
+  WEFT_METRICS: "yes"
+  WEFT_METRICSPERSESSION: "no"
+  OTEL_EXPORTER_OTLP_ENDPOINT: http://collector:4318
 
 x-tool: &tool
   restart: unless-stopped
@@ -19,19 +17,29 @@ x-tool: &tool
 
 services:
   # Jaeger tells nodes apart by their service name.
-  a: {<<: *monitored, environment: [*collector, OTEL_SERVICE_NAME=weft-a]}
-  b: {<<: *monitored, environment: [*collector, OTEL_SERVICE_NAME=weft-b]}
-  c: {<<: *monitored, environment: [*collector, OTEL_SERVICE_NAME=weft-c]}
-  d: {<<: *monitored, environment: [*collector, OTEL_SERVICE_NAME=weft-d]}
+  a: {environment: {<<: *monitored, OTEL_SERVICE_NAME: weft-a}}
+  b: {environment: {<<: *monitored, OTEL_SERVICE_NAME: weft-b}}
+  c: {environment: {<<: *monitored, OTEL_SERVICE_NAME: weft-c}}
+  d: {environment: {<<: *monitored, OTEL_SERVICE_NAME: weft-d}}
+  pool: {environment: {<<: *monitored, OTEL_SERVICE_NAME: weft-pool}}
+
+  prometheus-user:
+    extends: {file: add-user.yml, service: add-user}
+    command: [compose-prometheus, '{"action": "metrics"}']
+    depends_on: [a, b, c]
+    volumes: ["prometheus-login:/login"]
 
   prometheus:
     <<: *tool
     image: prom/prometheus:v3.5.0
     ports: ["127.0.0.1:9090:9090"]
+    depends_on:
+      prometheus-user: {condition: service_completed_successfully}
     volumes:
       - ./monitoring/prometheus.yml:/etc/prometheus/prometheus.yml:ro
       - ../prometheus/alerts.yml:/etc/prometheus/alerts.yml:ro
       - prometheus:/prometheus
+      - prometheus-login:/run/login:ro
 
   grafana:
     <<: *tool
@@ -66,3 +74,4 @@ services:
 
 volumes:
   prometheus:
+  prometheus-login:

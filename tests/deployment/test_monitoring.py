@@ -57,6 +57,12 @@ def add_path(node: Node, name: str, keys: dict[str, Any]) -> None:
     run(*node.inside("curl", "--fail", f"http://127.0.0.1:9997/v3/config/paths/add/{name}", "--data", json.dumps(keys)))
 
 
+def add_user(node: Node, name: str, permission: str) -> None:
+    """Stands in for add-user.sh, which tests/docker runs."""
+    user = json.dumps({"user": name, "pass": "secret", "permissions": [json.loads(permission)]})
+    run(*node.inside("curl", "--fail", "http://127.0.0.1:9997/v3/config/internal-users/add", "--data", user))
+
+
 def start_transcoder(servers: Servers, node: Node) -> None:
     """A transcoder has series only while its output has a reader."""
     add_path(node, "stage", {"transcode": ["90p"]})
@@ -72,14 +78,13 @@ def test_each_compose_version_merges_overlay() -> None:
     for compose in compose_programs():
         node = yaml.safe_load(run(compose, *FILES, "config"))["services"]["a"]
         assert {"OTEL_EXPORTER_OTLP_ENDPOINT", "WEFT_WEBRTCLOCALUDPADDRESS"} <= set(node["environment"])
-        assert len(node["volumes"]) == 2 and "monitoring/weft.yml" in str(node["volumes"])
+        assert node["volumes"] == yaml.safe_load(run(compose, FILES[0], "config"))["services"]["a"]["volumes"]
 
 
 def test_overlay_files_are_consistent() -> None:
     merged = services()
     for service in merged.values():
         assert all(Path(one["source"]).exists() for one in service.get("volumes", []) if one["type"] == "bind")
-    assert load("compose/weft.yml").items() <= load("compose/monitoring/weft.yml").items()
     (provider,) = load("compose/monitoring/dashboards.yml")["providers"]
     assert mounted(merged["grafana"], provider["options"]["path"]) == DEPLOY / "grafana"
     collector = load("compose/monitoring/collector.yml")
@@ -121,14 +126,18 @@ def test_every_canary_check_can_fail(tmp_path: Path) -> None:
 
 def test_queries_match_real_series(servers: Servers, tmp_path: Path) -> None:
     merged = services()
-    config = mounted(merged["a"], "/etc/weft/weft.yml").read_text()
-    nodes = [Node(name, f"10.87.20.{at}", config, "/run/secrets/cluster_key") for at, name in enumerate("abc", 1)]
+    config = (mounted(merged["a"], "/etc/weft") / "weft.yml").read_text()
+    env = {name: value for name, value in merged["a"]["environment"].items() if name.startswith("WEFT_METRICS")}
+    nodes = [Node(name, f"10.87.20.{at}", config, "/run/secrets/cluster_key", env) for at, name in enumerate("abc", 1)]
     shutil.copy(mounted(merged["prometheus"], "/etc/prometheus/alerts.yml"), tmp_path)
     scraping = tmp_path / "prometheus.yml"
     scraping.write_text(mounted(merged["prometheus"], "/etc/prometheus/prometheus.yml").read_text().replace("5s", "1s"))
+    Path("/run/login").mkdir()
+    Path("/run/login/password").write_text("secret")
     run("promtool", "check", "config", scraping)
     servers.start("prometheus", f"--config.file={scraping}", f"--storage.tsdb.path={tmp_path}/data")
     processes = servers.start_cluster(nodes)
+    add_user(nodes[0], *merged["prometheus-user"]["command"])
     wait("Prometheus", lambda: http_status("http://127.0.0.1:9090/-/ready") == 200)
     # The claim comes after the first scrape, so that commits have a rate.
     wait_for_data("sum(up) == 3")
