@@ -1,7 +1,8 @@
-# Adds an edge on a network of its own, which Docker isolates from the core nodes' network; see README.md.
+# Adds an edge on a network of its own, which Docker isolates from the core nodes' network; see docs/cluster/compose.md.
 #
 # As it would over the internet, the edge dials the core nodes' published ports, and nobody can dial it.
-#   WEFT_CORE_HOST   host address on which those ports are published; the default is that of Docker's own bridge
+#   WEFT_CORE_HOST   host address on which those ports are published; the default is that of Docker's own bridge,
+#                    which only Linux hosts have. site.yml needs no such address.
 
 services:
   # The relay port follows the advertised port.
