@@ -36,3 +36,4 @@ podAnnotations: {a: b}
 env: [{name: WEFT_LOGLEVEL, value: debug}]
 volumes: [{name: tls, secret: {secretName: tls}}]
 volumeMounts: [{name: tls, mountPath: /tls}]
+pool: {enabled: true, existingSecret: token, nodeSelector: {pool: viewers}, autoscaling: {enabled: true}}

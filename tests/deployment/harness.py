@@ -116,6 +116,17 @@ class Node:
         wait(f"{self.host} to be ready", lambda: http_status(f"http://{self.address}:9997/ready") == 200)
 
 
+def node_of(statefulset: Any, ordinal: int, subnet: str = "10.87.10") -> Node:
+    """Builds a node from the pod template, as a kubelet would."""
+    template, metadata = statefulset["spec"]["template"], statefulset["metadata"]
+    (container,) = template["spec"]["containers"]
+    name, address = f"{metadata['name']}-{ordinal}", f"{subnet}.{ordinal + 1}"
+    env = environment(container, name, address)
+    secrets = next(mount["mountPath"] for mount in container["volumeMounts"] if mount["name"] == "secret")
+    host = f"{name}.{statefulset['spec']['serviceName']}.{metadata['namespace']}.svc"
+    return Node(host, address, template["metadata"]["annotations"]["weft.yml"], f"{secrets}/cluster.key", env)
+
+
 class Servers(ExitStack):
     """Kills its processes on exit, and fails if one has reported a panic. pytest shows their output if a test fails."""
 

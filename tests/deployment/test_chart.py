@@ -1,32 +1,23 @@
 """The chart is valid for Kubernetes, and its configuration, probes and hook work on real nodes."""
 
 import json
-from typing import Any
 
 import pytest
 import yaml
 
-from harness import CHART, IMAGE, Node, Servers, attempt, environment, http_status, render, render_all, run, wait
+from harness import CHART, IMAGE, Servers, attempt, http_status, node_of, render, render_all, run, wait
 from jobs import LOGS
 
 IMPORT = "--set=importConfig.enabled=true"
 
 
-def node_of(statefulset: Any, ordinal: int) -> Node:
-    """Builds a node from the pod template, as a kubelet would."""
-    template, metadata = statefulset["spec"]["template"], statefulset["metadata"]
-    (container,) = template["spec"]["containers"]
-    name, address = f"{metadata['name']}-{ordinal}", f"10.87.10.{ordinal + 1}"
-    env = environment(container, name, address)
-    secrets = next(mount["mountPath"] for mount in container["volumeMounts"] if mount["name"] == "secret")
-    host = f"{name}.{statefulset['spec']['serviceName']}.{metadata['namespace']}.svc"
-    return Node(host, address, template["metadata"]["annotations"]["weft.yml"], f"{secrets}/cluster.key", env)
-
-
 @pytest.mark.usefixtures("kubernetes")
 @pytest.mark.parametrize(
     ("level", "flags"),
-    [("restricted", [IMPORT, "--set=checkReadyImage=kubectl"]), ("privileged", ["--values=all-values.yml"])],
+    [
+        ("restricted", [IMPORT, "--set=checkReadyImage=kubectl,pool.enabled=true"]),
+        ("privileged", ["--values=all-values.yml"]),
+    ],
 )
 def test_kubernetes_accepts_manifests_and_pod(level: str, flags: list[str]) -> None:
     run("helm", "lint", "--strict", CHART, IMAGE, *flags)
@@ -41,8 +32,8 @@ def test_kubernetes_accepts_manifests_and_pod(level: str, flags: list[str]) -> N
     pod["spec"]["volumes"] += [claim["metadata"] | {"emptyDir": {}} for claim in spec["volumeClaimTemplates"]]
     run(*create, stdin=json.dumps(pod))
     run("kubectl", "create", "--namespace", level, "serviceaccount", "default")
-    for name, job in render_all("Job", *flags).items():
-        pod = job["spec"]["template"] | {"apiVersion": "v1", "kind": "Pod"}
+    for name, owner in (render_all("Job", *flags) | render_all("Deployment", *flags)).items():
+        pod = owner["spec"]["template"] | {"apiVersion": "v1", "kind": "Pod"}
         pod.setdefault("metadata", {})["name"] = name
         run(*create, stdin=json.dumps(pod))
 

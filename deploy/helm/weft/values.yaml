@@ -103,6 +103,30 @@ turn:
   # A Secret whose key `secret` is the server's shared secret: `static-auth-secret` in coturn.
   existingSecret: ""
 
+# Nodes that only serve viewers, behind the Service NAME-pool. They have no volumes, and never vote.
+pool:
+  enabled: false
+  # Without autoscaling. The pool grows until the cluster has 60 nodes, including those of `replicas` and one more during an upgrade.
+  replicas: 2
+  # A Secret whose key `token` comes from `weft cluster token --pool`. Otherwise the pods get the cluster's secret, which gives full control.
+  existingSecret: ""
+  # Sends `ingress.hlsHost` to the pool.
+  ingress: false
+  # The Service has the settings of `service`. These replace its annotations, unless they are empty.
+  serviceAnnotations: {}
+  # Each of these replaces the top-level value, unless it is empty.
+  resources: {}
+  nodeSelector: {}
+  tolerations: []
+  autoscaling:
+    enabled: false
+    minReplicas: 2
+    maxReplicas: 10
+    # `cpu` is the share of the requested CPU. `capacity` is weft_load_capacity_ratio, which needs an adapter for custom
+    # metrics, and `config.capacityReaders` or `config.capacityEgressMbps`.
+    metric: cpu
+    targetPercent: 70
+
 # Each list holds NetworkPolicy peers. An empty list admits nobody.
 networkPolicy:
   enabled: true

@@ -81,3 +81,19 @@ the new port, or removes both.
   {{- end }}
 {{- end }}
 {{- end }}
+
+{{/* Fails if the pool could not reach its size, or its Ingress would lead nowhere. */}}
+{{- define "weft.requireValidPool" -}}
+{{- $pool := .Values.pool }}
+{{- if not (and (hasKey $pool "replicas") ($pool.autoscaling).targetPercent) }}
+  {{- fail "the pool's default values are missing: upgrade with --reset-then-reuse-values instead of --reuse-values" }}
+{{- end }}
+{{- $largest := ternary $pool.autoscaling.maxReplicas $pool.replicas $pool.autoscaling.enabled | int }}
+{{- $limit := sub 59 .Values.replicas }}
+{{- if gt $largest $limit }}
+  {{- fail (printf "the pool can have at most %d pods: it grows until the cluster has 60 nodes, and an upgrade adds one" $limit) }}
+{{- end }}
+{{- if and $pool.ingress (eq $largest 0) }}
+  {{- fail "pool.ingress sends viewers to a pool without pods: turn it off, or raise pool.replicas" }}
+{{- end }}
+{{- end }}

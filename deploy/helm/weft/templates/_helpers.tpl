@@ -8,6 +8,18 @@ app.kubernetes.io/name: weft
 app.kubernetes.io/instance: {{ .Release.Name | quote }}
 {{- end }}
 
+{{/* Another name keeps pool pods out of the core nodes' Services, disruption budget and anti-affinity. */}}
+{{- define "weft.poolSelector" -}}
+app.kubernetes.io/name: weft-pool
+app.kubernetes.io/instance: {{ .Release.Name | quote }}
+{{- end }}
+
+{{/* A label selector for core and pool nodes. It includes a pool that is switched off, whose pods may still be draining. */}}
+{{- define "weft.allNodes" -}}
+matchLabels: {app.kubernetes.io/instance: {{ .Release.Name | quote }}}
+matchExpressions: [{key: app.kubernetes.io/name, operator: In, values: [weft, weft-pool]}]
+{{- end }}
+
 {{/* The metadata that all resources share. */}}
 {{- define "weft.metadata" -}}
 namespace: {{ .Release.Namespace | quote }}
@@ -109,11 +121,15 @@ resources:
 {{- mergeOverwrite (deepCopy .Values.config) $own | toYaml }}
 {{- end }}
 
-{{/* A node's environment. */}}
-{{- define "weft.env" -}}
+{{- define "weft.identityEnv" -}}
 - {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
 - {name: HOST_IP, valueFrom: {fieldRef: {fieldPath: status.hostIP}}}
 - {name: WEFT_CLUSTER_NODE, value: $(POD_NAME)}
+{{- end }}
+
+{{/* A core node's environment. */}}
+{{- define "weft.env" -}}
+{{ include "weft.identityEnv" . }}
 - {name: WEFT_CLUSTER_ADVERTISE, value: "$(POD_NAME).{{ include "weft.domain" . }}:8700"}
 # After `weft cluster rekey`, a pod without data needs a token.
 - {name: WEFT_JOIN, valueFrom: {secretKeyRef: {name: {{ include "weft.name" . }}-join, key: token, optional: true}}}
@@ -127,6 +143,11 @@ resources:
 {{- with compact $hosts | uniq }}
 - {name: WEFT_WEBRTCADDITIONALHOSTS, value: {{ join "," . | quote }}}
 {{- end }}
+{{- include "weft.optionalEnv" . }}
+{{- end }}
+
+{{/* The variables from `turn` and `env`. */}}
+{{- define "weft.optionalEnv" -}}
 {{- with (.Values.turn).url }}
 {{- $entry := printf "WEFT_WEBRTCICESERVERS2_%d" (len ($.Values.config.webrtcICEServers2 | default list)) }}
 - {name: {{ $entry }}_URL, value: {{ quote . }}}

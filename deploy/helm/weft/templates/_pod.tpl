@@ -1,6 +1,5 @@
 {{/* The StatefulSet's pod template. */}}
 {{- define "weft.pod" -}}
-{{- $scheme := ternary "HTTPS" "HTTP" (default false .Values.config.apiEncryption) }}
 {{- $recordings := .Values.recordings | default dict -}}
 metadata:
   labels: {{- include "weft.selector" . | nindent 4 }}
@@ -17,13 +16,7 @@ spec:
   enableServiceLinks: false
   # The drain, then 5 s for closing sessions, and a margin.
   terminationGracePeriodSeconds: {{ add .Values.drainSeconds 15 }}
-  securityContext: {{- include "weft.podSecurity" . | nindent 4 }}
-    {{- with .Values.supplementalGroups }}
-    supplementalGroups: {{ toJson . }}
-    {{- end }}
-  {{- with .Values.runtimeClassName }}
-  runtimeClassName: {{ quote . }}
-  {{- end }}
+  {{- include "weft.nodeRuntime" . | nindent 2 }}
   {{- if and $recordings.enabled $recordings.moveImage }}
   # The new volume is mounted over the old folder, which would hide its files and keep their space in use.
   initContainers:
@@ -53,32 +46,8 @@ spec:
       image: {{ include "weft.image" . | quote }}
       imagePullPolicy: {{ .Values.image.pullPolicy }}
       env: {{- include "weft.env" . | nindent 8 }}
-      ports:
-        {{- range $port, $number := include "weft.clientPorts" . | fromYaml }}
-        - {name: {{ $port }}, containerPort: {{ $number }}{{ if $.Values.hostPorts }}, hostPort: {{ $number }}{{ end }}}
-        {{- end }}
-        {{- range include "weft.podPorts" . | fromYamlArray }}
-        - {name: {{ .name }}, protocol: {{ .protocol }}, containerPort: {{ .port }}{{ if $.Values.hostPorts }}, hostPort: {{ .port }}{{ end }}}
-        {{- end }}
-        - {name: srt, protocol: UDP, containerPort: 8890{{ if .Values.hostPorts }}, hostPort: 8890{{ end }}}
-        - {name: api, containerPort: 9997}
-        - {name: metrics, containerPort: 9998}
-        - {name: lifeline, containerPort: 8700}
-        - {name: control, protocol: UDP, containerPort: 8700}
-        - {name: relay, protocol: UDP, containerPort: 8701}
-      # Only readiness requires a quorum. Streams continue without one, and a restart would end them.
-      startupProbe:
-        httpGet: {path: /health, port: api, scheme: {{ $scheme }}}
-        periodSeconds: 2
-        failureThreshold: 60
-      livenessProbe:
-        httpGet: {path: /health, port: api, scheme: {{ $scheme }}}
-        periodSeconds: 10
-        timeoutSeconds: 5
-      readinessProbe:
-        httpGet: {path: /ready, port: api, scheme: {{ $scheme }}}
-        periodSeconds: 2
-        timeoutSeconds: 2
+      ports: {{- include "weft.containerPorts" . | trim | nindent 8 }}
+      {{- include "weft.probes" . | nindent 6 }}
       lifecycle:
         # The node's next start ends the drain.
         preStop:
@@ -116,6 +85,49 @@ spec:
       labelSelector:
         matchLabels: {{- include "weft.selector" . | nindent 10 }}
   {{- include "weft.scheduling" . | trim | nindent 2 }}
+{{- end }}
+
+{{/* The security context, and what a GPU needs. */}}
+{{- define "weft.nodeRuntime" -}}
+securityContext: {{- include "weft.podSecurity" . | nindent 2 }}
+  {{- with .Values.supplementalGroups }}
+  supplementalGroups: {{ toJson . }}
+  {{- end }}
+{{- with .Values.runtimeClassName }}
+runtimeClassName: {{ quote . }}
+{{- end }}
+{{- end }}
+
+{{- define "weft.containerPorts" -}}
+{{- range $port, $number := include "weft.clientPorts" . | fromYaml }}
+- {name: {{ $port }}, containerPort: {{ $number }}{{ if $.Values.hostPorts }}, hostPort: {{ $number }}{{ end }}}
+{{- end }}
+{{- range include "weft.podPorts" . | fromYamlArray }}
+- {name: {{ .name }}, protocol: {{ .protocol }}, containerPort: {{ .port }}{{ if $.Values.hostPorts }}, hostPort: {{ .port }}{{ end }}}
+{{- end }}
+- {name: srt, protocol: UDP, containerPort: 8890{{ if .Values.hostPorts }}, hostPort: 8890{{ end }}}
+- {name: api, containerPort: 9997}
+- {name: metrics, containerPort: 9998}
+- {name: lifeline, containerPort: 8700}
+- {name: control, protocol: UDP, containerPort: 8700}
+- {name: relay, protocol: UDP, containerPort: 8701}
+{{- end }}
+
+{{- define "weft.probes" -}}
+{{- $scheme := ternary "HTTPS" "HTTP" (default false .Values.config.apiEncryption) -}}
+# Only readiness requires a quorum. Streams continue without one, and a restart would end them.
+startupProbe:
+  httpGet: {path: /health, port: api, scheme: {{ $scheme }}}
+  periodSeconds: 2
+  failureThreshold: 60
+livenessProbe:
+  httpGet: {path: /health, port: api, scheme: {{ $scheme }}}
+  periodSeconds: 10
+  timeoutSeconds: 5
+readinessProbe:
+  httpGet: {path: /ready, port: api, scheme: {{ $scheme }}}
+  periodSeconds: 2
+  timeoutSeconds: 2
 {{- end }}
 
 {{/* Changes when an upgrade restarts the pods. The installed template cannot be compared, because Kubernetes adds defaults to it. */}}

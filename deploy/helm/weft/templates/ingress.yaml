@@ -23,13 +23,14 @@ spec:
   rules:
     {{- range $port, $host := dict "hls" $ingress.hlsHost "webrtc" $ingress.webrtcHost }}
     {{- if $host }}
+    {{- $toPool := and (eq $port "hls") ($.Values.pool).enabled ($.Values.pool).ingress }}
     - host: {{ quote $host }}
       http:
         paths:
           - path: /
             pathType: Prefix
             backend:
-              service: {name: {{ include "weft.name" $ }}, port: {name: {{ $port }}}}
+              service: {name: {{ include "weft.name" $ }}{{ if $toPool }}-pool{{ end }}, port: {name: {{ $port }}}}
     {{- end }}
     {{- end }}
 {{- end }}

@@ -5,13 +5,11 @@ metadata:
   name: {{ include "weft.name" . }}
   {{- include "weft.metadata" . | nindent 2 }}
 spec:
-  podSelector:
-    matchLabels: {{- include "weft.selector" . | nindent 6 }}
+  podSelector: {{- include "weft.allNodes" . | nindent 4 }}
   policyTypes: [Ingress{{ if .Values.networkPolicy.egress }}, Egress{{ end }}]
   ingress:
     - from:
-        - podSelector:
-            matchLabels: {{- include "weft.selector" . | nindent 14 }}
+        - podSelector: {{- include "weft.allNodes" . | nindent 12 }}
       ports: {{- include "weft.meshPorts" . | nindent 8 }}
     {{- with .Values.networkPolicy.clientsFrom }}
     - from: {{- toYaml . | nindent 8 }}
@@ -35,8 +33,7 @@ spec:
   {{- with .Values.networkPolicy.egress }}
   egress:
     - to:
-        - podSelector:
-            matchLabels: {{- include "weft.selector" $ | nindent 14 }}
+        - podSelector: {{- include "weft.allNodes" $ | nindent 12 }}
       ports: {{- include "weft.meshPorts" $ | nindent 8 }}
     - ports: [{port: 53, protocol: UDP}, {port: 53, protocol: TCP}]
     {{- toYaml . | nindent 4 }}

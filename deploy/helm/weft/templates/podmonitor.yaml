@@ -8,8 +8,7 @@ metadata:
     {{- toYaml . | nindent 4 }}
     {{- end }}
 spec:
-  selector:
-    matchLabels: {{- include "weft.selector" . | nindent 6 }}
+  selector: {{- include "weft.allNodes" . | nindent 4 }}
   podMetricsEndpoints:
     - port: metrics
       interval: 15s
