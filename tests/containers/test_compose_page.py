@@ -194,7 +194,8 @@ def move_recordings(project: Project, steps: Steps) -> None:
 
 def add_monitoring(project: Project, steps: Steps) -> None:
     project.include("monitoring.yml")
-    project.append(".env", "WEFT_POOL=1\n")
+    token = project.run("docker compose exec a weft cluster token --pool").strip()
+    project.append(".env", f"WEFT_POOL=1\nWEFT_POOL_JOIN={token}\n")
     steps.run()
     wait("four scraped nodes", lambda: b'"4"' in request(9090, "/api/v1/query?query=sum(up)")[1])
     assert_closed()
