@@ -41,6 +41,8 @@ impl Rejection {
     pub const FORBIDDEN: Self = Self(1403);
     /// There is no such stream.
     pub const NOT_FOUND: Self = Self(1404);
+    /// The listener does not support the mode of the stream id.
+    pub const BAD_MODE: Self = Self(1405);
     /// The stream has another publisher.
     pub const CONFLICT: Self = Self(1409);
     /// The stream's codecs cannot be carried.
@@ -65,6 +67,7 @@ impl Rejection {
             Self::UNAUTHORIZED => "authentication failed",
             Self::FORBIDDEN => "no permission",
             Self::NOT_FOUND => "no such stream",
+            Self::BAD_MODE => "the server does not take streams in this direction",
             Self::CONFLICT => "the stream has another publisher",
             Self::UNSUPPORTED_MEDIA => "unsupported codecs",
             Self::UNAVAILABLE => "service unavailable",

@@ -60,6 +60,8 @@ messages! {
         37 => Holder(()),
         /// Tells another core node that a box was refused.
         38 => BoxRefused(Box<RefusedBox>),
+        /// Asks a core node whether the sender, a pool node, is still a member.
+        39 => IsInPool(()),
     }
 }
 
@@ -84,7 +86,7 @@ messages! {
         19 => Certificate(Vec<u8>),
         /// Response to `Rekey`: a certificate signing request (PKCS #10, DER) for the first step, otherwise empty.
         20 => Rekeyed(Vec<u8>),
-        /// Response to `IsMember`.
+        /// Response to `IsMember` and `IsInPool`.
         21 => IsMember(bool),
         /// Response to `Reached`; `None` if the path is unknown.
         24 => Reached(Option<PathProgress>),

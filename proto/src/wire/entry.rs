@@ -14,6 +14,22 @@ use crate::id::{Epoch, PathName};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
 pub struct NodeId(pub u64);
 
+impl NodeId {
+    /// The upper half of every pool node's ID. Other nodes take theirs from a UUID, where it begins with the bits `10`.
+    const POOL_PREFIX: u64 = 0xf000_0001;
+
+    /// Returns the ID of a pool node.
+    pub const fn in_pool(number: u32) -> Self {
+        Self(Self::POOL_PREFIX << 32 | number as u64)
+    }
+
+    /// Whether the ID is reserved for pool nodes. A certificate names the ID, so it shows this role even to a node that
+    /// has not heard of its holder, or has forgotten it.
+    pub const fn is_pool(self) -> bool {
+        self.0 >> 32 == Self::POOL_PREFIX
+    }
+}
+
 impl From<u64> for NodeId {
     fn from(id: u64) -> Self {
         Self(id)
@@ -232,6 +248,8 @@ pub enum Entry {
     Amend(Arc<Amendment>),
     /// Changes an edge's rights, or the tokens for edges. Level 5.
     Fleet(Arc<FleetChange>),
+    /// Admits a pool node, or changes the tokens for them. Level 6.
+    Pool(Arc<PoolChange>),
     /// A no-op that stands in for a future release's entry in rolling upgrade tests.
     #[cfg(debug_assertions)]
     NextLevel(super::next_level::NextLevelEntry),
@@ -289,6 +307,33 @@ pub enum FleetChange {
         facts: MemberInfo,
         /// Its scope.
         scope: Vec<String>,
+    },
+}
+
+/// A change to the pool nodes or their tokens. A pool node leaves by [`Entry::Remove`].
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub enum PoolChange {
+    /// Adds a token that admits any number of pool nodes.
+    AddToken {
+        /// The token's hash.
+        hash: TokenHash,
+        /// The expiry time in microseconds since 1970.
+        expires_micros: i64,
+    },
+    /// Revokes a token, and removes the nodes that it has admitted.
+    RevokeToken(TokenHash),
+    /// Adds a pool node.
+    Join {
+        /// The node's self-chosen ID.
+        node: NodeId,
+        /// The information that the node advertises.
+        facts: MemberInfo,
+        /// The token's hash; `None` if the proposer has checked the cluster's secret instead.
+        token: Option<TokenHash>,
+        /// The SHA-256 of the certificate request, by which a retry is recognized.
+        request: [u8; 32],
+        /// The proposer's wall clock, in microseconds since 1970.
+        now_micros: i64,
     },
 }
 
@@ -405,6 +450,9 @@ pub enum EntryRefusal {
     /// Only a core node may propose this entry.
     #[error("an edge node may not make this change")]
     NotFromEdge,
+    /// The same, in response to a pool node.
+    #[error("a pool node may not make this change")]
+    NotFromPool,
 }
 
 /// Formats a short description for logs.
@@ -429,6 +477,7 @@ impl fmt::Display for Entry {
             Self::Configure { expected, .. } => write!(f, "configuration based on revision {expected}"),
             Self::Amend(amendment) => write!(f, "configuration change based on revision {}", amendment.expected),
             Self::Fleet(change) => change.fmt(f),
+            Self::Pool(change) => change.fmt(f),
             Self::Seal { .. } => f.write_str("token signing key"),
             Self::AddEdgeToken { .. } => f.write_str("join token for an edge"),
             Self::SourceFound { path, node, .. } => write!(f, "{node} reaches the source of {path}"),
@@ -450,6 +499,17 @@ impl fmt::Display for FleetChange {
             Self::SetMetered { node, is_metered: true } => write!(f, "{node} is metered"),
             Self::SetMetered { node, is_metered: false } => write!(f, "{node} is no longer metered"),
             Self::Approve { node, .. } => write!(f, "{node} is approved"),
+        }
+    }
+}
+
+/// Formats a short description for logs.
+impl fmt::Display for PoolChange {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::AddToken { .. } => f.write_str("join token for pool nodes"),
+            Self::RevokeToken(_) => f.write_str("a token for pool nodes is revoked"),
+            Self::Join { node, .. } => write!(f, "{node} joins the pool"),
         }
     }
 }

@@ -32,6 +32,7 @@ macro_rules! assert_released {
         assert_golden($file, &all);
     };
 }
+pub(super) use assert_released;
 
 #[test]
 fn check_ins_match_golden_bytes() {

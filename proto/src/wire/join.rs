@@ -13,6 +13,8 @@ messages! {
         1 => Join(JoinRequest),
         /// Requests a new certificate for a member whose certificate has expired.
         2 => Renew(RenewalRequest),
+        /// Requests membership as a pool node. An older release closes the connection, instead of admitting a core node.
+        3 => JoinPool(JoinRequest),
     }
 }
 
@@ -92,7 +94,15 @@ pub enum JoinRefusal {
     /// The presented certificate does not belong to a member. Only sent in response to a renewal.
     #[error("the cluster does not know this node: it was removed, or belongs to another cluster")]
     NoMember,
-    /// Another member has the name of the joining edge.
-    #[error("another member has this node's name: give the edge a unique `cluster.node`, or remove the other member")]
+    /// Another member has the name of the joining edge or pool node.
+    #[error("another member has this node's name: give it a unique `cluster.node`, or remove the other member")]
     NameUsed,
+    /// A member does not support pool nodes. The node should retry.
+    #[error(
+        "pool nodes need protocol level 6: upgrade all members to Weft 0.4.0, and remove those that will not return"
+    )]
+    PoolLevel,
+    /// The remaining places are kept for core nodes. The node should retry.
+    #[error("the pool is full: it grows until there are 60 core and pool nodes")]
+    PoolFull,
 }

@@ -28,6 +28,8 @@ pub mod load;
 #[cfg(debug_assertions)]
 pub mod next_level;
 pub mod outline;
+#[cfg(test)]
+mod pool_test;
 pub mod raft;
 pub mod recording;
 pub mod rekey;
@@ -88,8 +90,9 @@ fn from_bytes_with_rest<T: bincode::Decode<()>>(bytes: &[u8]) -> Option<(T, &[u8
 /// - Level 3: edge nodes, and the record of which node reached a source.
 /// - Level 4: configuration changes by path, and more than 64 members.
 /// - Level 5: scopes, tokens for many edges, metered lines, and 1,000 edges.
+/// - Level 6: pool nodes.
 pub fn levels() -> (u32, u32) {
-    let (lowest, highest) = (1, FLEET_LEVEL);
+    let (lowest, highest) = (1, POOL_LEVEL);
     #[cfg(debug_assertions)]
     let highest = highest + u32::from(next_level::is_enabled());
     (lowest, highest)
@@ -109,6 +112,9 @@ pub const FLEET_LEVEL: u32 = 5;
 
 /// The first level at which all nodes know the actions `ptz` and `talk`, and sources with `onvif://`.
 pub const CAMERAS_LEVEL: u32 = FLEET_LEVEL;
+
+/// The first level with pool nodes.
+pub const POOL_LEVEL: u32 = 6;
 
 /// Defines an enum of messages with stable kind numbers.
 macro_rules! messages {

@@ -1,6 +1,7 @@
 //! Join tokens: `weft1.` followed by unpadded base64url (RFC 4648 section 5). The encoded data is a secret, the SHA-256
 //! of the authority's certificate, and newline-separated addresses of nodes to contact. The token of an edge
-//! begins with `weftedge1.`, which only informs the joining node: the cluster knows the role by the secret.
+//! begins with `weftedge1.`, and that of pool nodes with `weftpool1.`. This only informs the joining node:
+//! the cluster knows the role by the secret.
 
 use core::fmt;
 use core::str::FromStr;
@@ -29,7 +30,7 @@ impl fmt::Debug for TokenSecret {
     }
 }
 
-/// A join token, which admits one node.
+/// A join token.
 #[derive(Clone, Debug)]
 pub struct Token {
     /// Proves that an authorised user invited the node.
@@ -40,6 +41,8 @@ pub struct Token {
     pub addresses: Vec<String>,
     /// Whether the node joins as an edge.
     pub is_edge: bool,
+    /// Whether the node joins as a pool node.
+    pub is_pool: bool,
 }
 
 /// The text is not a valid join token.
@@ -52,7 +55,8 @@ impl FromStr for Token {
 
     fn from_str(text: &str) -> Result<Self, BadToken> {
         let is_edge = text.trim().starts_with(EDGE_PREFIX);
-        let text = text.trim().strip_prefix(prefix(is_edge)).ok_or(BadToken)?;
+        let is_pool = text.trim().starts_with(POOL_PREFIX);
+        let text = text.trim().strip_prefix(prefix(is_edge, is_pool)).ok_or(BadToken)?;
         if text.len() > TEXT_BYTES_MAX {
             return Err(BadToken);
         }
@@ -65,7 +69,7 @@ impl FromStr for Token {
         if !are_fine {
             return Err(BadToken);
         }
-        Ok(Self { secret: TokenSecret(*secret), authority: *authority, addresses, is_edge })
+        Ok(Self { secret: TokenSecret(*secret), authority: *authority, addresses, is_edge, is_pool })
     }
 }
 
@@ -75,7 +79,7 @@ impl fmt::Display for Token {
         let addresses = self.addresses.iter().filter(|address| is_address(address)).take(TOKEN_ADDRESSES_MAX);
         let addresses: Vec<&str> = addresses.map(String::as_str).collect();
         let bytes = [&self.secret.0[..], &self.authority, addresses.join("\n").as_bytes()].concat();
-        write!(f, "{}{}", prefix(self.is_edge), URL_SAFE_NO_PAD.encode(bytes))
+        write!(f, "{}{}", prefix(self.is_edge, self.is_pool), URL_SAFE_NO_PAD.encode(bytes))
     }
 }
 
@@ -85,12 +89,17 @@ fn is_address(text: &str) -> bool {
     is_short && text.contains(':') && text.bytes().all(|byte| byte.is_ascii_graphic())
 }
 
-const fn prefix(is_edge: bool) -> &'static str {
-    if is_edge { EDGE_PREFIX } else { PREFIX }
+const fn prefix(is_edge: bool, is_pool: bool) -> &'static str {
+    match (is_edge, is_pool) {
+        (true, _) => EDGE_PREFIX,
+        (false, true) => POOL_PREFIX,
+        (false, false) => PREFIX,
+    }
 }
 
 const PREFIX: &str = "weft1.";
 const EDGE_PREFIX: &str = "weftedge1.";
+const POOL_PREFIX: &str = "weftpool1.";
 
 /// The maximum token length. Base64 uses four characters for every three bytes.
 const TEXT_BYTES_MAX: usize = (64 + TOKEN_ADDRESSES_MAX * (TOKEN_ADDRESS_BYTES_MAX + 1)) * 4 / 3 + 4;
@@ -101,7 +110,7 @@ mod tests {
 
     fn token() -> Token {
         let addresses = vec!["a.example:8700".to_owned(), "[::1]:8700".to_owned()];
-        Token { secret: TokenSecret([7; 32]), authority: [9; 32], addresses, is_edge: false }
+        Token { secret: TokenSecret([7; 32]), authority: [9; 32], addresses, is_edge: false, is_pool: false }
     }
 
     #[test]
@@ -129,6 +138,14 @@ mod tests {
     #[test]
     fn debug_hides_secret() {
         assert!(!format!("{:?}", token()).contains("7, 7"));
+    }
+
+    #[test]
+    fn pool_token_round_trips() {
+        let text = Token { is_pool: true, ..token() }.to_string();
+        assert!(text.starts_with("weftpool1."));
+        let read: Token = text.parse().unwrap();
+        assert!(read.is_pool && !read.is_edge);
     }
 
     #[test]

@@ -87,6 +87,8 @@ pub enum RejectReason {
     Full,
     /// The server has reached its capacity.
     ServerFull,
+    /// The server takes no publishers.
+    ViewersOnly,
     /// None of the tracks is supported on this connection.
     NoTracks,
     /// The server is temporarily unavailable.
@@ -106,6 +108,9 @@ impl RejectReason {
             (Self::NotFound, false) => ("NetStream.Play.StreamNotFound", "no one is publishing to this path"),
             (Self::Full, _) => ("NetStream.Play.InsufficientBW", "the path has reached its maximum number of readers"),
             (Self::ServerFull, _) => ("NetStream.Play.InsufficientBW", "the node is full: try again later"),
+            (Self::ViewersOnly, _) => {
+                ("NetStream.Publish.Failed", "a pool node only serves viewers: publish to a core node")
+            }
             (Self::NoTracks, true) => ("NetStream.Publish.Failed", "none of the tracks can be carried"),
             (Self::NoTracks, false) => {
                 ("NetStream.Play.NoSupportedTrackFound", "the client supports none of the stream's codecs")
