@@ -122,9 +122,7 @@ impl Fabric {
         tracks: Tracks,
         standby: Option<NonZeroU8>,
     ) -> Result<Publication, PublishError> {
-        if self.is_draining() {
-            return Err(PublishError::Draining);
-        }
+        self.admits_publishers()?;
         if self.inner.directory.policy.path(&path).is_some_and(|policy| policy.is_pulled()) {
             return Err(PublishError::Pulled);
         }
@@ -160,9 +158,7 @@ impl Fabric {
     /// Checks whether a publisher would currently be accepted. Intended for protocols that must respond before they
     /// know the tracks; [`Self::publish_as`] makes the final decision.
     pub fn may_publish(&self, path: &PathName, identity: &Identity, stands_by: bool) -> Result<(), PublishError> {
-        if self.is_draining() {
-            return Err(PublishError::Draining);
-        }
+        self.admits_publishers()?;
         let policy = self.inner.directory.policy.path(path).ok_or(PublishError::NotConfigured)?;
         if policy.is_pulled() {
             return Err(PublishError::Pulled);

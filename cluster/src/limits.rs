@@ -25,6 +25,12 @@ pub const PATH_MAILBOX: usize = 1024;
 /// count too.
 pub const CORE_NODES_MAX: usize = 64;
 
+/// Pool nodes count towards [`CORE_NODES_MAX`], but leave this many places free, so that a core node can be replaced.
+pub const PLACES_KEPT_FOR_CORE: usize = 4;
+
+/// Maximum tokens for pool nodes. Another is refused, because an autoscaler may depend on any of them.
+pub const POOL_TOKENS_MAX: usize = 32;
+
 /// Maximum edges of a cluster. Each has a connection with every voter.
 pub const EDGES_MAX: usize = 1000;
 

@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering;
 use weft_proto::id::PathName;
 
 use super::Fabric;
-use crate::path::{EndReason, PulledSource};
+use crate::path::{EndReason, PublishError, PulledSource};
 
 /// Counts the sessions that a drain is still waiting for. Relays to other nodes are not included.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -34,6 +34,14 @@ impl Fabric {
     /// Whether the node is refusing new sessions.
     pub fn is_draining(&self) -> bool {
         self.inner.draining.load(Ordering::Acquire)
+    }
+
+    /// Checks that clients may publish to this node at all.
+    pub fn admits_publishers(&self) -> Result<(), PublishError> {
+        if self.inner.directory.ownership.is_pool_node() {
+            return Err(PublishError::PoolNode);
+        }
+        if self.is_draining() { Err(PublishError::Draining) } else { Ok(()) }
     }
 
     /// Returns the public host of another node that clients can be redirected to.

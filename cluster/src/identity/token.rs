@@ -7,7 +7,13 @@ use super::{CaCertificate, ca};
 
 /// Generates a join token. The cluster stores only the hash of its secret, never the token itself.
 pub fn draw_token(authority: &CaCertificate, addresses: Vec<String>) -> Token {
-    Token { secret: TokenSecret(rand::random()), authority: authority.hash(), addresses, is_edge: false }
+    Token {
+        secret: TokenSecret(rand::random()),
+        authority: authority.hash(),
+        addresses,
+        is_edge: false,
+        is_pool: false,
+    }
 }
 
 /// Whether a certificate matches the CA hash in a token.

@@ -47,6 +47,7 @@ impl AppliedChanges {
                 | Entry::Remove { .. }
                 | Entry::NodeUp { .. }
                 | Entry::Fleet(_)
+                | Entry::Pool(_)
                 | Entry::RaiseLevel { .. }
         );
         self.itself |= match entry {

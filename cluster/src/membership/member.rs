@@ -133,6 +133,12 @@ pub enum MemberExit {
     /// The control port or the relay port no longer receives.
     #[error("a UDP port of the cluster has failed: restart the node")]
     PortFailed,
+    /// This pool node is no longer a member.
+    #[error("the cluster has forgotten this pool node: it was cut off or removed, or its token was revoked")]
+    Forgotten,
+    /// This pool node cannot tell whether it is still a member.
+    #[error("this pool node has reached no core node for a minute")]
+    Abandoned,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -142,6 +148,8 @@ pub(super) enum MemberTask {
     CheckIn,
     View,
     StoreView,
+    /// Asking whether this pool node is still a member.
+    ConfirmMembership,
     /// Asking for votes, because the leader is gone.
     Canvass,
     /// Transferring leadership.
@@ -191,6 +199,8 @@ impl<T: Transport> Member<T> {
         }
         let role = if is_edge {
             Role::Edge(Arc::new(EdgeRole::new(config.incarnation)))
+        } else if config.id.is_pool() {
+            Role::Pool(Arc::default())
         } else {
             let tasks = LeaderTasks::new(config.timings.voter_replace_after);
             Role::Core(Arc::new(CoreRole {
@@ -198,6 +208,7 @@ impl<T: Transport> Member<T> {
                 elections: Mutex::new(Elections::new(config.id, config.timings.raft, config.timings.follow.raft)),
                 refusals: Mutex::default(),
                 feed: ViewFeed::default(),
+                pool_absences: Mutex::default(),
             }))
         };
         let inner = Inner {
@@ -399,6 +410,7 @@ impl<T: Transport> Member<T> {
         match &self.shared.role {
             Role::Core(role) => self.with_role(role).tick(&raft_status, is_part, now),
             Role::Edge(role) => self.with_role(role).tick(is_part, now),
+            Role::Pool(role) => self.with_role(role).tick(),
         }
         if self.shared.consensus.is_log_oversized() && raft_status.stalled.is_none() {
             self.once(MemberTask::Compact, |member| async move { member.shared.consensus.compact().await });
@@ -437,7 +449,7 @@ impl<T: Transport> Member<T> {
                 self.on_lifeline_lost(from, goodbye.incarnation);
             }
             Incoming::Signal { from, signal: Signal::Behind(index) } => {
-                if !self.shared.consensus.state().read().is_edge(from) {
+                if !self.shared.consensus.state().read().is_edge(from) && !from.is_pool() {
                     self.shared.inner.lock().lag.announced(index);
                 }
             }

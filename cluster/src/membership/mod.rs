@@ -1,7 +1,7 @@
 //! Cluster membership: members, liveness, voters and path ownership.
 //!
 //! [`Member`] exchanges messages, runs the tick and executes the actions of the I/O-free components. Its `role` has
-//! the state of a core node or of an edge.
+//! the state of a core node, an edge or a pool node.
 //!
 //! | Folder | Job |
 //! |---|---|
@@ -10,6 +10,7 @@
 //! | `paths` | The paths that this node serves |
 //! | `leader` | The leader's duties |
 //! | `edge`, `fleet` | An edge's side, and a core node's side of the edges |
+//! | `pool` | Nodes that come and go with the audience |
 
 mod apply_notifier;
 mod bootstrap;
@@ -23,6 +24,7 @@ mod paths;
 mod peer_check;
 mod peer_verdicts;
 mod peers;
+mod pool;
 mod requests;
 mod role;
 mod status;
@@ -46,6 +48,7 @@ pub use leader::voters::{MembershipChange, VOTERS_MAX, VoterPlanner};
 pub use member::{Member, MemberExit};
 pub use paths::history::{OwnerChangeReason, OwnershipHistory, PathHistory};
 pub use paths::owned::OwnershipEvents;
+pub use pool::PoolTokenError;
 pub use status::{Detour, MemberStatus, NodeStatus};
 pub use thread::{Cluster, ClusterConfig, EdgeOptions, JoinMode};
 pub use transport::NodeTransport;

@@ -99,7 +99,7 @@ impl<T: Transport> Member<T> {
 
     async fn ask_members_about(&self, peer: NodeId) -> PeerVerdict {
         let mut members: BTreeSet<NodeId> = self.shared.inner.lock().peers.keys().copied().collect();
-        members.retain(|node| !self.consensus().state().read().is_edge(*node));
+        members.retain(|node| !node.is_pool() && !self.consensus().state().read().is_edge(*node));
         let ask = |node| async move {
             (node, self.transport().call(node, ControlRequest::IsMember(peer), REPLY_TIMEOUT).await)
         };

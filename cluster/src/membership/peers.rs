@@ -32,7 +32,7 @@ impl<T: Transport> Member<T> {
         addresses.extend(awaited.map(|(node, peer)| (node, peer.address)));
         let state = self.shared.consensus.state().read();
         addresses.extend(state.members().iter().map(|(node, member)| (node, member.facts.address.clone())));
-        addresses.retain(|node, _| !state.is_edge(*node));
+        addresses.retain(|node, _| !state.is_edge(*node) && !node.is_pool());
         addresses.into_iter().collect()
     }
 

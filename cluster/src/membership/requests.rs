@@ -6,6 +6,7 @@ use weft_proto::wire::control::{ControlRequest, ControlResponse};
 
 use super::fleet::guard;
 use super::member::Member;
+use super::pool;
 use crate::mesh::Transport;
 use crate::ownership::NodeId;
 
@@ -24,6 +25,7 @@ impl<T: Transport> Member<T> {
                     () = reply.closed() => return,
                     view = core.serve_view(from, request) => view.map_or(ControlResponse::Unable(()), ControlResponse::View),
                 },
+                (ControlRequest::IsInPool(()), Some(core)) => core.confirm_pool_node(from).await,
                 (request, _) => member.consensus().answer(from, request).await,
             };
             let _ = reply.send(response);
@@ -38,15 +40,18 @@ impl<T: Transport> Member<T> {
             if let Some(refusal) = guard::refusal(&state, from, &request, |path| events.source_rule(path)) {
                 return Ok(refusal);
             }
+            if let Some(refusal) = pool::refusal(&state, from, &request) {
+                return Ok(refusal);
+            }
             (state.is_core(from), state.is_edge(from))
         };
         let accepted =
             |is_accepted| if is_accepted { ControlResponse::Accepted(()) } else { ControlResponse::Unable(()) };
         Ok(match request {
             ControlRequest::Reached(path) => ControlResponse::Reached(events.reached(&path)),
-            // The question is whether to accept the node's Raft requests, and an edge makes none.
+            // The question is whether to accept the node's Raft requests, and only core nodes make any.
             ControlRequest::IsMember(node) => ControlResponse::IsMember(
-                self.is_known_member(node) && !self.shared.consensus.state().read().is_edge(node),
+                self.is_known_member(node) && !node.is_pool() && !self.shared.consensus.state().read().is_edge(node),
             ),
             ControlRequest::Links(reports) => self.take_reports(from, reports),
             ControlRequest::DialBack(()) => {
@@ -68,7 +73,7 @@ impl<T: Transport> Member<T> {
             ControlRequest::ViewPart(request) => {
                 self.as_core().map_or(accepted(false), |core| core.role.feed.part(from, request))
             }
-            request @ ControlRequest::View(_) => return Err(request.into()),
+            request @ (ControlRequest::View(_) | ControlRequest::IsInPool(())) => return Err(request.into()),
             request => return self.refuses(from, &request).ok_or_else(|| Box::new(request)),
         })
     }

@@ -10,6 +10,7 @@ use super::fleet::{RefusalBoard, ViewFeed};
 use super::health::elections::Elections;
 use super::leader::tasks::LeaderTasks;
 use super::member::{Member, MemberTask};
+use super::pool::{PoolAbsences, PoolRole};
 use crate::mesh::Transport;
 
 pub(super) enum Role {
@@ -17,6 +18,8 @@ pub(super) enum Role {
     Core(Arc<CoreRole>),
     /// Checks in, and follows a view of its own paths.
     Edge(Arc<EdgeRole>),
+    /// Follows the Raft log in memory, and is forgotten when it goes.
+    Pool(Arc<PoolRole>),
 }
 
 /// The state of a core node.
@@ -25,6 +28,7 @@ pub(super) struct CoreRole {
     pub(super) elections: Mutex<Elections>,
     pub(super) refusals: Mutex<RefusalBoard>,
     pub(super) feed: ViewFeed,
+    pub(super) pool_absences: Mutex<PoolAbsences>,
 }
 
 /// A member together with the state of its role. The duties of a role are methods of this type, so another role cannot
@@ -36,6 +40,7 @@ pub(super) struct InRole<T, R> {
 
 pub(super) type CoreMember<T> = InRole<T, CoreRole>;
 pub(super) type EdgeMember<T> = InRole<T, EdgeRole>;
+pub(super) type PoolMember<T> = InRole<T, PoolRole>;
 
 impl<T: Transport> Member<T> {
     /// Whether this node joined as an edge.

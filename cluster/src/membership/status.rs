@@ -82,10 +82,16 @@ pub struct NodeStatus {
 }
 
 impl NodeStatus {
-    /// `voter`, `learner`, `witness` or `edge`.
+    /// Whether it is neither an edge nor a pool node.
+    pub const fn is_core(&self) -> bool {
+        !self.edge && !self.id.is_pool()
+    }
+
+    /// `voter`, `learner`, `witness`, `edge` or `pool`.
     pub const fn role(&self) -> &'static str {
         match (self.edge, self.facts.witness, self.voter) {
             (true, ..) => "edge",
+            _ if self.id.is_pool() => "pool",
             (false, true, _) => "witness",
             (false, false, true) => "voter",
             (false, false, false) => "learner",
@@ -94,6 +100,11 @@ impl NodeStatus {
 }
 
 impl MemberStatus {
+    /// The members without the pool nodes, which come and go.
+    pub fn permanent_nodes(&self) -> impl Iterator<Item = &NodeStatus> {
+        self.nodes.iter().filter(|node| !node.id.is_pool())
+    }
+
     /// Whether the other members would have no quorum if this one stopped now.
     pub fn needs_vote_of(&self, node: NodeId) -> bool {
         let voters = &self.raft_status.voters;
@@ -104,15 +115,18 @@ impl MemberStatus {
     /// Whether a new node is about to become a voter or replace a dead node. Until then, stopping another node may lose
     /// the quorum.
     pub fn is_settling(&self, me: NodeId) -> bool {
+        if me.is_pool() {
+            return false;
+        }
         let place = |node: &NodeStatus| (node.facts.name.clone(), node.facts.address.clone());
-        let places: BTreeSet<_> = self.nodes.iter().map(place).collect();
+        let places: BTreeSet<_> = self.permanent_nodes().map(place).collect();
         let members: BTreeSet<NodeId> = self.nodes.iter().map(|node| node.id).collect();
         let votes = self.raft_status.voters.len();
-        let may_vote = self.nodes.iter().filter(|node| node.is_dialable != Some(false)).count();
+        let may_vote = self.permanent_nodes().filter(|node| node.is_dialable != Some(false)).count();
         !members.contains(&me)
             // A removed node counts as a voter until it is replaced.
             || !self.raft_status.voters.is_subset(&members)
-            || places.len() < self.nodes.len()
+            || places.len() < self.permanent_nodes().count()
             || self.raft_status.changing_to.is_some()
             || votes < voters_wanted(may_vote)
     }

@@ -134,6 +134,16 @@ impl Cluster {
         self.state.read().is_edge(self.id)
     }
 
+    /// Whether this node is a pool node.
+    pub const fn is_pool(&self) -> bool {
+        self.id.is_pool()
+    }
+
+    /// Whether this node is neither an edge nor a pool node.
+    pub fn is_core(&self) -> bool {
+        !self.is_pool() && !self.is_edge()
+    }
+
     /// Whether this node started its cluster by itself, so that all others have joined an existing one.
     pub async fn is_sole_founder(&self) -> bool {
         self.ask(|member| async move { member.shared.inner.lock().remembered.is_empty() }).await == Some(true)
@@ -359,6 +369,8 @@ async fn begin(config: ClusterConfig, edges: EdgeOptions) -> Result<StartedMembe
         _ => {}
     }
     let cluster = storage.and_then(|storage| storage.recall().ok()).and_then(|state| state.cluster);
+    // A pool node stores nothing.
+    let cluster = cluster.or_else(|| link.mesh().map(Mesh::cluster));
     Ok((member, incoming, join_server.zip(cluster)))
 }
 
@@ -393,6 +405,10 @@ impl OwnershipClient for Cluster {
 
     fn transcoder_vacancy(&self, path: &PathName) -> Result<(), NoTranscoder> {
         self.check_transcoder(path)
+    }
+
+    fn is_pool_node(&self) -> bool {
+        self.is_pool()
     }
 
     fn may_pull(&self, rule: &SourceRule) -> bool {
@@ -483,7 +499,7 @@ impl OwnershipClient for Cluster {
         let state = self.state.read();
         let zone = state.members().get(self.id).map(|me| me.facts.zone.as_str());
         let others = state.members().iter().filter(|(node, member)| {
-            let takes = member.is_serving() && !state.is_edge(*node);
+            let takes = member.is_serving() && state.is_core(*node);
             takes && *node != self.id && !member.facts.public_host.is_empty()
         });
         let (full, open): (Vec<_>, Vec<_>) =

@@ -143,6 +143,8 @@ impl<T: Transport> Member<T> {
                 }
                 // The edge is about to learn that it has to follow a view.
                 Ok((_, EntryResponse::Refused(EntryRefusal::NotFromEdge))) => return,
+                // The pool node is about to learn that it is forgotten.
+                Ok((_, EntryResponse::Refused(EntryRefusal::NotFromPool))) => return,
                 Ok((_, EntryResponse::Refused(EntryRefusal::TooOld))) => return self.end(MemberExit::TooOld),
                 Ok((_, EntryResponse::Done)) => {
                     if let Some(edge) = self.as_edge() {

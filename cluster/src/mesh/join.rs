@@ -82,7 +82,8 @@ pub enum JoinError {
 /// retry with the same key gets it again.
 pub async fn join(token: &Token, node: NodeId, key: &LeafKey, facts: MemberInfo) -> Result<JoinedCluster, JoinError> {
     let request = JoinRequest { secret: token.secret.0, node, csr: key.request()?, facts };
-    let joined = ask(&token.addresses, token.authority, token.is_edge, &JoinMessage::Join(request)).await?;
+    let message = if token.is_pool { JoinMessage::JoinPool(request) } else { JoinMessage::Join(request) };
+    let joined = ask(&token.addresses, token.authority, token.is_edge, &message).await?;
     validate_accepted(joined, token.authority, node, |certificate| key.certified(certificate))
 }
 

@@ -135,9 +135,9 @@ impl<C: Clone> PeerTable<C> {
         self.view_edges = edges;
     }
 
-    /// Whether a node is a known member and not an edge.
+    /// Whether a node is a known member, and neither an edge nor a pool node.
     pub(crate) fn is_core_peer(&self, node: NodeId) -> bool {
-        self.slots.get(&node).is_some_and(|slot| !slot.guest) && !self.edges.contains(&node)
+        self.slots.get(&node).is_some_and(|slot| !slot.guest) && !self.edges.contains(&node) && !node.is_pool()
     }
 
     fn number(&mut self) -> u64 {
@@ -323,7 +323,7 @@ impl<C: Clone> PeerTable<C> {
         self.slots.iter().filter_map(|(node, slot)| Some((*node, slot.link.as_ref()?)))
     }
 
-    /// Returns the peers that should be dialed and are not connected.
+    /// Returns the core nodes that are not connected.
     pub(crate) fn missing(&self) -> BTreeSet<NodeId> {
         let missing = self.slots.iter().filter(|(node, slot)| self.is_core_peer(**node) && slot.link.is_none());
         missing.map(|(node, _)| *node).collect()

@@ -111,6 +111,10 @@ fn provider() -> Arc<CryptoProvider> {
 /// Returns the node name in a certificate. Any node's name is accepted.
 fn own_name(certificate: &CertificateDer<'_>) -> Result<ServerName<'static>, Error> {
     let node = node_of(certificate).ok_or(CertificateError::NotValidForName)?;
+    // A client that takes any node expects a core node, and may send it a token or the cluster's secret.
+    if node.is_pool() {
+        return Err(CertificateError::NotValidForName.into());
+    }
     ServerName::try_from(server_name(node)).map_err(|_| CertificateError::NotValidForName.into())
 }
 

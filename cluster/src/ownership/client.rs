@@ -125,6 +125,11 @@ pub trait OwnershipClient: Send + Sync + 'static {
         Ok(())
     }
 
+    /// Whether this node is a pool node, which takes no publishers.
+    fn is_pool_node(&self) -> bool {
+        false
+    }
+
     /// Whether this node may pull a source with this rule.
     fn may_pull(&self, _: &SourceRule) -> bool {
         true

@@ -166,6 +166,7 @@ impl State {
             FleetChange::RevokeTokens(revoked) => {
                 let is_kept = |hash: &TokenHash| revoked.is_some_and(|revoked| revoked != *hash);
                 self.tokens.retain(is_kept);
+                self.pool.tokens.retain(|hash, _| is_kept(hash));
                 self.fleet.shared_tokens.retain(|hash, _| is_kept(hash));
                 self.prune_edge_tokens();
                 EntryResponse::Done

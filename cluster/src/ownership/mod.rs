@@ -18,6 +18,7 @@ mod fleet;
 mod index;
 mod members;
 mod paths;
+mod pool;
 mod scope;
 mod sites;
 mod source_rule;
@@ -38,6 +39,7 @@ pub use fence::Fence;
 pub use fleet::{OpenToken, ReturningEdge};
 pub use members::{MemberRecord, MemberState, Members};
 pub use paths::{Owner, PathRecord, Paths, Standby};
+pub use pool::PoolToken;
 pub use scope::{PathScope, ScopeError};
 pub use sites::SourceFind;
 pub use source_rule::SourceRule;
@@ -46,7 +48,7 @@ pub use view::EdgeSettings;
 pub(crate) use view::{StateChanges, ViewUpdate};
 pub use weft_proto::wire::entry::{
     Amendment, ClaimId, Entry, EntryRefusal, EntryResponse, FleetChange, ItemChange, MemberInfo, NodeId, PathMove,
-    PresentedToken, PublisherKind, TokenHash, TokenSigningKey,
+    PoolChange, PresentedToken, PublisherKind, TokenHash, TokenSigningKey,
 };
 
 /// The epoch of a source that an edge starts without a quorum. It is below every granted epoch, and is never relayed.

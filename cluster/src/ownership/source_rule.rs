@@ -15,12 +15,17 @@ pub struct SourceRule {
     pub is_exclusive: bool,
     /// Clients publish to the path, and at most its command or filler is placed.
     pub is_hosted: bool,
+    /// The path is a transcoded output, which is all that a pool node may own.
+    pub is_transcoded: bool,
 }
 
 impl SourceRule {
     /// Whether a member may pull the source. An edge must be named, or its zone: the same private address can belong to
     /// a different camera at every site.
     pub fn permits(&self, state: &State, node: NodeId) -> bool {
+        if node.is_pool() && !self.is_transcoded {
+            return false;
+        }
         let Some(facts) = state.members().get(node).map(|member| &member.facts) else { return false };
         self.names(&facts.name, &facts.zone) || self.zone.is_empty() && self.nodes.is_empty() && !state.is_edge(node)
     }

@@ -11,13 +11,14 @@ use weft_proto::wire::entry::{
     Amendment, ClaimId, Entry, EntryRefusal, EntryResponse, MemberInfo, NodeId, PathMove, PresentedToken,
     PublisherKind, TokenSigningKey,
 };
-use weft_proto::wire::{FLEET_LEVEL, SCALE_LEVEL, SITES_LEVEL};
+use weft_proto::wire::{FLEET_LEVEL, POOL_LEVEL, SCALE_LEVEL, SITES_LEVEL};
 
 use super::claims::Claims;
 use super::config_items::ConfigItems;
 use super::fleet::Fleet;
 use super::members::{MemberState, Members};
 use super::paths::{Owner, Paths, Standby};
+use super::pool::Pool;
 use super::sites::{Sites, SourceFind};
 use super::tokens::Tokens;
 use crate::limits::{DOCUMENT_BYTES_MAX, REVISIONS_BYTES_MAX, REVISIONS_KEPT};
@@ -37,13 +38,26 @@ pub struct State {
     pub(super) sites: Sites,
     pub(super) config_items: Option<ConfigItems>,
     pub(super) fleet: Fleet,
+    pub(super) pool: Pool,
 }
 
 /// Each later part follows its level number, and only if it is in use. Until then, older releases can read the state.
 impl Encode for State {
     fn encode<E: Encoder>(&self, encoder: &mut E) -> Result<(), EncodeError> {
-        let Self { base, level, members, paths, claims, tokens, revisions, signing_key, sites, config_items, fleet } =
-            self;
+        let Self {
+            base,
+            level,
+            members,
+            paths,
+            claims,
+            tokens,
+            revisions,
+            signing_key,
+            sites,
+            config_items,
+            fleet,
+            pool,
+        } = self;
         (base, level, members, paths, claims, tokens, revisions, signing_key).encode(encoder)?;
         if *sites != Sites::default() {
             (SITES_LEVEL, sites).encode(encoder)?;
@@ -51,7 +65,10 @@ impl Encode for State {
         if let Some(items) = config_items {
             (SCALE_LEVEL, items).encode(encoder)?;
         }
-        if *fleet == Fleet::default() { Ok(()) } else { (FLEET_LEVEL, fleet).encode(encoder) }
+        if *fleet != Fleet::default() {
+            (FLEET_LEVEL, fleet).encode(encoder)?;
+        }
+        if *pool == Pool::default() { Ok(()) } else { (POOL_LEVEL, pool).encode(encoder) }
     }
 }
 
@@ -59,16 +76,31 @@ impl<Context> Decode<Context> for State {
     fn decode<D: Decoder<Context = Context>>(decoder: &mut D) -> Result<Self, DecodeError> {
         let (base, level, members, paths, claims, tokens, revisions, signing_key) = Decode::decode(decoder)?;
         let (mut sites, mut config_items, mut fleet) = (Sites::default(), None, Fleet::default());
+        let mut pool = Pool::default();
         loop {
             match u32::decode(decoder) {
                 Ok(SITES_LEVEL) => sites = Sites::decode(decoder)?,
                 Ok(SCALE_LEVEL) => config_items = Some(ConfigItems::decode(decoder)?),
                 Ok(FLEET_LEVEL) => fleet = Fleet::decode(decoder)?,
+                Ok(POOL_LEVEL) => pool = Pool::decode(decoder)?,
                 Ok(_) | Err(DecodeError::UnexpectedEnd { .. }) => break,
                 Err(error) => return Err(error),
             }
         }
-        Ok(Self { base, level, members, paths, claims, tokens, revisions, signing_key, sites, config_items, fleet })
+        Ok(Self {
+            base,
+            level,
+            members,
+            paths,
+            claims,
+            tokens,
+            revisions,
+            signing_key,
+            sites,
+            config_items,
+            fleet,
+            pool,
+        })
     }
 }
 
@@ -93,15 +125,15 @@ impl State {
         self.sites.edges.contains(&node)
     }
 
-    /// Whether a node is a member and not an edge.
+    /// Whether a node is a member, and neither an edge nor a pool node.
     pub fn is_core(&self, node: NodeId) -> bool {
-        self.members.get(node).is_some() && !self.is_edge(node)
+        self.members.get(node).is_some() && !self.is_edge(node) && !self.is_reserved_for_pool(node)
     }
 
     /// The serving core node with the lowest id. It does the work that only one node of the cluster should do.
     pub fn first_serving_core(&self) -> Option<NodeId> {
         let mut serving = self.members.iter().filter(|(_, member)| member.is_serving()).map(|(node, _)| node);
-        serving.find(|node| !self.is_edge(*node))
+        serving.find(|node| self.is_core(*node))
     }
 
     /// Returns the record of the node that reached a path's source after others had failed.
@@ -158,7 +190,8 @@ impl State {
     /// Returns a copy without secrets, namely the join tokens and the signing key.
     pub fn without_secrets(&self) -> Self {
         let sites = Sites { edge_tokens: BTreeSet::new(), ..self.sites.clone() };
-        Self { tokens: Tokens::default(), signing_key: None, sites, fleet: self.fleet.without_tokens(), ..self.clone() }
+        let fleet = self.fleet.without_tokens();
+        Self { tokens: Tokens::default(), signing_key: None, sites, fleet, pool: Pool::default(), ..self.clone() }
     }
 
     /// Returns a copy without secrets in which `node` is the only core node and no path has an owner. Future epochs
@@ -174,6 +207,7 @@ impl State {
         for (other, member) in self.members.iter() {
             match other {
                 _ if other == node => {}
+                _ if self.is_in_pool(other) => _ = state.forget_pool_node(other),
                 _ if !self.is_edge(other) => _ = state.members.remove(other),
                 _ if is_restored => state.await_return(other),
                 _ => _ = state.members.down(other, member.incarnation),
@@ -199,6 +233,9 @@ impl State {
                 EntryResponse::Done
             }
             Entry::RaiseLevel { level } => self.raise_level(*level),
+            Entry::Join { node, .. } if self.is_reserved_for_pool(*node) => {
+                EntryResponse::Refused(EntryRefusal::BadToken)
+            }
             Entry::Join { node, facts, token } => self.join(*node, facts, *token),
             Entry::Remove { node } => self.remove(*node),
             Entry::NodeUp { facts, .. } if facts.level < self.level => EntryResponse::Refused(EntryRefusal::TooOld),
@@ -222,6 +259,7 @@ impl State {
             }
             Entry::AddEdgeToken { hash, expires_micros } => self.add_edge_token(*hash, *expires_micros),
             Entry::Fleet(change) => self.change_fleet(change),
+            Entry::Pool(change) => self.change_pool(change),
             Entry::SourceFound { node, .. } if self.members.get(*node).is_none() => {
                 EntryResponse::Refused(EntryRefusal::NotAMember)
             }
@@ -280,6 +318,9 @@ impl State {
         take_over: bool,
     ) -> Result<Epoch, EntryRefusal> {
         self.members.check_serving(id.node, id.incarnation)?;
+        if self.is_in_pool(id.node) && !path.is_transcoded() {
+            return Err(EntryRefusal::NotFromPool);
+        }
         if let Some(owner) = self.paths.get(path).and_then(|ownership| ownership.owner_node())
             && owner != id.node
             && !take_over
@@ -310,6 +351,9 @@ impl State {
     }
 
     pub(super) fn remove(&mut self, node: NodeId) -> EntryResponse {
+        if self.is_in_pool(node) {
+            return self.forget_pool_node(node);
+        }
         let answer = self.members.remove(node);
         let has_had_log = self.fleet.edges.remove(&node).is_none_or(|edge| edge.has_had_log);
         if self.sites.remove(node) && has_had_log {
@@ -324,6 +368,12 @@ impl State {
         if let Some(joined) = self.members.get(node).filter(|_| self.is_edge(node)) {
             // These decide which sources an edge gets, so it cannot change them.
             (facts.name, facts.zone, facts.witness) = (joined.facts.name.clone(), joined.facts.zone.clone(), false);
+        }
+        if self.is_in_pool(node)
+            && let Some(joined) = self.members.get(node)
+        {
+            // It is still the process that joined, and the node that admitted it may have completed its address.
+            facts = joined.facts.clone();
         }
         let answer = self.members.up(node, incarnation, &facts);
         self.lose(node, answer)
@@ -363,7 +413,7 @@ impl State {
     }
 
     /// Drops a departed process's paths, standbys and claim results, if the entry that reported it succeeded.
-    fn lose(&mut self, node: NodeId, answer: EntryResponse) -> EntryResponse {
+    pub(super) fn lose(&mut self, node: NodeId, answer: EntryResponse) -> EntryResponse {
         if answer == EntryResponse::Done {
             self.paths.take_from(node);
             self.claims.forget(node);

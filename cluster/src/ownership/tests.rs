@@ -6,6 +6,7 @@ use super::*;
 
 mod config_items;
 mod fleet;
+pub(crate) mod pool;
 mod properties;
 pub(crate) mod sites;
 

@@ -118,7 +118,7 @@ impl ViewUpdate {
 impl State {
     /// Whether a member is in an edge's view.
     pub(crate) fn is_visible_to(&self, edge: NodeId, node: NodeId) -> bool {
-        node == edge || self.is_core(node) || self.scope(edge).may_share(self.scope(node))
+        node == edge || self.is_trusted(node) || self.scope(edge).may_share(self.scope(node))
     }
 
     /// Builds an edge's update for these changes, or its whole view, without settings.

@@ -36,6 +36,9 @@ pub enum PublishError {
     /// The fabric is unavailable.
     #[error("the node cannot accept publishers right now")]
     Unavailable,
+    /// The node is a pool node.
+    #[error("a pool node only serves viewers: publish to a core node")]
+    PoolNode,
 }
 
 /// Why a reader is not accepted.

@@ -31,11 +31,11 @@ impl TranscoderNode {
     }
 }
 
-/// Returns the best node with a free slot: one that keeps up, then one that decodes the original already, then the
-/// emptiest.
+/// Returns the best node with a free slot: one that keeps up, then one outside the pool, which may shrink at any time,
+/// then one that decodes the original already, then the emptiest.
 pub(crate) fn place_transcoder<'a>(path: &PathName, nodes: &'a [TranscoderNode]) -> Option<&'a TranscoderNode> {
     let rank = |it: &&TranscoderNode| {
-        (it.report.is_overloaded, !it.has_sibling_of(path), it.share(1), mix(path.as_str(), it.node))
+        (it.report.is_overloaded, it.node.is_pool(), !it.has_sibling_of(path), it.share(1), mix(path.as_str(), it.node))
     };
     nodes.iter().filter(|it| it.has_free_slot()).min_by_key(rank)
 }
@@ -50,7 +50,7 @@ pub(crate) fn better_transcoder(
     let best = place_transcoder(path, others).filter(|it| !it.report.is_overloaded)?;
     // Each such move lowers the largest share, so they cannot cycle.
     let is_fairer = best.share(1) < owner.share(0) && !owner.has_sibling_of(path);
-    (is_struggling || is_fairer).then_some(best.node)
+    (is_struggling || is_fairer && !best.node.is_pool()).then_some(best.node)
 }
 
 #[cfg(test)]
@@ -90,6 +90,16 @@ mod tests {
         assert_eq!(add(&mut nodes, output(0, "360p")), Some(first));
         nodes[first as usize].report.is_overloaded = true;
         assert_ne!(add(&mut nodes, output(0, "180p")), Some(first));
+    }
+
+    #[test]
+    fn pool_takes_only_the_overflow() {
+        let mut nodes = nodes([2, 0, 8]);
+        let pool = NodeId::in_pool(1);
+        nodes[2].node = pool;
+        assert!((0..2).all(|camera| add(&mut nodes, output(camera, "h264")) == Some(0)));
+        assert_eq!(place_transcoder(&output(2, "h264"), &nodes).unwrap().node, pool);
+        assert_eq!(better_transcoder(&output(0, "h264"), &nodes[0], &nodes[1..], false), None);
     }
 
     #[test]

@@ -86,8 +86,8 @@ impl<T: Transport> QueryClient<T> {
         self.gather(asked, missing, within).await
     }
 
-    /// Like [`Self::query_all`], but only among core nodes: for secrets, and answers that must be trustworthy. An edge
-    /// asks nobody.
+    /// Like [`Self::query_all`], but only among core and pool nodes: for secrets, and answers that must be trustworthy.
+    /// An edge asks nobody.
     pub async fn query_core(&self, question: &[u8], within: Duration) -> QueryResponses {
         let QueryTargets { ask, missing } = {
             let state = self.state.read();
@@ -185,6 +185,8 @@ fn round_among(me: NodeId, state: &State, is_asked: impl Fn(NodeId) -> bool) -> 
     for (node, member) in members() {
         let name = member.facts.name.clone();
         match member.state {
+            // A pool node has nothing but its sessions.
+            MemberState::Joined | MemberState::Down if node.is_pool() => {}
             // A reinstalled machine is a new node with the same label. Its predecessor will never return.
             MemberState::Down if is_back(&name) => {}
             MemberState::Down => round.missing.push(name),

@@ -115,6 +115,10 @@ impl<T: Transport> RaftClient<T> {
         self.topology.read().is_edge(self.peer)
     }
 
+    fn never_votes(&self) -> bool {
+        !self.topology.read().is_core(self.peer)
+    }
+
     /// Sends an edge only some of the heartbeats, and does not wait: openraft would abandon the call long before a
     /// distant edge responds, and the response does not count towards the leader's lease.
     fn heartbeat_to_edge(&mut self, rpc: AppendEntriesRequest<TypeConfig>) {
@@ -157,8 +161,8 @@ impl<T: Transport> RaftClient<T> {
                 })
             }
             wire::AppendResponse::Conflict if previous > self.acknowledged => Ok(AppendEntriesResponse::Conflict),
-            // With any other response, a stolen edge could depose the leader or corrupt its record of progress.
-            _ if self.is_edge() => Err(unexpected_response()),
+            // With any other response, such a peer could depose the leader or corrupt its record of progress.
+            _ if self.never_votes() => Err(unexpected_response()),
             wire::AppendResponse::Conflict => Ok(AppendEntriesResponse::Conflict),
             wire::AppendResponse::Upto(id) => Ok(AppendEntriesResponse::PartialSuccess(id.map(types::log_id))),
             wire::AppendResponse::HigherVote(vote) => Ok(AppendEntriesResponse::HigherVote(types::vote(vote))),
@@ -211,7 +215,7 @@ impl<T: Transport> RaftClient<T> {
                 if offset == total { PART_TIMEOUT + Duration::from_secs(total / SLOWEST_DISK) } else { PART_TIMEOUT };
             let within = within * (1 << self.late.min(DOUBLINGS_MAX));
             match self.call(RPCTypes::InstallSnapshot, request, stretch(within)).await? {
-                ControlResponse::SnapshotTaken(theirs) if self.is_edge() && types::vote(theirs) != vote => {
+                ControlResponse::SnapshotTaken(theirs) if self.never_votes() && types::vote(theirs) != vote => {
                     return Err(unexpected_response());
                 }
                 ControlResponse::SnapshotTaken(theirs) => answer = Some(types::vote(theirs)),

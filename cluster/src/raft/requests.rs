@@ -64,6 +64,7 @@ impl<T: Transport> Consensus<T> {
             | ControlRequest::Certificate(_)
             | ControlRequest::Rekey(_)
             | ControlRequest::IsMember(_)
+            | ControlRequest::IsInPool(())
             | ControlRequest::Reached(_)
             | ControlRequest::Links(_)
             | ControlRequest::Forward(_)

@@ -40,7 +40,7 @@ pub trait RequestHandler: Send + Sync {
     }
 }
 
-/// The origin of a request that is not known to be a core node.
+/// The origin of a request that is not known to be a core node or a pool node.
 #[derive(Clone, Debug)]
 pub struct CallingEdge {
     /// Its id.
@@ -50,9 +50,9 @@ pub struct CallingEdge {
 }
 
 impl CallingEdge {
-    /// Returns `None` for a core node.
+    /// Returns `None` for a core node or a pool node.
     pub fn of(state: &State, node: NodeId) -> Option<Self> {
-        (!state.is_core(node)).then(|| Self { node, scope: state.scope(node).clone() })
+        (!state.is_trusted(node)).then(|| Self { node, scope: state.scope(node).clone() })
     }
 }
 
@@ -139,18 +139,18 @@ async fn handle(shard: &Shard, origin: NodeId, question: Vec<u8>) -> Option<Vec<
 
 /// Responds to a child's request, or gets the response from the node that it is for.
 pub(super) async fn reply(shard: &Rc<Shard>, child: NodeId, request: ToParent, send: &mut SendStream) -> Option<()> {
-    let is_from_core = shard.relays.0.state.read().is_core(child);
+    let is_trusted = shard.relays.0.state.read().is_trusted(child);
     let stopped = send.stopped();
-    // A core node decides how long it waits, because a repair responds only after it has fetched a whole segment.
+    // A trusted node decides how long it waits, because a repair responds only after it has fetched a whole segment.
     let abandoned = async {
         sleep(RELAY_DEADLINE).await;
-        let _ = timeout(if is_from_core { Duration::MAX } else { TRANSFER_TIME_MAX }, stopped).await;
+        let _ = timeout(if is_trusted { Duration::MAX } else { TRANSFER_TIME_MAX }, stopped).await;
     };
     let response = async {
         let pieces = match request {
             ToParent::Ask(question) => handle(shard, child, question).await?,
-            ToParent::Forwarded(call) if is_from_core => handle(shard, call.node, call.frame).await?,
-            ToParent::Forward(call) => return forward(shard, child, call, is_from_core, send).await,
+            ToParent::Forwarded(call) if is_trusted => handle(shard, call.node, call.frame).await?,
+            ToParent::Forward(call) => return forward(shard, child, call, is_trusted, send).await,
             _ => return None,
         };
         write(send, stream::iter(pieces)).await
@@ -171,7 +171,7 @@ async fn forward(
     shard: &Rc<Shard>,
     child: NodeId,
     ForwardedCall { node, frame }: ForwardedCall,
-    is_from_core: bool,
+    is_trusted: bool,
     send: &mut SendStream,
 ) -> Option<()> {
     // A slow child must not fill the receive window of the other connection, which carries media too.
@@ -181,7 +181,7 @@ async fn forward(
         let _ = queue.send(Bytes::copy_from_slice(piece));
     });
     let received = async {
-        match is_from_core {
+        match is_trusted {
             true => response.await,
             false => shard.relays.0.progress.unless_stalled(node, EDGE_FORWARD_STALL, response).await?,
         }

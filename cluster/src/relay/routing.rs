@@ -44,7 +44,7 @@ impl Relays {
     /// Keeps the nodes that a child could subscribe to instead of this one.
     pub(super) fn usable_parents(&self, child: NodeId, mut nodes: Vec<NodeId>) -> Vec<NodeId> {
         let map = self.0.topology.read();
-        nodes.retain(|node| !map.is_edge(*node) && map.carries_media(child, *node));
+        nodes.retain(|node| map.is_core(*node) && map.carries_media(child, *node));
         nodes
     }
 

@@ -32,7 +32,8 @@ pub(super) fn parent<'a>(
     // An edge's uplink is thin, so its paths cross it once even if no zones are set.
     let crosses = mine != owners || map.is_edge(owner);
     let may_enter = |node: NodeId| {
-        node != owner && if node == me { map.carries_media(me, owner) } else { map.may_relay(node, me, owner) }
+        node != owner
+            && if node == me { !me.is_pool() && map.carries_media(me, owner) } else { map.may_relay(node, me, owner) }
     };
     let neighbours = candidates.clone().filter(|candidate| crosses && candidate.zone == mine);
     match best(path.as_str(), neighbours.map(|candidate| candidate.node).filter(|node| may_enter(*node))) {

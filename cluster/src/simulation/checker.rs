@@ -238,7 +238,7 @@ impl Checker {
             }
             let is_misplaced =
                 |node| if *path == site_source() { node != EDGE } else { node == EDGE && sources().contains(path) };
-            if let Some(claim) = owner.filter(|claim| is_misplaced(claim.node)) {
+            if let Some(claim) = owner.filter(|claim| is_misplaced(claim.node) || claim.node.is_pool()) {
                 broken.push(format!("{path} was given to {}", claim.node));
             }
             if before.is_some_and(|(epoch, _)| ownership.epoch <= epoch) {

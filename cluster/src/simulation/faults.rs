@@ -91,12 +91,17 @@ const TRANSFER_ATTEMPTS: usize = 10;
 pub(super) async fn storm(world: &mut World) {
     let end = Instant::now() + Duration::from_millis(world.rng.random_range(3_000..8_000));
     while Instant::now() < end {
-        let calm = Duration::from_millis(world.rng.random_range(20..700));
-        sleep(calm).await;
-        let fault = FAULTS[world.rng.random_range(0..FAULTS.len())];
-        inject(world, fault).await;
-        revive(world);
+        next_fault(world).await;
     }
+}
+
+/// Injects one fault after a pause.
+pub(super) async fn next_fault(world: &mut World) {
+    let calm = Duration::from_millis(world.rng.random_range(20..700));
+    sleep(calm).await;
+    let fault = FAULTS[world.rng.random_range(0..FAULTS.len())];
+    inject(world, fault).await;
+    revive(world);
 }
 
 /// Randomly restarts killed processes and resumes stopped ones.

@@ -26,6 +26,7 @@ mod joining;
 mod links;
 mod net;
 mod operator_test;
+mod pool_test;
 mod process;
 mod progress;
 mod progress_test;

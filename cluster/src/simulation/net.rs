@@ -18,7 +18,7 @@ use weft_proto::wire::entry::NodeId;
 use weft_proto::wire::hello::ClusterId;
 
 use super::links::{EndpointReceivers, SimEndpoint, SimMesh};
-use super::sites::{EDGE, node_on};
+use super::sites::{EDGE, is_edge_host, node_on};
 use crate::mesh::{Backoff, CallError, ConnectionRefusal, EdgeLine, Incoming, PeerAddress, Transport, is_forwardable};
 use crate::topology::{Topology, allowance};
 
@@ -139,7 +139,7 @@ impl Net {
         let mut inner = self.inner.lock();
         hosts
             .into_iter()
-            .filter(|host| *host >= EDGE)
+            .filter(|host| is_edge_host(*host))
             .for_each(|host| *inner.traffic.entry(host).or_default() += bytes);
     }
 
@@ -151,7 +151,7 @@ impl Net {
     /// Waits until a message has passed the slower line of two nodes. Small messages overtake it, as in the mesh.
     async fn transmit(&self, nodes: [NodeId; 2], encode: impl FnOnce() -> Vec<u8>) {
         let rate = nodes.iter().filter_map(|node| self.inner.lock().lines.get(node).copied()).min();
-        let bytes = if rate.is_some() || nodes.iter().any(|host| *host >= EDGE) { encode().len() } else { 0 };
+        let bytes = if rate.is_some() || nodes.iter().any(|host| is_edge_host(*host)) { encode().len() } else { 0 };
         self.count(nodes, bytes);
         if let Some(rate) = rate {
             sleep(Duration::from_secs_f64(bytes as f64 / f64::from(rate))).await;
@@ -172,7 +172,7 @@ impl Net {
 
     /// Opens an endpoint for a process.
     pub(super) fn open(&self, node: NodeId, process: u64, incarnation: u64) -> EndpointReceivers {
-        let cluster = if node >= EDGE { FIRST_CLUSTER } else { self.inner.lock().cluster };
+        let cluster = if is_edge_host(node) { FIRST_CLUSTER } else { self.inner.lock().cluster };
         let (endpoint, receivers) = SimEndpoint::open(cluster, node_on(node), process, incarnation);
         self.inner.lock().endpoints.insert(node, endpoint);
         receivers
@@ -400,7 +400,7 @@ impl Transport for SimTransport {
     }
 
     fn edge_line(&self) -> Option<EdgeLine> {
-        (self.node >= EDGE).then(|| if self.net.is_metered(self.node) { EdgeLine::Metered } else { EdgeLine::Flat })
+        is_edge_host(self.node).then(|| if self.net.is_metered(self.node) { EdgeLine::Metered } else { EdgeLine::Flat })
     }
 
     /// As if one name resolved to all running core nodes.

@@ -178,3 +178,8 @@ impl World {
         }
     }
 }
+
+/// Whether a machine runs an edge, or a copy of one.
+pub(super) fn is_edge_host(host: NodeId) -> bool {
+    host >= EDGE && !host.is_pool()
+}

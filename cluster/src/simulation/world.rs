@@ -22,7 +22,7 @@ use super::faults;
 use super::net::{Net, SimTransport};
 use super::process::Process;
 use super::registry::SimRegistry;
-use super::sites::{COPY, EDGE, SimProjector, node_on};
+use super::sites::{COPY, EDGE, SimProjector, is_edge_host, node_on};
 use crate::clock::Clock;
 use crate::membership::{AdaptiveTimings, Incarnations, Member, MemberConfig, MemberExit, MemberTimings, levels};
 use crate::mesh::PeerAddress;
@@ -207,7 +207,7 @@ impl World {
             observer: Some(self.checker.observer(id)),
         };
         let (disk, place, founds) = (machine.disk.clone(), machine.member.clone(), machine.founds.clone());
-        let (remembered, idle) = (machine.remembered.clone(), self.options.idle || host == COPY);
+        let (remembered, idle) = (machine.remembered.clone(), self.options.idle || host == COPY || host.is_pool());
         let (net, checker, readers) = (self.net.clone(), self.checker.clone(), self.readers.clone());
         machine.stopped = false;
         machine.process = Some(Process::start(async move {
@@ -215,7 +215,7 @@ impl World {
             let transport = config.transport.clone();
             let Some(links) = transport.links() else { return };
             let (incoming, removed) = links.start(receivers, checker.clone());
-            let greeted = remembered.iter().filter(|(node, _)| *node != id && id < EDGE);
+            let greeted = remembered.iter().filter(|(node, _)| *node != id && !is_edge_host(id));
             let peer =
                 |(node, address): &(_, String)| (*node, PeerAddress { address: address.clone(), incarnation: 0 });
             links.set_peers(greeted.map(peer).collect());
@@ -249,6 +249,8 @@ impl World {
             checker.event(format_args!("{id} ends: {ended}"));
             if ended == MemberExit::Removed {
                 checker.count("processes that were removed");
+            } else if matches!(ended, MemberExit::Forgotten | MemberExit::Abandoned) {
+                place.take();
             } else {
                 checker.violation(format_args!("{id} ended although it was the only process of its node: {ended}"));
             }
@@ -286,7 +288,7 @@ impl World {
         running.filter_map(|machine| machine.member.borrow().clone())
     }
 
-    fn heal(&mut self) {
+    pub(super) fn heal(&mut self) {
         self.checker.event("all faults healed");
         self.net.heal();
         self.remove_copy();
@@ -314,7 +316,7 @@ impl World {
     }
 
     /// Checks that the cluster converges and serves all paths.
-    async fn settles(&mut self) {
+    pub(super) async fn settles(&mut self) {
         for n in 0..self.machines.len() {
             self.let_in(self.machines[n].id).await;
         }
@@ -354,11 +356,12 @@ impl World {
         let raft_status = first.consensus().raft_status();
         let all_up = members.iter().all(|member| {
             let state = member.consensus().state().read();
-            state.members().iter().len() == self.machines.len()
-                && state.members().iter().all(|(_, member)| member.state == MemberState::Up)
+            let mut permanent = state.members().iter().filter(|(node, _)| !node.is_pool());
+            permanent.clone().count() == self.machines.len()
+                && permanent.all(|(_, member)| member.state == MemberState::Up)
         });
         if raft_status.voters.last() >= Some(&EDGE) {
-            self.checker.violation("an edge is a voter");
+            self.checker.violation("an edge or a pool node is a voter");
         }
         let cores = self.machines.iter().filter(|machine| machine.id < EDGE).count();
         let wanted = cores - (cores + 1) % 2;

@@ -100,6 +100,11 @@ impl Storage {
         Ok(Self { jobs, folder, health })
     }
 
+    /// Whether a node has stored its identity in a folder.
+    pub fn has_node(folder: &Path) -> bool {
+        folder.join(STATE_FILE).exists()
+    }
+
     /// The data folder.
     pub fn folder(&self) -> &Path {
         &self.folder

@@ -13,7 +13,7 @@ use socket2::{Socket, TcpKeepalive};
 pub const SPREADS_PEERS: bool = true;
 
 /// Creates a directory and its parents, accessible only to the owner and the group.
-pub(crate) fn create_private_folder(folder: &Path) -> io::Result<()> {
+pub fn create_private_folder(folder: &Path) -> io::Result<()> {
     DirBuilder::new().recursive(true).mode(0o750).create(folder)
 }
 

@@ -20,7 +20,7 @@ pub const SPREADS_PEERS: bool = false;
 /// Creates a directory and its parents. Only this user, administrators and the system can access it and its files.
 ///
 /// A directory that already has content, or is already closed to other users, keeps its permissions.
-pub(crate) fn create_private_folder(folder: &Path) -> io::Result<()> {
+pub fn create_private_folder(folder: &Path) -> io::Result<()> {
     fs::create_dir_all(folder)?;
     if fs::read_dir(folder)?.next().is_none() && acl::is_open_to_all(folder) {
         let restricted = acl::current_user().and_then(|user| acl::restrict(folder, &user));

@@ -67,6 +67,11 @@ impl LinkMap {
         self.edges.contains(&node)
     }
 
+    /// Whether other nodes may depend on a node. An edge may be stolen, and a pool node may go at any time.
+    pub(crate) fn is_core(&self, node: NodeId) -> bool {
+        !self.is_edge(node) && !node.is_pool()
+    }
+
     /// A node's latest report.
     pub fn report(&self, node: NodeId) -> Option<&LinkReport> {
         self.reports.get(&node)
@@ -112,9 +117,9 @@ impl LinkMap {
         self.is_linked(a, b) && !is_blocked(a, b) && !is_blocked(b, a)
     }
 
-    /// Whether media between `a` and `b` can pass through a node. An edge relays for nobody: it may be stolen.
+    /// Whether media between `a` and `b` can pass through a node.
     pub fn may_relay(&self, node: NodeId, a: NodeId, b: NodeId) -> bool {
-        !self.is_edge(node) && self.carries_media(a, node) && self.carries_media(node, b)
+        self.is_core(node) && self.carries_media(a, node) && self.carries_media(node, b)
     }
 
     /// The core node that forwards calls between two nodes that have no link: the one with the shortest way round.
@@ -141,7 +146,7 @@ impl LinkMap {
     /// The time to add to the deadline of a commit or read: enough for this node's farthest core node.
     pub fn commit_allowance(&self, me: NodeId) -> Duration {
         let links = self.reports.get(&me).into_iter().flat_map(|report| &report.links);
-        let longest = links.filter(|link| !self.is_edge(link.node)).map(|link| link.round_trip_millis).max();
+        let longest = links.filter(|link| self.is_core(link.node)).map(|link| link.round_trip_millis).max();
         allowance(Duration::from_millis(longest.unwrap_or(0).into()))
     }
 
@@ -172,7 +177,7 @@ impl LinkMap {
     /// The reporting core nodes that a node has a link with.
     fn linked_cores(&self, node: NodeId) -> impl Iterator<Item = NodeId> {
         let linked = self.linked(node, self.reports.keys().copied());
-        linked.filter(|other| !self.is_edge(*other) && self.reports.contains_key(other))
+        linked.filter(|other| self.is_core(*other) && self.reports.contains_key(other))
     }
 
     /// The nodes that a node has a link with, sorted by id. `all` is searched only if the node has no report.

@@ -60,7 +60,8 @@ impl BootstrapOptions {
 impl IdentityFiles {
     /// Whether the CA is the one that this secret yields.
     async fn derives_from(&self, secret: &[u8]) -> bool {
-        if std::fs::read(self.storage.folder().join(SECRET_DIGEST)).is_ok_and(|it| it == self.digest_with(secret)) {
+        let stored = self.storage().and_then(|storage| std::fs::read(storage.folder().join(SECRET_DIGEST)));
+        if stored.is_ok_and(|it| it == self.digest_with(secret)) {
             return true;
         }
         let derived = AuthoritySeed::from_secret(secret).and_then(|seed| Authority::from_seed(&seed));
@@ -74,7 +75,7 @@ impl IdentityFiles {
 
     /// Records that the CA derives from this secret.
     pub(super) async fn remember_secret(&self, secret: &[u8]) -> io::Result<()> {
-        self.storage.replace(SECRET_DIGEST, self.digest_with(secret)).await.map_err(io::Error::other)?
+        self.storage()?.replace(SECRET_DIGEST, self.digest_with(secret)).await.map_err(io::Error::other)?
     }
 
     fn digest_with(&self, secret: &[u8]) -> Vec<u8> {

@@ -31,7 +31,10 @@ pub(in crate::membership) struct IdentityFiles {
     pub(in crate::membership) current: TlsIdentity,
     pub(in crate::membership) leaf: Leaf,
     pub(in crate::membership) authority: SharedAuthority,
-    pub(super) storage: Storage,
+    /// `None` on a pool node.
+    storage: Option<Storage>,
+    /// The additional CAs that are trusted during a key rotation.
+    extra_authorities: Vec<CaCertificate>,
     /// The stored addresses of the members, once they have been compared.
     addresses: Option<Vec<(NodeId, String)>>,
 }
@@ -91,7 +94,22 @@ impl IdentityFiles {
         let current = TlsIdentity::new(&leaf, trusted.clone())?.for_edge(is_edge_folder(storage.folder()));
         write(&storage, AUTHORITY, trusted.pem()).await?;
         keep(&storage, &leaf).await?;
-        Ok(Self { current, leaf, authority: SharedAuthority::default(), storage, addresses: None })
+        Ok(Self::new(current, leaf, Some(storage)))
+    }
+
+    /// Keeps the identity of a pool node, which ends with its process.
+    pub(super) fn in_memory(leaf: Leaf, trusted: CaCertificate) -> Result<Self, BootstrapError> {
+        Ok(Self::new(TlsIdentity::new(&leaf, trusted)?, leaf, None))
+    }
+
+    fn new(current: TlsIdentity, leaf: Leaf, storage: Option<Storage>) -> Self {
+        let authority = SharedAuthority::default();
+        Self { current, leaf, authority, storage, extra_authorities: Vec::new(), addresses: None }
+    }
+
+    /// Fails on a pool node.
+    pub(super) fn storage(&self) -> io::Result<&Storage> {
+        self.storage.as_ref().ok_or_else(|| io::Error::other("a pool node stores nothing"))
     }
 
     /// Loads the stored identity. Reissues an expiring or damaged certificate if the CA key is available.
@@ -121,8 +139,9 @@ impl IdentityFiles {
             (expired, None) => return Ok(StoredIdentity::Stale { trusted, expired: expired.ok() }),
         };
         let current = TlsIdentity::new(&leaf, trusted.clone())?.for_edge(is_edge_folder(folder));
-        current.trust(trusted, &also(folder)?)?;
-        let identity_files = Self { current, leaf, authority: SharedAuthority::default(), storage, addresses: None };
+        let extra_authorities = also(folder)?;
+        current.trust(trusted, &extra_authorities)?;
+        let identity_files = Self { extra_authorities, ..Self::new(current, leaf, Some(storage)) };
         if let Some(authority) = authority {
             identity_files.authority.set(authority);
         }
@@ -131,7 +150,9 @@ impl IdentityFiles {
 
     /// Stores a new certificate and starts presenting it.
     pub(in crate::membership) async fn renew(&mut self, leaf: Leaf) -> Result<(), BootstrapError> {
-        keep(&self.storage, &leaf).await?;
+        if let Some(storage) = &self.storage {
+            keep(storage, &leaf).await?;
+        }
         self.current.replace(&leaf)?;
         self.leaf = leaf;
         Ok(())
@@ -142,24 +163,32 @@ impl IdentityFiles {
         let leaf = joined.leaf.renewed(joined.leaf.certificate().clone())?;
         self.adopt(leaf, joined.authority.clone(), None).await?;
         self.trust_only_own_ca().await?;
-        Ok(keep_members(&self.storage, &joined.members).await?)
+        Ok(keep_members(self.storage()?, &joined.members).await?)
     }
 
     /// Stores the core nodes' addresses if they have changed. An edge needs them if it loses its view.
     pub(super) async fn keep_addresses(&mut self, addresses: Vec<(NodeId, String)>) -> io::Result<()> {
-        if *self.addresses.get_or_insert_with(|| members(self.storage.folder())) != addresses && !addresses.is_empty() {
-            keep_members(&self.storage, &addresses).await?;
+        let Some(storage) = &self.storage else { return Ok(()) };
+        if *self.addresses.get_or_insert_with(|| members(storage.folder())) != addresses && !addresses.is_empty() {
+            keep_members(storage, &addresses).await?;
             self.addresses = Some(addresses);
         }
         Ok(())
     }
 
     /// Adds a trusted CA.
-    pub(super) async fn trust_also(&self, authority: CaCertificate) -> Result<(), BootstrapError> {
-        let mut others = also(self.storage.folder())?;
+    pub(super) async fn trust_also(&mut self, authority: CaCertificate) -> Result<(), BootstrapError> {
+        let mut others = self.extra_authorities.clone();
         others.push(authority);
-        write(&self.storage, EXTRA_AUTHORITIES, others.iter().map(CaCertificate::pem).collect()).await?;
-        Ok(self.current.trust(self.current.authority(), &others)?)
+        self.set_extra_authorities(others).await
+    }
+
+    async fn set_extra_authorities(&mut self, others: Vec<CaCertificate>) -> Result<(), BootstrapError> {
+        if let Some(storage) = &self.storage {
+            write(storage, EXTRA_AUTHORITIES, others.iter().map(CaCertificate::pem).collect()).await?;
+        }
+        self.extra_authorities = others;
+        Ok(self.current.trust(self.current.authority(), &self.extra_authorities)?)
     }
 
     /// Switches to a CA that is already trusted. The previous CA stays trusted.
@@ -170,9 +199,11 @@ impl IdentityFiles {
         key: Option<Authority>,
     ) -> Result<(), BootstrapError> {
         self.trust_also(self.current.authority()).await?;
-        keep(&self.storage, &leaf).await?;
-        write(&self.storage, AUTHORITY, authority.pem()).await?;
-        self.current.trust(authority, &also(self.storage.folder())?)?;
+        if let Some(storage) = &self.storage {
+            keep(storage, &leaf).await?;
+            write(storage, AUTHORITY, authority.pem()).await?;
+        }
+        self.current.trust(authority, &self.extra_authorities)?;
         self.current.replace(&leaf)?;
         self.leaf = leaf;
         self.authority.clear();
@@ -183,14 +214,13 @@ impl IdentityFiles {
     }
 
     /// Stops trusting all CAs except the node's own.
-    pub(super) async fn trust_only_own_ca(&self) -> Result<(), BootstrapError> {
-        write(&self.storage, EXTRA_AUTHORITIES, String::new()).await?;
-        Ok(self.current.trust(self.current.authority(), &[])?)
+    pub(super) async fn trust_only_own_ca(&mut self) -> Result<(), BootstrapError> {
+        self.set_extra_authorities(Vec::new()).await
     }
 
     /// Stores the CA key.
     pub(in crate::membership) async fn take_authority(&mut self, authority: Authority) -> Result<(), BootstrapError> {
-        write(&self.storage, AUTHORITY_KEY, authority.key_pem()).await?;
+        write(self.storage()?, AUTHORITY_KEY, authority.key_pem()).await?;
         self.authority.set(authority);
         Ok(())
     }

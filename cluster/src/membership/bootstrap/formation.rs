@@ -36,7 +36,7 @@ fn secret_of(secret: &[u8]) -> TokenSecret {
 
 /// Builds the token for a bootstrap peer that starts after the cluster has formed.
 pub(super) fn invitation(secret: &[u8], authority: [u8; 32], addresses: Vec<String>) -> Token {
-    Token { secret: secret_of(secret), authority, addresses, is_edge: false }
+    Token { secret: secret_of(secret), authority, addresses, is_edge: false, is_pool: false }
 }
 
 /// Authenticates join requests from nodes that have the bootstrap secret.

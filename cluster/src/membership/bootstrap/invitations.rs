@@ -82,7 +82,7 @@ impl Cluster {
     }
 
     /// Returns a new token and its expiry time, or `None` if the node is standalone or stopping.
-    async fn draw(&self, valid_for: Duration, is_edge: bool) -> Option<(Token, i64)> {
+    pub(in crate::membership) async fn draw(&self, valid_for: Duration, is_edge: bool) -> Option<(Token, i64)> {
         let authority = self.identity()?.authority();
         let drawn = self.ask(move |member| async move {
             // Only voters admit nodes, so they come first.

@@ -91,7 +91,12 @@ impl JoinServer {
             JoinResponse::Joined(JoinAccepted { cluster, certificate, authority: trusted, members: member.addresses() })
         };
         let request = match ask {
-            JoinMessage::Join(request) => request,
+            JoinMessage::Join(request) if !request.node.is_pool() => request,
+            JoinMessage::JoinPool(request) if request.node.is_pool() => request,
+            // The id in a certificate shows the role, so it must match the request.
+            JoinMessage::Join(_) | JoinMessage::JoinPool(_) => {
+                return drop(reply.send(JoinResponse::Refused(JoinRefusal::BadRequest)));
+            }
             JoinMessage::Renew(RenewalRequest { certificate, csr }) => {
                 let answer = match authority.renew_as(|node| is_edge(member, node), &certificate, &csr, now) {
                     Ok((node, certificate)) if member.knows(node) => {
@@ -118,7 +123,12 @@ impl JoinServer {
                 Some(formation_auth) if formation_auth.counts(&authority).await => Some(formation_auth.hash()),
                 _ => None,
             };
-            let answer = match admit(&member, request, formation_auth, now.unix_micros()).await {
+            let admitted = if node.is_pool() {
+                member.admit_to_pool(request, from.ip(), formation_auth).await
+            } else {
+                admit(&member, request, formation_auth, now.unix_micros()).await
+            };
+            let answer = match admitted {
                 Ok(()) => {
                     info!(%node, %from, "join request accepted");
                     joined(&member, if is_edge(&member, node) { for_edge } else { for_core }.to_vec())

@@ -7,6 +7,7 @@
 //!   present and none is in a cluster, the one with the lowest id founds it, with all of them as voters (an odd number,
 //!   up to five). Nothing commits until a majority is present, and from then on any minority may fail. A node with
 //!   existing data never founds a second cluster, and clusters never merge.
+//! - A **pool node** joins with a token or the secret at each start, and never founds a cluster.
 //! - Any other node founds a cluster for others to join.
 
 mod credentials;
@@ -17,6 +18,8 @@ pub(super) mod invitations;
 mod join_server;
 mod lookout;
 mod maintenance;
+mod pool_admission;
+mod pool_join;
 mod progress;
 mod redeem;
 mod rejoin;
@@ -143,6 +146,15 @@ pub enum BootstrapError {
     /// The node has no writable data folder.
     #[error("a cluster node needs a writable data folder")]
     NoDisk,
+    /// A pool node has no means to join.
+    #[error("a pool node needs `--join` with a token from `weft cluster token --pool`, or `cluster.bootstrap`")]
+    NoPoolToken,
+    /// The cluster does not accept a pool node's token or secret.
+    #[error(
+        "cannot join the pool: the token or secret was revoked, has expired or belongs to another cluster; `weft cluster \
+         token --pool` creates a token"
+    )]
+    BadPoolToken,
 }
 
 /// The result of a successful bootstrap.
@@ -178,6 +190,9 @@ impl BootstrapOptions {
         clock: Clock,
         is_new: bool,
     ) -> Result<Bootstrap, BootstrapError> {
+        if self.state.id.is_pool() {
+            return self.join_pool(facts).await;
+        }
         let founding = JoinMode::Found(self.state.epoch_base);
         if matches!(self.mode, BootstrapMode::Alone) && self.state.cluster.is_none() {
             let (_, incoming) = mpsc::channel(1);

@@ -146,13 +146,14 @@ impl EdgeRejoin {
             return Err(last);
         };
         let facts = &member.shared.facts;
-        let key = files::waiting_key(files.storage.folder(), &files.storage).await;
+        let storage = files.storage().map_err(|error| JoinError::Socket(error.to_string()))?;
+        let key = files::waiting_key(storage.folder(), storage).await;
         let joined =
             join(token, member.id(), &key.map_err(|error| JoinError::Socket(error.to_string()))?, facts.clone()).await;
         if matches!(joined, Ok(_) | Err(JoinError::Refused(JoinRefusal::BadToken))) {
             // Without the mark, the token is only tried once more.
-            let _ = files::set_edge(&files.storage, Some(redeem::mark(token, facts))).await;
-            files::forget_waiting_key(files.storage.folder());
+            let _ = files::set_edge(storage, Some(redeem::mark(token, facts))).await;
+            files::forget_waiting_key(storage.folder());
             self.token = None;
         }
         joined

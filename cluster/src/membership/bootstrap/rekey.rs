@@ -2,9 +2,8 @@
 //!
 //! There are three steps: all members trust the new CA alongside the old one, each switches to a certificate from the
 //! new CA, and then all drop the old CA. Members accept each other throughout and existing connections stay open, so
-//! there is no disruption. All core members must be reachable; an edge that is not rejoins by token later.
-//! An interrupted rotation is harmless and is retried from the
-//! start.
+//! there is no disruption. All core members must be reachable; an edge that is not rejoins by token later, and such
+//! a pool node is removed. An interrupted rotation is harmless and is retried from the start.
 
 use std::time::Duration;
 
@@ -98,13 +97,14 @@ impl Member<NodeTransport> {
         let authority = Authority::from_seed(&AuthoritySeed::draw()).map_err(failed)?;
         let trusted = authority.certificate().der().to_vec();
         let is_edge = |node| self.consensus().state().read().is_edge(node);
+        let may_miss = |node: NodeId| is_edge(node) || node.is_pool();
         let mut requests = Vec::new();
         let members = self.all_members()?;
         for node in members.iter().copied() {
             match self.command(node, &own, Rekey::Trust(trusted.clone())).await {
                 Ok(request) => requests
                     .push((node, authority.issue_as(is_edge(node), node, &request, self.wall()).map_err(failed)?)),
-                Err(_) if is_edge(node) => {}
+                Err(_) if may_miss(node) => {}
                 Err(error) => {
                     // No node uses the new CA yet, so roll back on a best-effort basis.
                     for (prepared, _) in requests {
@@ -120,18 +120,18 @@ impl Member<NodeTransport> {
             let key = voters.contains(&node).then(|| authority.key_pem());
             match self.command(node, &own, Rekey::Adopt { certificate: certificate.to_vec(), key }).await {
                 Ok(_) => adopted.push(node),
-                Err(_) if is_edge(node) => {}
+                Err(_) if may_miss(node) => {}
                 Err(error) => return Err(error),
             }
         }
-        if self.all_members()?.into_iter().any(|node| !members.contains(&node) && !is_edge(node)) {
+        if self.all_members()?.into_iter().any(|node| !members.contains(&node) && !may_miss(node)) {
             return Err(RekeyError::Unfinished("a node that joined during the rotation".into()));
         }
         // Edges go first, because the last step makes a core node disconnect them.
         adopted.sort_by_key(|node| !is_edge(*node));
         for node in &adopted {
             if let Err(error) = self.command(*node, &own, Rekey::Finish).await
-                && !is_edge(*node)
+                && !may_miss(*node)
             {
                 return Err(error);
             }
@@ -145,11 +145,22 @@ impl Member<NodeTransport> {
                 .inspect_err(|error| warn!("the join tokens were not revoked: {error}"))
                 .ok();
         }
+        self.remove_pool_nodes_except(&adopted).await;
         let state = self.consensus().state().read();
         for (_, edge) in state.members().iter().filter(|(node, _)| state.is_edge(*node) && !adopted.contains(node)) {
             warn!(node = edge.facts.name, "an absent edge did not get the new keys: it needs a new token to rejoin");
         }
         Ok(adopted.len())
+    }
+
+    /// A pool node with the old keys would keep its connections, but could open no new one.
+    async fn remove_pool_nodes_except(&self, adopted: &[NodeId]) {
+        let members = self.consensus().state().read().members().clone();
+        for (node, member) in members.iter().filter(|(node, _)| node.is_pool() && !adopted.contains(node)) {
+            if let Err(error) = self.consensus().propose(Entry::Remove { node }, STEP_TIMEOUT).await {
+                warn!(node = member.facts.name, %error, "a pool node did not get the new keys: remove it");
+            }
+        }
     }
 
     /// Returns the members that are present, or an error if a core member is unreachable.
@@ -158,7 +169,7 @@ impl Member<NodeTransport> {
         let is_there = |node: NodeId, state: MemberState| state.is_running() && (node == self.id() || self.hears(node));
         let (present, away): (Vec<_>, Vec<_>) =
             members.iter().partition(|(node, member)| is_there(*node, member.state));
-        match away.into_iter().find(|(node, _)| !self.consensus().state().read().is_edge(*node)) {
+        match away.into_iter().find(|(node, _)| self.consensus().state().read().is_core(*node)) {
             Some((_, member)) => Err(RekeyError::Away(member.facts.name.clone())),
             None => Ok(present.into_iter().map(|(node, _)| node).collect()),
         }

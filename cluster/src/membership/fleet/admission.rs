@@ -44,7 +44,7 @@ impl<T: Transport> CoreMember<T> {
 
     /// Returns `None` if it cannot be decided now.
     async fn decide(&self, node: NodeId, request: &CheckIn) -> Option<CheckInResponse> {
-        if request.facts.level < FLEET_LEVEL {
+        if request.facts.level < FLEET_LEVEL || node.is_pool() {
             return None;
         }
         self.consensus().catch_up(STEP_TIMEOUT).await.ok()?;

@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use weft_proto::id::PathName;
 
 use crate::limits::VIEW_JOURNAL_MAX;
-use crate::ownership::{Entry, EntryResponse, FleetChange, NodeId, State, StateChanges};
+use crate::ownership::{Entry, EntryResponse, FleetChange, NodeId, PoolChange, State, StateChanges};
 
 /// The journal grows with the number of paths, because a whole view of a few paths is cheap.
 const CHANGES_PER_PATH: usize = 8;
@@ -53,6 +53,12 @@ impl ViewJournal {
                 vec![JournalChange::Member(*node)]
             }
             Entry::SourceFound { path, .. } => vec![JournalChange::Path(path.clone())],
+            Entry::Pool(change) => match **change {
+                PoolChange::Join { node, .. } => vec![JournalChange::Member(node)],
+                // The entry does not name the nodes that it removes, so the edges get whole views.
+                PoolChange::RevokeToken(_) => return self.restart(Some(index)),
+                PoolChange::AddToken { .. } => Vec::new(),
+            },
             Entry::Fleet(change) => match **change {
                 FleetChange::SetScope { node, .. } => vec![JournalChange::Departure(node)],
                 FleetChange::SetMetered { node, .. } | FleetChange::Approve { node, .. } => {

@@ -52,7 +52,7 @@ impl<T: Transport> CoreMember<T> {
         let cores = state
             .members()
             .iter()
-            .filter(|(node, member)| *node != self.id() && !state.is_edge(*node) && member.state != MemberState::Down);
+            .filter(|(node, member)| *node != self.id() && state.is_core(*node) && member.state != MemberState::Down);
         for (node, _) in cores {
             let (transport, request) = (self.transport().clone(), ControlRequest::BoxRefused(refused.clone().into()));
             // The box tries again, and so does this.

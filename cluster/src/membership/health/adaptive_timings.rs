@@ -38,7 +38,7 @@ impl<T: Transport> Member<T> {
         let disk = self.consensus().disk().latency();
         let patience = match &self.shared.role {
             Role::Core(core) => core.elections.lock().slowness(raft_status, disk, is_late && hears_majority),
-            Role::Edge(_) => 1,
+            Role::Edge(_) | Role::Pool(_) => 1,
         };
         self.consensus().slow_down(for_distance.max(patience));
     }

@@ -108,7 +108,7 @@ impl Gossip {
                 continue;
             }
             let is_needed = |report: &&LinkReport| {
-                let is_passed_on = !map.is_edge(me) && report.node != *node && !map.is_linked(report.node, *node);
+                let is_passed_on = map.is_core(me) && report.node != *node && !map.is_linked(report.node, *node);
                 (report.node == me || is_passed_on) && peer.delivered.get(&report.node) < Some(&report.version)
             };
             let reports: Vec<LinkReport> = if self.view_edges.contains(node) {

@@ -45,7 +45,7 @@ impl<T: Transport> Member<T> {
         let mut due = inner.gossip.due(&self.shared.topology.read(), self.id(), now);
         due.retain(|(node, _)| supports_sites(&state, *node));
         let mut probes = inner.gossip.probes_due(now);
-        probes.retain(|node| raft_status.voters.contains(&self.id()) && !state.is_edge(*node));
+        probes.retain(|node| raft_status.voters.contains(&self.id()) && state.is_core(*node));
         drop((inner, state));
 
         for (node, reports) in due {
@@ -111,5 +111,9 @@ pub(crate) fn voter_candidates(state: &State, raft_status: &RaftStatus, map: &Li
     let can_dial =
         |voter, node| voter == node || map.link(voter, node).is_some_and(|link| link.is_dialable == Some(true));
     let replicated = raft_status.replicated.iter().filter_map(|(node, at)| Some((*node, (*at)?)));
-    replicated.filter(|(node, _)| !state.is_edge(*node) && judges.clone().all(|voter| can_dial(voter, *node))).collect()
+    replicated
+        .filter(|(node, _)| {
+            !state.is_edge(*node) && !node.is_pool() && judges.clone().all(|voter| can_dial(voter, *node))
+        })
+        .collect()
 }

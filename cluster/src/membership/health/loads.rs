@@ -73,9 +73,9 @@ pub struct ViewerRoute {
 /// The nodes that a viewer may be sent to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RouteScope<'a> {
-    /// The other core nodes. This node's zone is preferred.
+    /// The other core and pool nodes. This node's zone is preferred.
     Others,
-    /// All core nodes.
+    /// All core and pool nodes.
     Core,
     /// The nodes of a zone, edges included.
     Zone(&'a str),

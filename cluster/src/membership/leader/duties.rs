@@ -45,6 +45,10 @@ impl<T: Transport> CoreMember<T> {
         tasks.review_followers(&state, raft_status, leaving, allowance, now);
         let mut actions = tasks.actions(&state, raft_status, &inner.heartbeats, now, wall_micros);
         actions.extend(tasks.place_sources(&state, raft_status, &self.shared.events.sources(), now, wall_micros));
+        let overdue = self.role.pool_absences.lock().overdue(&state, now);
+        if raft_status.leads {
+            actions.extend(overdue.into_iter().map(|node| LeaderAction::Propose(Entry::Remove { node })));
+        }
         actions
     }
 
@@ -95,8 +99,12 @@ impl<T: Transport> CoreMember<T> {
                     if let Entry::NodeDown { node, incarnation, .. } = &entry {
                         member.log_down(*node, *incarnation);
                     }
-                    if let Entry::Remove { node } = &entry {
-                        info!(%node, "removing a dead node: a running node has its name and address");
+                    match &entry {
+                        Entry::Remove { node } if node.is_pool() => info!(%node, "forgetting an absent pool node"),
+                        Entry::Remove { node } => {
+                            info!(%node, "removing a dead node: a running node has its name and address");
+                        }
+                        _ => {}
                     }
                     // A failure is retried on the next tick.
                     let _ = consensus.propose(entry, PROPOSE_TIMEOUT).await;
@@ -116,6 +124,8 @@ impl<T: Transport> CoreMember<T> {
         let name = state.members().with_names(&id.to_string());
         if self.shared.inner.lock().heartbeats.has_stopped(id, incarnation) {
             info!(%id, incarnation, "node {name} is down: it was stopped");
+        } else if id.is_pool() {
+            info!(%id, incarnation, "node {name} is down: the pool node is forgotten unless it returns");
         } else if state.is_edge(id) {
             info!(%id, incarnation, "node {name} is down: the edge is cut off or has stopped");
         } else {

@@ -135,7 +135,7 @@ impl SourcePlacer {
 /// Whether all expected nodes have started.
 fn is_complete(state: &State, raft_status: &RaftStatus) -> bool {
     let members = state.members();
-    let have_started = members.iter().all(|(_, member)| member.state != MemberState::Joined);
+    let have_started = members.iter().all(|(node, member)| member.state != MemberState::Joined || node.is_pool());
     have_started && raft_status.voters.iter().all(|voter| members.get(*voter).is_some() || members.was_removed(*voter))
 }
 

@@ -11,7 +11,7 @@ pub(super) fn replaced(state: &State) -> impl Iterator<Item = Entry> {
         member.state.is_running() && member.facts.name == dead.facts.name && member.facts.address == dead.facts.address
     };
     // Edges at different sites can have the same address, and a stolen one must not displace anybody.
-    let cores = move || members.iter().filter(|(node, _)| !state.is_edge(*node));
+    let cores = move || members.iter().filter(|(node, _)| state.is_core(*node));
     let dead = cores().filter(|(_, member)| member.state == MemberState::Down);
     let replaced = dead.filter(move |(_, dead)| cores().any(|one| is_successor(one, dead)));
     replaced.map(|(node, _)| Entry::Remove { node })

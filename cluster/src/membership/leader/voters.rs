@@ -92,7 +92,7 @@ impl VoterPlanner<'_> {
 
     /// The target number of voters.
     fn wanted(&self) -> usize {
-        voters_wanted(self.members.iter().len())
+        voters_wanted(self.members.iter().filter(|(node, _)| !node.is_pool()).count())
     }
 
     /// Chooses learners that are ready to vote, preferring zones with few voters.

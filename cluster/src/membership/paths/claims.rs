@@ -89,7 +89,7 @@ impl<T: Transport> Member<T> {
         let state = self.shared.consensus.state().read();
         let member = state.members().get(self.shared.id);
         let is_able = member.is_some_and(|member| member.state != MemberState::Draining && !member.facts.witness);
-        is_able && state.may_use(self.shared.id, path)
+        is_able && (!self.id().is_pool() || path.is_transcoded()) && state.may_use(self.shared.id, path)
     }
 
     fn is_coming_up(&self) -> bool {

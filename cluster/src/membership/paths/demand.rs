@@ -35,11 +35,20 @@ impl<T: Transport> Member<T> {
     async fn wait_for_puller(&self, path: &PathName) -> Option<NodeId> {
         let deadline = Instant::now() + LOAD_INTERVAL * if path.is_transcoded() { 2 } else { 0 };
         loop {
-            match self.puller_of(path) {
-                None if Instant::now() < deadline => sleep(LOAD_INTERVAL / 20).await,
-                node => return node,
+            let node = self.puller_of(path);
+            // A new pool node knows its own slots first, but is the last choice.
+            let may_improve = node.is_none_or(|node| node.is_pool() && self.awaits_core_slots());
+            if !may_improve || Instant::now() >= deadline {
+                return node;
             }
+            sleep(LOAD_INTERVAL / 20).await;
         }
+    }
+
+    fn awaits_core_slots(&self) -> bool {
+        let state = self.consensus().state().read();
+        let mut cores = state.members().iter().filter(|(node, member)| state.is_core(*node) && member.is_serving());
+        cores.any(|(node, _)| self.shared.loads.awaits_transcoding(node))
     }
 
     fn puller_of(&self, path: &PathName) -> Option<NodeId> {

@@ -70,6 +70,7 @@ impl<T: Transport> Member<T> {
             Role::Core(_) => {
                 kind == PublisherKind::Pulled && is_source_of_core(&state, &rule, owner, self.id(), incarnation)
             }
+            Role::Pool(_) => false,
             Role::Edge(_) => {
                 // A client may publish the path to any node.
                 let is_elsewhere = kind == PublisherKind::Pushed && owner.is_some_and(|it| it.claim.node != self.id());
