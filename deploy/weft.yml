@@ -51,11 +51,11 @@ runOnDisconnect: ''
 
 # With `mediamtx`, use MediaMTX's defaults where they differ, and report its version in `/v3/info`.
 compatibility: weft
-# Run standalone, in a cluster, as a witness that only votes, or as an edge; `cluster` with that section.
+# Run standalone, in a cluster, as a witness that only votes, as an edge, or as a pool node; `cluster` with that section.
 mode: standalone
 # Where the node keeps its state.
 dataDir: weft-data
-# How long a cluster node that runs as a service drains before it stops; 0s stops it at once.
+# How long a pool node, or a cluster node that runs as a service, drains before it stops; 0s stops it at once.
 serviceDrainTimeout: 10s
 # Worker threads; 0 is one for each core.
 workers: 0

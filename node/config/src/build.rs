@@ -114,6 +114,7 @@ fn mode(layers: &Layers, word: &str) -> Mode {
         "cluster" => Mode::Cluster,
         "witness" => Mode::Witness,
         "edge" => Mode::Edge,
+        "pool" => Mode::Pool,
         _ if !said && layers.global.contains_key("cluster") => Mode::Cluster,
         _ => Mode::Standalone,
     }

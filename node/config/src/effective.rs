@@ -184,6 +184,10 @@ impl EffectiveConfig {
     /// the file lacks, and of the others, only the first [`DIFFERING_PATHS_MAX`] are compared.
     pub fn file_differs(&self) -> Vec<Difference> {
         let (Some(whole), file) = (&self.document.whole, &self.local.shared) else { return Vec::new() };
+        if self.config.mode == crate::Mode::Pool {
+            // Only its node keys are meant to apply, and it often has no file at all.
+            return Vec::new();
+        }
         if whole.edge.is_some() {
             // An edge cannot compare values, because it lacks the secrets.
             let lacking = file.paths.keys().filter(|name| !whole.paths.contains_key(*name) && !is_catch_all(name));

@@ -176,6 +176,8 @@ pub enum Mode {
     Witness,
     /// Carries media at a site, and never votes. The join token decides that; this only checks it.
     Edge,
+    /// Serves viewers, stores nothing, and is forgotten when it goes.
+    Pool,
 }
 
 /// Where and how to log.

@@ -149,6 +149,7 @@ pub(super) const fn status_of(refusal: &Refusal) -> rtmp::RejectReason {
         Refusal::Unsupported(_) | Refusal::Publish(PublishError::NoRandomAccess(_)) => rtmp::RejectReason::NoTracks,
         Refusal::Subscribe(SubscribeError::TooManyReaders) => rtmp::RejectReason::Full,
         Refusal::Subscribe(SubscribeError::NodeFull) => rtmp::RejectReason::ServerFull,
+        Refusal::Publish(PublishError::PoolNode) => rtmp::RejectReason::ViewersOnly,
         Refusal::Auth(_) | Refusal::Publish(_) | Refusal::Subscribe(_) => rtmp::RejectReason::Unavailable,
     }
 }

@@ -123,6 +123,10 @@ impl Session {
                 let headers = vec![("Warning", format!("199 weft \"{refusal}\""))];
                 return Outcome::Refused { status: StatusCode::NOT_ENOUGH_BANDWIDTH, headers };
             }
+            Refusal::Publish(PublishError::PoolNode) => {
+                let headers = vec![("Warning", format!("199 weft \"{refusal}\""))];
+                return Outcome::Refused { status: StatusCode::SERVICE_UNAVAILABLE, headers };
+            }
             Refusal::Publish(_) | Refusal::Subscribe(_) => StatusCode::SERVICE_UNAVAILABLE,
         })
     }

@@ -27,6 +27,9 @@ pub(super) fn start(config: &Config, admission: Arc<Admission>, uplink: Uplink) 
 /// among lines of JSON.
 pub(super) async fn offer_setup(config: &Config, api: &Sockets, setup: &SetupLink) {
     let Some(address) = api.local_addr("apiAddress").filter(|_| !config.auth.has_administrator()) else { return };
+    if config.mode == Mode::Pool {
+        return;
+    }
     let is_empty = config.mode == Mode::Standalone
         && config.auth.users().is_empty()
         && config.paths.iter().len() <= 1

@@ -161,9 +161,8 @@ fn recipients(cluster: &Cluster, path: &str) -> Vec<NodeId> {
     let Ok(path) = PathName::new(path) else { return Vec::new() };
     let rule = cluster.source_rule(&path);
     let state = cluster.state().read();
-    let is_concerned = |node: &NodeId| {
-        !state.is_edge(cluster.id()) && !state.is_edge(*node) || rule.permits_path(&state, *node, &path)
-    };
+    let is_concerned =
+        |node: &NodeId| state.is_core(cluster.id()) && state.is_core(*node) || rule.permits_path(&state, *node, &path);
     let others = state.members().iter().filter(|(node, member)| *node != cluster.id() && member.is_serving());
     others.map(|(node, _)| node).filter(is_concerned).collect()
 }

@@ -40,6 +40,9 @@ pub(super) fn bootstrap_options(
     let mode = mode(config)?;
     let mut seeds = config.cluster.peers.clone();
     if let BootstrapMode::Token(token) = &mode {
+        if token.is_pool && config.mode != Mode::Pool {
+            return Err(StartError::Cluster("this token admits only pool nodes: add `--mode pool`".into()));
+        }
         seeds.extend(token.addresses.iter().cloned());
     }
     seeds.sort();
@@ -84,7 +87,7 @@ pub(super) async fn start(
         events,
         observer: Some(observer),
     };
-    let (exit_tx, ended) = oneshot::channel();
+    let (exit_tx, mut ended) = oneshot::channel();
     let mut edges = EdgeOptions::default();
     edges.line = if config.cluster.is_metered { EdgeLine::Metered } else { EdgeLine::Flat };
     edges.projector = Some(Arc::new(EdgeProjector::default()));
@@ -94,6 +97,9 @@ pub(super) async fn start(
     // clients in the meantime.
     if alone && !cluster.is_up(STARTUP_TIMEOUT).await {
         return Err(StartError::Cluster("timed out starting the node: check the disk of its data folder".into()));
+    }
+    if cluster.is_pool() {
+        super::pool::wait_until_up(&cluster, &mut ended).await?;
     }
     Ok((cluster, ended))
 }
@@ -216,7 +222,12 @@ fn bind(config: &Config) -> Result<SocketAddr, StartError> {
 
 pub(super) fn facts(config: &Config) -> MemberInfo {
     let cluster = &config.cluster;
-    let host = if cluster.address.host.is_empty() { machine::host_name() } else { cluster.address.host.clone() };
+    let host = match cluster.address.host.as_str() {
+        // The node that admits it fills in the address from which it connects.
+        "" | "0.0.0.0" | "::" if config.mode == Mode::Pool => String::new(),
+        "" => machine::host_name(),
+        host => host.to_owned(),
+    };
     MemberInfo {
         name: name(config),
         address: cluster.advertise.clone().unwrap_or_else(|| format!("{host}:{}", cluster.address.port)),

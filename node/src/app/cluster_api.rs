@@ -65,8 +65,8 @@ impl ClusterApi {
         Self { cluster, history, node, relays, offers, config }
     }
 
-    /// Refers a change to the core nodes, if this node is an edge.
-    pub(super) fn refuse_on_edge(&self) -> Result<(), ClusterError> {
+    /// Refers a change to the core nodes, unless this node is one.
+    pub(super) fn require_core(&self) -> Result<(), ClusterError> {
         sites::referral(&self.cluster).map_or(Ok(()), |referral| Err(ClusterError::Conflict(referral)))
     }
 
@@ -306,10 +306,11 @@ impl ClusterSource for ClusterApi {
 
     fn mover(&self, path: PathName, node: String) -> ClusterFuture<'_, MoveTarget> {
         async move {
-            self.refuse_on_edge()?;
+            self.require_core()?;
             self.refresh().await;
             let status = self.member_status().await?;
             let known = named(&status, &node)?;
+if known.id.is_pool() { return Err(ClusterError::Conflict(format!("node {node} is a pool node, and pulls no sources"))); }
             if known.state != MemberState::Up || known.facts.witness {
                 return Err(ClusterError::Conflict(format!(
                     "node {node} cannot pull sources: it is not up, is being drained, or is a witness"
@@ -357,7 +358,7 @@ impl ClusterSource for ClusterApi {
 
     fn remove(&self, node: String, force: bool) -> ClusterFuture<'_, NodeView> {
         async move {
-            self.refuse_on_edge()?;
+            self.require_core()?;
             let status = self.member_status().await?;
             let known = named(&status, &node)?;
             refuse_last_node(&status, known)?;
@@ -392,7 +393,7 @@ impl ClusterSource for ClusterApi {
             let status = self.member_status().await?;
             let known = named(&status, &node)?;
             if known.id != self.cluster.id() {
-                self.refuse_on_edge()?;
+                self.require_core()?;
             }
             Ok(NamedNode { id: known.id, name: known.facts.name.clone(), here: known.id == self.cluster.id() })
         }
@@ -401,7 +402,7 @@ impl ClusterSource for ClusterApi {
 
     fn rekey(&self) -> ClusterFuture<'_, usize> {
         async {
-            self.refuse_on_edge()?;
+            self.require_core()?;
             self.cluster.rekey().await.map_err(|error| ClusterError::Conflict(error.to_string()))
         }
         .boxed()
@@ -450,7 +451,7 @@ pub(super) fn named<'a>(status: &'a MemberStatus, node: &str) -> Result<&'a Node
 
 /// Whether a majority of the remaining voters works. The only voter hands its vote to another core node.
 pub(super) fn can_spare(status: &MemberStatus, node: &NodeStatus) -> bool {
-    let others = status.nodes.iter().filter(|other| other.id != node.id && !other.edge);
+    let others = status.nodes.iter().filter(|other| other.id != node.id && other.is_core());
     let voters = others.clone().filter(|other| other.voter);
     match voters.clone().count() {
         0 => others.clone().any(is_working),
@@ -463,7 +464,7 @@ pub(super) fn is_working(node: &NodeStatus) -> bool {
 }
 
 pub(super) fn refuse_last_node(status: &MemberStatus, node: &NodeStatus) -> Result<(), ClusterError> {
-    if status.nodes.len() > 1 {
+    if status.permanent_nodes().any(|other| other.id != node.id) {
         return Ok(());
     }
     Err(ClusterError::Conflict(format!("{} is the only node and cannot be removed: stop it instead", node.facts.name)))

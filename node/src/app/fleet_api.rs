@@ -8,8 +8,8 @@ use weft_admin::api::{
     ClusterError, ClusterFuture, EdgeScopeView, FleetSource, InviteKind, OpenTokenView, RefusedBoxView, TokenView,
 };
 use weft_base::clock::unix_micros;
-use weft_cluster::membership::{FleetError, InviteError, NodeStatus};
-use weft_cluster::ownership::{FleetChange, NodeId, OpenToken, PathScope, ReturningEdge, TokenHash};
+use weft_cluster::membership::{FleetError, InviteError, NodeStatus, PoolTokenError};
+use weft_cluster::ownership::{FleetChange, NodeId, OpenToken, PathScope, PoolToken, ReturningEdge, TokenHash};
 use weft_proto::time::WallClock;
 use weft_proto::wire::check_in::{EdgeRefusal, RefusedBox};
 
@@ -29,12 +29,17 @@ impl ClusterApi {
     }
 
     async fn open_tokens(&self) -> Result<Vec<OpenToken>, ClusterError> {
-        self.refuse_on_edge()?;
+        self.require_core()?;
         self.refresh().await;
         let mut tokens = self.cluster.state().read().open_tokens();
         tokens.retain(|token| token.expires_micros > unix_micros(SystemTime::now()));
         tokens.sort_by_key(|token| token.expires_micros);
         Ok(tokens)
+    }
+
+    fn pool_tokens(&self) -> Vec<(TokenHash, OpenTokenView)> {
+        let state = self.cluster.state().read();
+        state.pool_tokens().iter().map(|(hash, token)| (*hash, pool_token_view(*hash, *token))).collect()
     }
 
     /// Finds an edge of the backup, or else a box that joined after the backup was made.
@@ -60,10 +65,11 @@ impl ClusterApi {
 impl FleetSource for ClusterApi {
     fn invite(&self, valid_for: Duration, kind: InviteKind) -> ClusterFuture<'_, TokenView> {
         async move {
-            self.refuse_on_edge()?;
+            self.require_core()?;
             let cluster = &self.cluster;
             let (token, scope, uses) = match kind {
                 InviteKind::Core => (cluster.invite(valid_for).await.map_err(unavailable), None, 1),
+                InviteKind::Pool => (cluster.invite_pool(valid_for).await.map_err(no_pool_token), None, u32::MAX),
                 InviteKind::Edge(None) => {
                     (cluster.invite_edge(valid_for).await.map_err(not_invited), Some(PathScope::all().clone()), 1)
                 }
@@ -79,18 +85,28 @@ impl FleetSource for ClusterApi {
             let alone = || ClusterError::Conflict("this node is standalone: start it with a `cluster` section".into());
             let (token, expires_micros) = (token?.ok_or_else(alone)?, unix_micros(SystemTime::now() + valid_for));
             let open = OpenToken { hash: token.secret.hash(), expires_micros, uses, used: 0, scope };
-            Ok(TokenView { token: token.to_string(), about: token_view(&open) })
+            let about = OpenTokenView { pool: token.is_pool.then_some(true), ..token_view(&open) };
+            Ok(TokenView { token: token.to_string(), about })
         }
         .boxed()
     }
 
     fn tokens(&self) -> ClusterFuture<'_, Vec<OpenTokenView>> {
-        async { Ok(self.open_tokens().await?.iter().map(token_view).collect()) }.boxed()
+        async {
+            let mut tokens: Vec<_> = self.open_tokens().await?.iter().map(token_view).collect();
+            tokens.extend(self.pool_tokens().into_iter().map(|(_, view)| view));
+            Ok(tokens)
+        }
+        .boxed()
     }
 
     fn revoke(&self, id: String) -> ClusterFuture<'_, OpenTokenView> {
         async move {
             let token = self.open_tokens().await?.into_iter().find(|token| token_id(token.hash) == id);
+            if let Some((hash, view)) = self.pool_tokens().into_iter().find(|(_, view)| view.id == id) {
+                self.cluster.revoke_pool_token(hash).await.map_err(unavailable)?;
+                return Ok(view);
+            }
             let unknown =
                 || ClusterError::NotFound("no usable token has this id: `weft cluster tokens` lists them".into());
             let token = token.ok_or_else(unknown)?;
@@ -102,7 +118,7 @@ impl FleetSource for ClusterApi {
 
     fn set_scope(&self, node: String, scope: PathScope) -> ClusterFuture<'_, EdgeScopeView> {
         async move {
-            self.refuse_on_edge()?;
+            self.require_core()?;
             self.refresh().await;
             let status = self.member_status().await?;
             let known = named(&status, &node)?;
@@ -116,7 +132,7 @@ impl FleetSource for ClusterApi {
 
     fn approve(&self, node: String, scope: Option<PathScope>) -> ClusterFuture<'_, EdgeScopeView> {
         async move {
-            self.refuse_on_edge()?;
+            self.require_core()?;
             self.refresh().await;
             let (node, ReturningEdge { facts, scope: earlier }) = self.returning(&node).await?;
             let (name, paths) = (facts.name.clone(), scope.unwrap_or(earlier).patterns());
@@ -132,7 +148,8 @@ pub(super) fn refuse_core_node(node: &NodeStatus) -> Result<(), ClusterError> {
     if node.edge {
         return Ok(());
     }
-    Err(ClusterError::Conflict(format!("{} is a core node, and has all paths", node.facts.name)))
+    let role = if node.is_core() { "core" } else { "pool" };
+    Err(ClusterError::Conflict(format!("{} is a {role} node, and has all paths", node.facts.name)))
 }
 
 /// The beginning of the hash, which is too short to use the token.
@@ -145,9 +162,22 @@ fn token_view(token: &OpenToken) -> OpenTokenView {
         id: token_id(token.hash),
         expires: timestamp(WallClock::from_unix_micros(token.expires_micros)),
         edge: token.scope.is_some(),
+        pool: None,
         paths: token.scope.as_ref().map(PathScope::patterns),
         uses: token.uses,
         used: token.used,
+    }
+}
+
+fn pool_token_view(hash: TokenHash, PoolToken { expires_micros, used }: PoolToken) -> OpenTokenView {
+    let open = OpenToken { hash, expires_micros, uses: u32::MAX, used, scope: None };
+    OpenTokenView { pool: Some(true), ..token_view(&open) }
+}
+
+fn no_pool_token(error: PoolTokenError) -> ClusterError {
+    match error {
+        PoolTokenError::Propose(error) => unavailable(error),
+        error => ClusterError::Conflict(error.to_string()),
     }
 }
 

@@ -23,6 +23,7 @@ mod moves;
 mod node_plan;
 mod offers;
 mod peer_queries;
+mod pool;
 mod preflight;
 mod problems;
 mod reload;
@@ -190,6 +191,11 @@ impl Node {
         }
         if service::is_service() {
             self.drain_before_stop().await;
+        } else if self.cluster.is_pool() {
+            tokio::select! {
+                () = self.drain_before_stop() => {}
+                () = signal::terminated() => info!("a second signal ends the drain"),
+            }
         }
         self.stop().await
     }

@@ -18,12 +18,12 @@ impl ClusterApi {
         node: String,
         change: NodeChange,
     ) -> Result<Vec<ChangeEffect>, ClusterError> {
-        self.refuse_on_edge()?;
+        self.require_core()?;
         self.refresh().await;
         let status = self.member_status().await?;
         let node = named(&status, &node)?;
         let old_scope = self.cluster.state().read().scope(node.id).clone();
-        let mut may_lose_footage = !node.facts.witness;
+        let mut may_lose_footage = !node.facts.witness && !node.id.is_pool();
         match &change {
             NodeChange::Remove => refuse_last_node(&status, node)?,
             NodeChange::Scope(scope) => {
@@ -84,7 +84,7 @@ impl ClusterApi {
 
 fn quorum_effect(status: &MemberStatus, node: &NodeStatus, change: &NodeChange) -> ChangeEffect {
     let name = &node.facts.name;
-    let others = || status.nodes.iter().filter(|other| other.id != node.id && !other.edge);
+    let others = || status.nodes.iter().filter(|other| other.id != node.id && other.is_core());
     let working = count(others().filter(|other| is_working(other)).count(), "working core node");
     let is_only_voter = others().all(|other| !other.voter);
     let (is_kept, text) = match change {

@@ -1,4 +1,4 @@
-//! Drains a service before it stops, so that an upgrade or a reboot moves its streams to other nodes first.
+//! Drains a service or a pool node before it stops, so that its streams and viewers move to other nodes first.
 
 use std::time::Duration;
 
@@ -18,7 +18,13 @@ impl Node {
     /// Returns when the node is empty, or after `serviceDrainTimeout`. Does nothing if no other node could take over.
     pub(super) async fn drain_before_stop(&self) {
         let (limit, me) = (self.effective.config.service_drain_timeout, self.cluster.id());
-        let has_peer = self.cluster.state().read().members().iter().any(|(id, member)| id != me && member.is_serving());
+        let has_peer = self
+            .cluster
+            .state()
+            .read()
+            .members()
+            .iter()
+            .any(|(id, member)| id != me && !id.is_pool() && member.is_serving());
         if limit.is_zero() || !has_peer {
             return;
         }
@@ -44,6 +50,6 @@ impl Node {
 fn is_handing_vote_on(status: &MemberStatus) -> bool {
     let raft = &status.raft_status;
     let mut others = status.nodes.iter().filter(|node| Some(node.id) != raft.leader && node.state == MemberState::Up);
-    let has_heir = others.any(|node| !node.facts.witness && !node.edge && node.is_dialable == Some(true));
+    let has_heir = others.any(|node| !node.facts.witness && node.is_core() && node.is_dialable == Some(true));
     raft.leads && (raft.voters.len() == 1 && has_heir || raft.changing_to.is_some())
 }

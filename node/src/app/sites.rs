@@ -9,12 +9,16 @@ use super::cluster_api::label;
 
 const ENTRIES_NAMED_MAX: usize = 5;
 
-/// If this node is an edge, returns the message that refers changes to the core nodes.
+/// If this node is an edge or a pool node, returns the message that refers changes to the core nodes.
 pub(super) fn referral(cluster: &Cluster) -> Option<String> {
+    if cluster.is_core() {
+        return None;
+    }
+    let role = if cluster.is_pool() { "a pool node" } else { "an edge" };
     let state = cluster.state().read();
     let cores = state.members().iter().filter(|(node, member)| state.is_core(*node) && !member.facts.witness);
-    let names = state.is_edge(cluster.id()).then(|| labels(&state, cores.map(|(node, _)| node)))?;
-    Some(format!("this node is an edge and makes no changes: send them to the API of a core node ({names})"))
+    let names = labels(&state, cores.map(|(node, _)| node));
+    Some(format!("this node is {role} and makes no changes: send them to the API of a core node ({names})"))
 }
 
 /// The sorted labels of some nodes.

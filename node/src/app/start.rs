@@ -246,7 +246,7 @@ impl Node {
 
 fn log_start(config: &Config, state: &NodeState) {
     info!(id = %state.id, incarnation = state.incarnation, "node starting");
-    if config.mode != Mode::Standalone && machine::is_ephemeral(&config.data_dir) {
+    if !matches!(config.mode, Mode::Standalone | Mode::Pool) && machine::is_ephemeral(&config.data_dir) {
         warn!(
             folder = %config.data_dir.display(),
             "the data folder is not on a volume and is lost with this container: mount a volume, or the node joins \
@@ -322,6 +322,9 @@ const PROBE_DELAY: Duration = Duration::from_millis(500);
 /// Records this start on disk. If the folder is read-only, the node runs without persistent state.
 async fn node_state(config: &Config, clock: Clock) -> Result<(NodeState, Option<Storage>), StartError> {
     let folder = &config.data_dir;
+    if config.mode == Mode::Pool {
+        return Ok((super::pool::node_state(folder)?, None));
+    }
     let wall_micros = u64::try_from(clock.wall().unix_micros()).unwrap_or(0);
     // Half of a random UUID has 61 random bits, which is plenty to distinguish 64 nodes.
     let new_id = NodeId(uuid::Uuid::new_v4().as_u64_pair().1);

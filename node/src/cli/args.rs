@@ -143,7 +143,7 @@ pub(super) enum ClusterCommand {
     },
     /// List the join tokens that can still be used
     Tokens(ApiArgs),
-    /// Revoke a join token; the nodes that it has admitted stay
+    /// Revoke a join token; the nodes that it has admitted stay, except pool nodes
     Revoke {
         /// Its id, from `weft cluster tokens`
         id: String,
@@ -244,9 +244,12 @@ pub(super) enum ClusterCommand {
 /// The properties of a new join token.
 #[derive(Debug, Args)]
 pub(super) struct TokenArgs {
-    /// How long it is valid, in seconds; at most a day without --uses
-    #[arg(long, value_name = "SECONDS", value_parser = number, default_value_t = 3600)]
-    pub(super) valid_for: u64,
+    /// How long it is valid, in seconds; at most a day without --uses or --pool [default: 3600; 100 years with --pool]
+    #[arg(long, value_name = "SECONDS", value_parser = number)]
+    pub(super) valid_for: Option<u64>,
+    /// For any number of pool nodes, which serve viewers and need no volume
+    #[arg(long, group = "many", conflicts_with_all = ["edge", "paths"])]
+    pub(super) pool: bool,
     /// For an edge node, which never votes and needs no inbound port
     #[arg(long)]
     pub(super) edge: bool,
@@ -254,10 +257,10 @@ pub(super) struct TokenArgs {
     #[arg(long, value_name = "PATTERN", requires = "edge")]
     pub(super) paths: Vec<String>,
     /// For one image on many boxes: admit this many edges, each without paths until `weft cluster scope`
-    #[arg(long, value_name = "COUNT", value_parser = number, requires = "edge", conflicts_with = "paths")]
+    #[arg(long, value_name = "COUNT", value_parser = number, group = "many", requires = "edge", conflicts_with = "paths")]
     pub(super) uses: Option<u64>,
     /// The last day on which it is valid, in UTC, such as 2030-12-31
-    #[arg(long, value_name = "DATE", value_parser = super::fleet::end_of_day, requires = "uses", conflicts_with = "valid_for")]
+    #[arg(long, value_name = "DATE", value_parser = super::fleet::end_of_day, requires = "many", conflicts_with = "valid_for")]
     pub(super) until: Option<std::time::SystemTime>,
 }
 
@@ -365,7 +368,7 @@ pub(super) struct ServeArgs {
     /// Where the node keeps its state [default: weft-data]
     #[arg(long, value_name = "DIR", global = true)]
     data: Option<String>,
-    /// standalone, cluster, witness or edge [default: cluster with a `cluster` section or --join, else standalone]
+    /// standalone, cluster, witness, edge or pool [default: cluster with a `cluster` section or --join, else standalone]
     #[arg(long, value_name = "MODE")]
     mode: Option<String>,
     /// Join a cluster with a token from `weft cluster token`, unless the node is already in one

@@ -39,7 +39,10 @@ pub(super) fn run(task: ClusterCommand, source: &LoadSource) -> Exit {
         ClusterCommand::Token { token, ask: client } => fleet::token(&api(client), &token),
         ClusterCommand::Tokens(client) => show(&api(client), "/cluster/tokens", fleet::tokens),
         ClusterCommand::Revoke { id, ask: client } => {
-            let message = |token: &Value| format!("token {} is revoked", text(&token["id"]));
+            let message = |token: &Value| {
+                let effect = if token["pool"] == true { ", and its pool nodes are removed" } else { "" };
+                format!("token {} is revoked{effect}", text(&token["id"]))
+            };
             change(&api(client), Method::DELETE, &format!("/cluster/tokens/{id}"), None, message)
         }
         ClusterCommand::Scope { node, paths, plan, ask: client, .. } => {

@@ -62,7 +62,7 @@ pub(super) fn recover(config: &Config) -> Result<String, String> {
     let known = storage.recall().map_err(|error| format!("{}: {error}", config.data_dir.display()))?;
     let image = storage.load().map_err(|error| error.to_string())?;
     let (state, term, last) = replay_log(&image).map_err(|error| error.to_string())?;
-    let others = state.members().iter().filter(|(node, _)| *node != known.id && !state.is_edge(*node)).count();
+    let others = state.members().iter().filter(|(node, _)| *node != known.id && state.is_core(*node)).count();
     let edges = if state.edges().is_empty() { "" } else { ". The edges stay members, and return by themselves" };
     let (node, was_clustered) = (known.id, known.cluster.is_some());
     if was_clustered {

@@ -60,7 +60,9 @@ fn stays_needed(client: &ApiClient, node: &str) -> bool {
         let nodes: Vec<Value> = client.get("/cluster/nodes").unwrap_or_default();
         let drained = nodes.iter().find(|it| it["name"] == node || it["id"] == node);
         let is_needed = drained.is_some_and(|it| it["neededForQuorum"] == true);
-        let has_heir = nodes.iter().any(|it| it["state"] == "up" && it["role"] != "edge" && Some(it) != drained);
+        let has_heir = nodes
+            .iter()
+            .any(|it| it["state"] == "up" && it["role"] != "edge" && it["role"] != "pool" && Some(it) != drained);
         if !is_needed || !has_heir || begun.elapsed() >= VOTE_HANDOVER {
             return is_needed;
         }

@@ -7,11 +7,14 @@ use serde_json::{Value, json};
 use weft_base::clock::from_unix_micros;
 use weft_base::exit::Exit;
 use weft_proto::time::parse_iso8601;
+use weft_proto::wire::join::JoinRefusal;
 
 use super::args::TokenArgs;
 use super::client::{ApiClient, ApiClientError};
 use super::cluster::{change, finish};
 use super::table::{table, text};
+
+const TOKEN_SECONDS_DEFAULT: u64 = 3600;
 
 /// Parses a date, and returns the end of that day in UTC.
 pub(super) fn end_of_day(date: &str) -> Result<SystemTime, &'static str> {
@@ -22,7 +25,11 @@ pub(super) fn end_of_day(date: &str) -> Result<SystemTime, &'static str> {
 
 pub(super) fn token(client: &ApiClient, args: &TokenArgs) -> Exit {
     let left = args.until.map(|until| until.duration_since(SystemTime::now()).unwrap_or_default().as_secs());
-    let mut request = json!({"validForSeconds": left.unwrap_or(args.valid_for)});
+    let seconds = left.or(args.valid_for);
+    if args.pool {
+        return finish(pool_token(client, seconds));
+    }
+    let mut request = json!({"validForSeconds": seconds.unwrap_or(TOKEN_SECONDS_DEFAULT)});
     // Older nodes do not know these fields.
     if args.edge {
         request["edge"] = true.into();
@@ -46,8 +53,33 @@ pub(super) fn token(client: &ApiClient, args: &TokenArgs) -> Exit {
     change(client, Method::POST, "/cluster/tokens", Some(request), |token| text(&token["token"]))
 }
 
+fn pool_token(client: &ApiClient, seconds: Option<u64>) -> Result<String, String> {
+    let request = json!({"pool": true, "validForSeconds": seconds});
+    let too_old = || JoinRefusal::PoolLevel.to_string();
+    let response = client.ask(Method::POST, "/cluster/tokens", Some(request)).map_err(|error| match error {
+        // Only older nodes limit such a token to a day.
+        ApiClientError::Wrong(why) if why.contains("between 1 and 86400") => too_old(),
+        error => error.to_string(),
+    })?;
+    let token: Value = serde_json::from_slice(&response).map_err(|error| error.to_string())?;
+    // An older node ignores `pool`, and creates a token for a core node. Nobody can use that unless it is printed.
+    if token["pool"] != true {
+        return Err(too_old());
+    }
+    Ok(if client.json { token.to_string() } else { text(&token["token"]) })
+}
+
 pub(super) fn tokens(tokens: &Value) -> String {
     let row = |token: &Value| {
+        if token["pool"] == true {
+            return vec![
+                text(&token["id"]),
+                "pool".into(),
+                token["used"].to_string(),
+                text(&token["expires"]),
+                "-".into(),
+            ];
+        }
         let (role, paths) =
             if token["edge"] == true { ("edge", patterns(&token["paths"])) } else { ("core", "-".into()) };
         vec![

@@ -168,6 +168,7 @@ const fn rejection_of(refusal: &Refusal) -> Rejection {
         Refusal::Publish(PublishError::NotConfigured)
         | Refusal::Subscribe(SubscribeError::NoStream | SubscribeError::NotConfigured) => Rejection::NOT_FOUND,
         Refusal::Unsupported(_) | Refusal::Publish(PublishError::NoRandomAccess(_)) => Rejection::UNSUPPORTED_MEDIA,
+        Refusal::Publish(PublishError::PoolNode) => Rejection::BAD_MODE,
         Refusal::Auth(_) | Refusal::Publish(_) | Refusal::Subscribe(_) => Rejection::UNAVAILABLE,
     }
 }

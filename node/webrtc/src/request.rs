@@ -311,11 +311,12 @@ impl RequestHead {
         Ok(response)
     }
 
-    /// Returns where to repeat an offer if this node is draining or full. Refuses a viewer that cannot be sent on.
+    /// Returns where to repeat an offer that this node does not take. Refuses a viewer that cannot be sent on.
     fn redirect(&self, server: &WebrtcServer, path: &PathName, role: Role) -> Result<Option<String>, Refusal> {
         let Self { port, secure: is_encrypted, is_proxied, .. } = *self;
-        if server.services.fabric.is_draining() {
-            return Ok(self.elsewhere(&server.services.fabric).filter(|_| !is_redirected(&self.query)));
+        let fabric = &server.services.fabric;
+        if fabric.is_draining() || role == Role::Publisher && fabric.admits_publishers().is_err() {
+            return Ok(self.elsewhere(fabric).filter(|_| !is_redirected(&self.query)));
         }
         if role == Role::Reader {
             let viewer = NewViewer { url_name: "whep", path, query: &self.query, port, is_encrypted, is_proxied };

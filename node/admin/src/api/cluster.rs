@@ -150,7 +150,7 @@ pub struct NodeView {
     /// Whether it announced that it was stopping, for the event log.
     #[serde(skip)]
     pub has_stopped: bool,
-    /// `voter`, `learner`, `witness` or `edge`.
+    /// `voter`, `learner`, `witness`, `edge` or `pool`.
     pub role: &'static str,
     /// For an edge, the patterns of the paths that it may use.
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -25,6 +25,9 @@ const TOKEN_SECONDS_DEFAULT: u64 = 3600;
 const TOKEN_SECONDS_MAX: u64 = 86_400;
 const SHARED_TOKEN_SECONDS_MAX: u64 = 5 * 366 * 86_400;
 
+/// An autoscaler may start a pool node at any time, so by default its token lasts until it is revoked.
+const POOL_TOKEN_SECONDS_MAX: u64 = 100 * 366 * 86_400;
+
 const TOKEN_USES: RangeInclusive<u32> = 1..=10_000;
 
 /// The backend of these routes. Nodes are given by id or label.
@@ -53,6 +56,8 @@ pub enum InviteKind {
     Edge(Option<PathScope>),
     /// This many edges, each without paths.
     Edges(u32),
+    /// Any number of pool nodes.
+    Pool,
 }
 
 /// A new join token.
@@ -74,7 +79,10 @@ pub struct OpenTokenView {
     pub expires: Timestamp,
     /// Whether a node that uses it becomes an edge.
     pub edge: bool,
-    /// The scope of such an edge.
+    /// Present if it admits pool nodes, in any number.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub pool: Option<bool>,
+    /// The scope of the edges that it admits.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub paths: Option<Vec<String>>,
     /// The number of nodes that it admits in total.
@@ -116,6 +124,8 @@ struct TokenRequest {
     valid_for_seconds: Option<u64>,
     /// Create a token for an edge.
     edge: Option<bool>,
+    /// Create a token for any number of pool nodes. By default it is valid for 100 years.
+    pool: Option<bool>,
     /// Limit the edge to these paths: names, prefixes that end in `*`, or regular expressions after `~`.
     // Ignoring these likely mistakes would give the edge all paths.
     #[serde(alias = "path", alias = "scope")]
@@ -161,18 +171,26 @@ impl TokenRequest {
         // A misspelt field must not yield a token with the defaults.
         let request = serde_json::from_slice(body).ok().filter(|request| *request != Self::default());
         let request = request.or_else(|| body.is_empty().then(Self::default));
-        let request = request
-            .ok_or_else(|| expected(TOKEN_SECONDS_MAX) + ", and perhaps `edge`, a list of `paths`, or `uses`")?;
+        let request = request.ok_or_else(|| {
+            expected(TOKEN_SECONDS_MAX) + ", and perhaps `pool`, `edge`, a list of `paths`, or `uses`"
+        })?;
+        let is_pool = request.pool == Some(true);
         let kind = match (request.edge.unwrap_or(false), request.paths, request.uses) {
-            (false, None, None) => InviteKind::Core,
+            (false, None, None) if is_pool => InviteKind::Pool,
+_ if is_pool => return Err("`pool` cannot be combined with `edge`, `paths` or `uses`".into()),
+(false, None, None) => InviteKind::Core,
             (false, ..) => return Err("`paths` and `uses` need `edge`".into()),
             (true, paths, None) => InviteKind::Edge(parse_scope(paths)?),
             (true, None, Some(uses)) if TOKEN_USES.contains(&uses) => InviteKind::Edges(uses),
             (true, None, Some(_)) => return Err(format!("`uses` expects a number from 1 to {}", TOKEN_USES.end())),
             (true, ..) => return Err("a token with `uses` has no `paths`, because every stolen box holds it: give each edge its paths when it has joined".into()),
         };
-        let most = if matches!(kind, InviteKind::Edges(_)) { SHARED_TOKEN_SECONDS_MAX } else { TOKEN_SECONDS_MAX };
-        let seconds = request.valid_for_seconds.unwrap_or(TOKEN_SECONDS_DEFAULT);
+        let most = match kind {
+            InviteKind::Core | InviteKind::Edge(_) => TOKEN_SECONDS_MAX,
+            InviteKind::Edges(_) => SHARED_TOKEN_SECONDS_MAX,
+            InviteKind::Pool => POOL_TOKEN_SECONDS_MAX,
+        };
+        let seconds = request.valid_for_seconds.unwrap_or(if is_pool { most } else { TOKEN_SECONDS_DEFAULT });
         (1..=most).contains(&seconds).then(|| (Duration::from_secs(seconds), kind)).ok_or_else(|| expected(most))
     }
 }

@@ -55,7 +55,9 @@ fn write_members(page: &mut MetricsPage, status: &MemberStatus, own_id: NodeId) 
         Draining => "draining",
         Down => "down",
     };
-    let count = |state| status.nodes.iter().filter(|node| state_of(node) == state).count();
+    // Alerts watch the other states, and it is normal for a pool node to come and go.
+    let counted = status.nodes.iter().filter(|node| !node.id.is_pool() || state_of(node) == "up");
+    let count = |state| counted.clone().filter(|node| state_of(node) == state).count();
     let states = ["joined", "up", "suspect", "draining", "down"].map(|state| (state, count(state)));
     page.gauge("weft_cluster_nodes", "Members of the cluster.").by("state", states);
     let mut members = page.gauge("weft_cluster_member", "1 for each member of the cluster.");

@@ -1,7 +1,7 @@
 //! Holds this node's problems, and fetches those of the other nodes.
 //!
-//! Reports are fetched when somebody wants the list, and are reused for a moment. Only core nodes fetch and only they are
-//! answered, so an edge learns nothing about other sites.
+//! Reports are fetched when somebody wants the list, and are reused for a moment. An edge does not fetch and is not
+//! answered, so it learns nothing about other sites.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -36,6 +36,9 @@ const POLL_INTERVAL_MIN: Duration = Duration::from_secs(3);
 /// A node whose checks have not finished for this long does not know its own problems.
 const CHECKS_STALE_AFTER: Duration = Duration::from_secs(30);
 
+/// A pool node that does not respond for less than this is probably starting, or has just gone.
+const POOL_SILENCE_MAX: Duration = Duration::from_secs(10);
+
 /// The problems that one node knows of.
 pub struct ProblemBoard {
     cluster: Cluster,
@@ -64,6 +67,8 @@ struct PeerProblems {
     asked_at: Option<Instant>,
     /// Those of its latest report, which do not count while it is silent.
     problems: Vec<ProblemEntry>,
+    /// Set while it does not respond.
+    failing_since: Option<Instant>,
     /// Set while its problems are unknown.
     silent_since: Option<SystemTime>,
 }
@@ -164,12 +169,12 @@ impl ProblemBoard {
         self.own.lock().counts.clone()
     }
 
-    /// Gives this node's report to core nodes.
+    /// Gives this node's report to core and pool nodes.
     pub fn peer_responder(self: &Arc<Self>) -> PeerResponder {
         let board = self.clone();
         Box::new(move |from, question| {
             let ProblemQuery::ProblemReport = serde_json::from_slice(question).ok()?;
-            if !board.cluster.state().read().is_core(from) || board.is_stale() {
+            if !board.cluster.state().read().is_trusted(from) || board.is_stale() {
                 return None;
             }
             let problems = board.own.lock().local.clone();
@@ -205,12 +210,16 @@ impl ProblemBoard {
             let report = answers.get(node).and_then(|answer| ProblemReport::decode(answer, &peer.name, scope));
             peer.asked_at = Some(Instant::now());
             let Some(report) = report else {
-                peer.silent_since.get_or_insert_with(SystemTime::now);
+                let failing_for = peer.failing_since.get_or_insert_with(Instant::now).elapsed();
+                if !node.is_pool() || failing_for >= POOL_SILENCE_MAX {
+                    peer.silent_since.get_or_insert_with(SystemTime::now);
+                }
                 continue;
             };
             if scope.is_some() {
                 self.edge_changes.lock().add_differences(&peer.problems, &report.problems);
             }
+            peer.failing_since = None;
             peer.silent_since = None;
             peer.problems = report.problems;
         }
@@ -227,6 +236,7 @@ impl PeerProblems {
             is_metered: false,
             asked_at: None,
             problems: Vec::new(),
+            failing_since: None,
             silent_since: None,
         };
         peer.silent_since = (!peer.has_list()).then(SystemTime::now);

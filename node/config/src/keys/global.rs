@@ -66,9 +66,9 @@ pub(super) static WEFT: &[Key] = &[
     .since("0.3.0"),
     key(
         "mode",
-        Choice(&["standalone", "cluster", "witness", "edge"]),
+        Choice(&["standalone", "cluster", "witness", "edge", "pool"]),
         "standalone",
-        "Run standalone, in a cluster, as a witness that only votes, or as an edge; `cluster` with that section.",
+        "Run standalone, in a cluster, as a witness that only votes, as an edge, or as a pool node; `cluster` with that section.",
     )
     .served()
     .at_restart(),
@@ -77,7 +77,7 @@ pub(super) static WEFT: &[Key] = &[
         "serviceDrainTimeout",
         Duration(0, 60_000),
         "10s",
-        "How long a cluster node that runs as a service drains before it stops; 0s stops it at once.",
+        "How long a pool node, or a cluster node that runs as a service, drains before it stops; 0s stops it at once.",
     )
     .served()
     .since("0.2.0"),

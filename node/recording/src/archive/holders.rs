@@ -64,7 +64,7 @@ impl Archive {
         let is_alone = !self.cluster.is_edge() && !self.cluster.reaches_a_peer();
         let state = self.cluster.state().read();
         let is_other = |(node, member): &(NodeId, &MemberRecord)| {
-            is_wanted(&state, *node) && *node != self.cluster.id() && !member.facts.witness
+            is_wanted(&state, *node) && *node != self.cluster.id() && !member.facts.witness && !node.is_pool()
         };
         for (node, member) in state.members().iter().filter(is_other) {
             if is_alone || member.state == MemberState::Down {

@@ -101,7 +101,7 @@ impl CopyPlacer {
         let zone = state.members().get(cluster.id()).map(|own| &own.facts.zone);
         // Edges are not trusted with the footage of others, and older releases know no copies.
         let others = state.members().iter().filter(|(node, member)| {
-            *node != cluster.id() && member.is_serving() && !state.is_edge(*node) && member.facts.level >= SCALE_LEVEL
+            *node != cluster.id() && member.is_serving() && state.is_core(*node) && member.facts.level >= SCALE_LEVEL
         });
         let (mut old, mut leases) = (std::mem::take(&mut self.copies), BTreeMap::<_, Vec<_>>::new());
         for (path, publication, publisher) in wanted {

@@ -30,7 +30,7 @@ pub(crate) struct ThisInstallation {
 impl Installation for ThisInstallation {
     fn marker(&self) -> Option<StorageMarker> {
         let state = self.cluster.state().read();
-        let core = state.members().iter().filter(|(node, _)| !state.is_edge(*node));
+        let core = state.members().iter().filter(|(node, _)| state.is_core(*node));
         let (nodes, labels): (Vec<_>, _) =
             core.map(|(node, member)| (node.to_string(), member.facts.name.clone())).unzip();
         (!nodes.is_empty()).then(|| StorageMarker { id: Uuid::new_v4().to_string(), nodes, labels })

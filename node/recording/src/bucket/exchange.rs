@@ -45,7 +45,9 @@ impl Buckets {
             loop {
                 self.register_reached();
                 self.forget_moved();
-                self.save_registry().await;
+                if !cluster.is_pool() {
+                    self.save_registry().await;
+                }
                 sleep(TICK).await;
             }
         };
@@ -73,7 +75,7 @@ impl Buckets {
     /// footage that it uploads there.
     async fn keep_announcing(&self, cluster: &Cluster) {
         let mut announced = 0;
-        while !cluster.is_edge() {
+        while cluster.is_core() {
             sleep(TICK).await;
             let reached = self.registry().0.values().filter(|known| known.was_reached).count();
             if reached > announced {

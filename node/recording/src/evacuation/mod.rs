@@ -82,8 +82,8 @@ impl Evacuations {
 
     /// Starts to evacuate a node, or one path of it, unless that is running. An error says why it is refused.
     pub fn start(self: &Arc<Self>, node: &str, only: Option<PathName>) -> Result<EvacuationProgress, String> {
-        if self.archive.cluster.is_edge() {
-            return Err("this node is an edge: send the command to a core node".into());
+        if !self.archive.cluster.is_core() {
+            return Err("this node is an edge or a pool node: send the command to a core node".into());
         }
         let (id, source) = self.find(node).ok_or_else(|| format!("no running media node is called {node}"))?;
         let mut jobs = self.jobs.lock();

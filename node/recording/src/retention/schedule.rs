@@ -273,7 +273,7 @@ impl Schedule {
 /// Returns how far the clocks of the responding core nodes are ahead, and the number of all other core nodes.
 async fn peer_offsets(cluster: &Cluster) -> (Vec<i64>, usize) {
     let nodes = cluster.status().await.map(|status| status.nodes).unwrap_or_default();
-    let peers: Vec<_> = nodes.iter().filter(|node| node.id != cluster.id() && !node.edge).collect();
+    let peers: Vec<_> = nodes.iter().filter(|node| node.id != cluster.id() && node.is_core()).collect();
     let responding = peers.iter().filter(|node| !node.suspect && node.state != MemberState::Down);
     (responding.filter_map(|node| Some(node.link?.offset_micros)).collect(), peers.len())
 }

@@ -38,9 +38,9 @@ impl Recording {
     /// Makes a second storage this installation's, and returns its location. Without one, it takes the only storage
     /// that is foreign or down.
     pub async fn adopt(&self, location: Option<&str>) -> Result<String, StorageCommandError> {
-        if self.archive.cluster.is_edge() {
+        if !self.archive.cluster.is_core() {
             return Err(StorageCommandError::Refused(
-                "this node is an edge: adopt the storage through a core node".into(),
+                "this node is an edge or a pool node: adopt the storage through a core node".into(),
             ));
         }
         let buckets = self.archive.buckets.searched();
@@ -67,8 +67,8 @@ impl Recording {
     /// storage when they return.
     pub async fn forget(&self, location: &str) -> Result<String, StorageCommandError> {
         let refuse = |why: String| Err(StorageCommandError::Refused(why));
-        if self.archive.cluster.is_edge() {
-            return refuse("this node is an edge: send the command to a core node".into());
+        if !self.archive.cluster.is_core() {
+            return refuse("this node is an edge or a pool node: send the command to a core node".into());
         }
         let configured = self.archive.buckets.configured();
         let registry = self.archive.buckets.registry();

@@ -84,11 +84,15 @@ impl Recording {
         let cluster = cluster.clone();
         thread.spawn_fn(move || {
             actix_rt::spawn(archive.buckets.clone().keep_registry(cluster.clone()));
+            actix_rt::spawn(archive.clone().observe_edges());
+            // A pool node only plays back. Any footage that it finds is another node's, and must not be deleted or uploaded.
+            if cluster.is_pool() {
+                return;
+            }
             actix_rt::spawn(retention.clone().keep_time(cluster.clone()));
             actix_rt::spawn(retention.clone().keep_disks(cluster.clone()));
             actix_rt::spawn(retention.clone().keep_storages(cluster));
             actix_rt::spawn(retention.clone().free_space(context.space_requests.clone()));
-            actix_rt::spawn(archive.clone().observe_edges());
             actix_rt::spawn(CopyPlacer::new(archive.clone()).run());
             actix_rt::spawn(Uploader::new(archive, retention).run(changes));
             actix_rt::spawn(repeat(files.clone(), AUDIT_EVERY, |files| files.index.audit()));

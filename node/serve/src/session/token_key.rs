@@ -48,9 +48,9 @@ async fn agree(cluster: &Cluster) -> TokenSigningKey {
         if let Some(key) = cluster.state().read().signing_key() {
             return key;
         }
-        // The first proposal wins, and later ones have no effect. An edge may not make one.
+        // The first proposal wins, and later ones have no effect. Only a core node may make one.
         let seal = Entry::Seal { key: TokenSigningKey(random()) };
-        if !cluster.is_edge()
+        if cluster.is_core()
             && let Err(error) = cluster.propose(seal, SIGNING_KEY_WAIT).await
         {
             debug!(%error, "the cluster's key for session tokens is not available yet");

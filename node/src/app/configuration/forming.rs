@@ -53,7 +53,7 @@ type FormationOffers = BTreeMap<NodeId, FormationOffer>;
 
 /// Takes part in choosing the cluster's first configuration, and returns once there is one.
 pub(in crate::app) async fn import(manager: Arc<ConfigManager>) {
-    if !manager.is_whole() || manager.cluster.is_edge() {
+    if !manager.is_whole() || !manager.cluster.is_core() {
         return;
     }
     let mut quorum_since = None;
@@ -111,7 +111,7 @@ impl ConfigManager {
 
         let me = self.cluster.id();
         let mut nodes = status.raft_status.voters.clone();
-        nodes.extend(status.nodes.iter().filter(|node| !node.edge).map(|node| node.id));
+        nodes.extend(status.nodes.iter().filter(|node| node.is_core()).map(|node| node.id));
         nodes.remove(&me);
         let expected = config.config.cluster.bootstrap.as_ref().map_or(0, |it| it.expect).max(nodes.len() + 1);
         let mut offers = self.ask_for_offers(nodes).await;

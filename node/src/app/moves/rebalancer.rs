@@ -141,7 +141,7 @@ impl Rebalancer {
             return false;
         }
         let state = self.moves.cluster.state().read();
-        let serving = state.members().iter().filter(|(_, member)| member.is_serving());
+        let serving = state.members().iter().filter(|(node, member)| member.is_serving() && !node.is_pool());
         let serving = serving.map(|(node, member)| (node, (member.incarnation, state.is_edge(node)))).collect();
         !self.schedule.lock().observe(&serving, Instant::now())
     }
@@ -241,7 +241,7 @@ impl Rebalancer {
         let cluster = &self.moves.cluster;
         let counts: BTreeMap<NodeId, usize> = {
             let state = cluster.state().read();
-            let serving = state.members().iter().filter(|(_, member)| member.is_serving());
+            let serving = state.members().iter().filter(|(node, member)| member.is_serving() && !node.is_pool());
             serving.map(|(node, _)| (node, state.paths().owned_count(node))).collect()
         };
         let mut targets = counts.clone();

@@ -12,7 +12,7 @@ use weft_base::sys::resources;
 use weft_base::text::{length, size};
 use weft_cluster::limits::DISK_HUNG_AFTER;
 use weft_cluster::{DiskCondition, Storage};
-use weft_config::Config;
+use weft_config::{Config, Mode};
 
 use super::SharedFindings;
 use crate::app::certificates::{self, Validity};
@@ -75,7 +75,8 @@ async fn probe_disk(storage: Storage) {
 /// Blocks.
 fn survey(node: &str, config: &Config) -> Vec<ProblemFinding> {
     let mut findings = Vec::new();
-    if let Ok(volume) = resources::volume(&config.data_dir)
+    if config.mode != Mode::Pool
+        && let Ok(volume) = resources::volume(&config.data_dir)
         && volume.free_bytes < FREE_BYTES_MIN
     {
         let cause = format!("the disk of the data folder has {} free", size(volume.free_bytes));

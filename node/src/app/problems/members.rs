@@ -103,7 +103,7 @@ impl<'a> Members<'a> {
 
     /// The members that do not run. `stranded` counts the sources that only each of them may pull.
     pub(super) fn absent(&self, stranded: &BTreeMap<NodeId, usize>, symptoms: &Symptoms) -> Vec<ProblemFinding> {
-        let absent = self.status.nodes.iter().filter(|node| node.id != self.me && !is_running(node));
+        let absent = self.status.permanent_nodes().filter(|node| node.id != self.me && !is_running(node));
         absent.map(|node| self.describe_absence(node, stranded.get(&node.id).copied(), symptoms)).collect()
     }
 
@@ -143,7 +143,8 @@ impl<'a> Members<'a> {
     }
 
     pub(super) fn draining(&self) -> Vec<ProblemFinding> {
-        let draining = self.status.nodes.iter().filter(|node| node.state == MemberState::Draining && is_running(node));
+        let draining =
+            self.status.permanent_nodes().filter(|node| node.state == MemberState::Draining && is_running(node));
         let cause = "it was asked to drain or to stop, and refuses new clients";
         let remedy = "stop it, or run `weft cluster undrain`";
         draining
@@ -170,7 +171,7 @@ impl<'a> Members<'a> {
     }
 
     fn cores(&self) -> impl Iterator<Item = &'a NodeStatus> + use<'a> {
-        self.status.nodes.iter().filter(|node| !node.edge)
+        self.status.nodes.iter().filter(|node| node.is_core())
     }
 
     fn own(&self, code: ProblemCode, cause: impl Into<String>, remedy: &str) -> ProblemFinding {

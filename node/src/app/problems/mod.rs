@@ -170,12 +170,16 @@ impl Checker {
         findings.extend(self.peers.get());
         findings.extend(self.parts.bootstrap.notice().map(|notice| peers::describe_notice(node, notice)));
         findings.extend(self.parts.reload.get());
-        findings.extend(recordings::check(node, &self.parts.recording));
+        if !cluster.is_pool() {
+            findings.extend(recordings::check(node, &self.parts.recording));
+        }
         findings.extend(members.clock());
         findings.extend(links::check(&members));
         findings.extend(sources::check(&self.parts, status.quorum));
         findings.extend(outputs::check(&self.parts, &members));
-        findings.extend(self.settings.check(&self.parts.configuration.in_force()).iter().cloned());
+        if !cluster.is_pool() {
+            findings.extend(self.settings.check(&self.parts.configuration.in_force()).iter().cloned());
+        }
 
         if !members.is_edge() {
             let placement = self.placement.check(cluster, &self.parts.policy);
@@ -183,7 +187,8 @@ impl Checker {
             findings.extend(members.absent(&placement.stranded, &self.symptoms.lock()));
             findings.extend(members.draining());
             findings.extend(members.single_voter());
-            findings.extend(settings::absent_file(&self.parts.configuration.in_force(), status.nodes.len()));
+            findings
+                .extend(settings::absent_file(&self.parts.configuration.in_force(), status.permanent_nodes().count()));
             board.set_peers(members.running_peers().map(|peer| (peer.id, &peer.facts)));
             findings.extend(board.silent_peers());
         }

@@ -29,7 +29,7 @@ pub(super) fn check(
     if !config.paths.has_transcoding() {
         return findings;
     }
-    let transcodes_any = members.get(members.me).is_some_and(|me| !me.edge && !me.facts.witness);
+    let transcodes_any = members.get(members.me).is_some_and(|me| me.is_core() && !me.facts.witness);
     if transcodes_any
         && config.transcoder.encoder != "none"
         && let Some(cause) = services.transcoders.problem()

@@ -24,7 +24,7 @@ const PROBE_INTERVAL: Duration = Duration::from_secs(4);
 pub(super) fn start(cluster: &Cluster, config: Arc<ArcSwap<Config>>) -> SharedFindings {
     let findings = SharedFindings::default();
     if let Some(mesh) = cluster.mesh()
-        && !cluster.is_edge()
+        && cluster.is_core()
     {
         actix_rt::spawn(run(mesh, cluster.id(), config, findings.clone()));
     }

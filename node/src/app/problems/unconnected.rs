@@ -19,7 +19,7 @@ pub(super) type Symptoms = BTreeMap<NodeId, &'static str>;
 pub(super) fn start(cluster: &Cluster) -> Arc<Mutex<Symptoms>> {
     let symptoms = Arc::<Mutex<Symptoms>>::default();
     if let Some(mesh) = cluster.mesh()
-        && !cluster.is_edge()
+        && cluster.is_core()
     {
         actix_rt::spawn(run(mesh, cluster.clone(), symptoms.clone()));
     }

@@ -225,6 +225,10 @@ impl Journal {
 /// Describes a member's state change and its cause.
 fn member_change(old: Option<&NodeView>, new: &NodeView) -> Option<(EventLevel, &'static str, &'static str)> {
     let Some(old) = old else { return Some((Notice, "joined the cluster", "")) };
+    // It is normal for a pool node to go, and its removal is reported.
+    if new.role == "pool" {
+        return None;
+    }
     Some(match (old.state, new.state) {
         ("joined", "up") => (Notice, "is up", ""),
         (_, "up") if old.incarnation != new.incarnation => (Notice, "is back", "It restarted, or regained contact."),

@@ -119,4 +119,5 @@ export function move(path, members) {
  * The members that could take work from a node.
  * @type {(node: string, members: Member[]) => Member[]}
  */
-export const alternatives = (node, members) => members.filter(({ name, state, role }) => name !== node && state === 'up' && role !== 'witness');
+export const alternatives = (node, members) =>
+  members.filter(({ name, state, role }) => name !== node && state === 'up' && role !== 'witness' && role !== 'pool');

@@ -16,7 +16,7 @@ const NOTHING_FOUND = 'No camera has answered. ONVIF must be switched on in the 
 export async function nodeChoice(/** @type {string[]} */ sourceNodes) {
   /** @type {{ name: string, role: string }[]} */
   const nodes = await get('cluster/nodes').catch(() => []);
-  const names = nodes.filter(({ role }) => role !== 'witness').map(({ name }) => name);
+  const names = nodes.filter(({ role }) => role !== 'witness' && role !== 'pool').map(({ name }) => name);
   const options = [...new Set([sourceNodes.join(), ...names])].filter(Boolean).sort().map((name) => [name, name]);
   return nodes.length > 1 && choice('Reached from', 'node', [['', 'Any core node'], ...options], sourceNodes.join());
 }
