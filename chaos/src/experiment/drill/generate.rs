@@ -3,7 +3,9 @@
 use std::collections::BTreeSet;
 
 use super::model::Model;
-use super::step::{API_USERS, CORES, DrillFault, DrillStep, EDGE, FILE_USERS, PATHS, Right, SCOPES, STORAGES, Turn};
+use super::step::{
+    API_USERS, CORES, DrillFault, DrillStep, EDGE, FILE_USERS, PATHS, POOL, Right, SCOPES, STORAGES, Turn,
+};
 use crate::experiment::schedule::Seeded;
 
 /// The arms of [`TurnGenerator::step`] and [`TurnGenerator::fault`].
@@ -57,7 +59,8 @@ impl TurnGenerator {
         let flag = self.below(2) == 1;
         let right = if flag { Right::Read } else { Right::Playback };
         match choice {
-            0..=2 => DrillStep::Grow { node, used: flag },
+            0 | 1 => DrillStep::Grow { node, used: flag },
+            2 => DrillStep::ScalePool { nodes: self.below(POOL.len() + 1), kill: flag },
             3 => DrillStep::Drain { node },
             4 | 5 => DrillStep::RemoveNode { node },
             6 => DrillStep::ReplaceNode { node },

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use super::step::{CORES, EDGE};
+use super::step::{CORES, EDGE, POOL};
 use super::transcript::Transcript;
 use crate::access::AccessArgs;
 use crate::experiment::Result;
@@ -43,8 +43,12 @@ pub(super) struct Machines {
 impl Machines {
     pub(super) fn new() -> Result<Self> {
         let guardian = Guardian::start(&AccessArgs::default())?;
-        let ports =
-            CORES.into_iter().chain([EDGE]).map(|name| Ok((name, PortBlock::reserve()?))).collect::<Result<_>>()?;
+        let ports = CORES
+            .into_iter()
+            .chain(POOL)
+            .chain([EDGE])
+            .map(|name| Ok((name, PortBlock::reserve()?)))
+            .collect::<Result<_>>()?;
         let password = format!("{:016x}", rand::random::<u64>());
         let mut this = Self {
             folder: temporary_folder(&guardian)?,
@@ -194,7 +198,7 @@ impl Machines {
 
 impl Drop for Machines {
     fn drop(&mut self) {
-        CORES.into_iter().chain([EDGE]).for_each(|node| self.stop(node, Signal::Kill));
+        CORES.into_iter().chain(POOL).chain([EDGE]).for_each(|node| self.stop(node, Signal::Kill));
     }
 }
 

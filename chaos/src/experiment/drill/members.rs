@@ -4,7 +4,7 @@ use super::footage::frames_below;
 use super::machines::Listener;
 use super::model::Model;
 use super::site::{DrillSite, SHARE, items, require, text};
-use super::step::{CORES, DrillStep, EDGE, FOUNDERS, PATHS, STORAGES};
+use super::step::{CORES, DrillStep, EDGE, FOUNDERS, PATHS, POOL, STORAGES};
 use crate::experiment::Result;
 use crate::experiment::target::retry;
 use crate::sys::process::Signal;
@@ -41,6 +41,7 @@ impl DrillSite<'_> {
                 self.join(next, node)
             }
             DrillStep::AddEdge => self.join(next, EDGE),
+            DrillStep::ScalePool { kill, .. } => self.scale_pool(next, *kill),
             DrillStep::Drain { node } => {
                 self.drain(node)?;
                 self.cli(&self.contact(), &format!("cluster undrain {node}")).map(drop)
@@ -99,6 +100,7 @@ impl DrillSite<'_> {
     fn join(&mut self, next: &Model, node: &str) -> Result<()> {
         let command = match &next.scope {
             Some(scope) if node == EDGE => format!("cluster token --edge --paths {scope}"),
+            _ if POOL.contains(&node) => "cluster token --pool".to_owned(),
             _ => "cluster token".to_owned(),
         };
         let output = self.cli(&self.contact_besides(node), &command)?;
@@ -109,6 +111,21 @@ impl DrillSite<'_> {
         self.machines.create_folder(node)?;
         self.write_file(next, node)?;
         self.start(next, node, output.split_whitespace().max_by_key(|word| word.len()))
+    }
+
+    /// A node that goes needs no command.
+    fn scale_pool(&mut self, next: &Model, kill: bool) -> Result<()> {
+        for node in &POOL[next.pool..] {
+            self.machines.stop(node, if kill { Signal::Kill } else { Signal::Terminate });
+        }
+        if self.model.pool == 0 {
+            // Each node has had a token of its own, and a cluster keeps only a few.
+            let tokens = self.machines.get(&self.contact(), "/cluster/tokens")?;
+            for token in items(&tokens).filter(|token| token["pool"] == true) {
+                self.cli(&self.contact(), &format!("cluster revoke {}", text(&token["id"])))?;
+            }
+        }
+        POOL[..next.pool].iter().skip(self.model.pool).try_for_each(|node| self.join(next, node))
     }
 
     fn drain(&mut self, node: &str) -> Result<()> {

@@ -3,13 +3,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::step::{
-    API_USERS, CORES, DrillFault, DrillStep, EDGE, FILE_USERS, FOUNDERS, PATHS, Right, SCOPES, STORAGES, Turn,
+    API_USERS, CORES, DrillFault, DrillStep, EDGE, FILE_USERS, FOUNDERS, PATHS, POOL, Right, SCOPES, STORAGES, Turn,
 };
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Model {
     pub(super) cores: BTreeSet<String>,
     pub(super) is_cluster: bool,
+    /// The number of pool nodes.
+    pub(super) pool: usize,
     /// The scope of the edge, if there is one.
     pub(super) scope: Option<String>,
     /// The nodes that run the earlier release.
@@ -87,7 +89,8 @@ impl Model {
     }
 
     pub(super) fn nodes(&self) -> impl Iterator<Item = &str> + Clone {
-        self.cores.iter().map(String::as_str).chain(self.scope.as_ref().map(|_| EDGE))
+        let pool = POOL.into_iter().take(self.pool);
+        self.cores.iter().map(String::as_str).chain(pool).chain(self.scope.as_ref().map(|_| EDGE))
     }
 
     pub(super) fn edge_has(&self, path: &str) -> bool {
@@ -139,10 +142,12 @@ impl Model {
             }
             DrillStep::ReplaceNode { node } => self.cores.len() > 2 && self.cores.contains(node),
             DrillStep::Upgrade { node } => {
-                self.old_nodes.contains(node) || self.old_nodes.is_empty() && self.nodes().any(|it| it == node)
+                self.old_nodes.contains(node)
+                    || self.old_nodes.is_empty() && !POOL.contains(&&**node) && self.nodes().any(|it| it == node)
             }
             DrillStep::Bootstrap { .. } => !self.is_cluster,
             DrillStep::AddEdge => self.scope.is_none(),
+            DrillStep::ScalePool { nodes, .. } => *nodes <= POOL.len() && *nodes != self.pool,
             DrillStep::Scope { paths } => {
                 SCOPES.contains(&&**paths) && self.scope.as_ref().is_some_and(|scope| scope != paths)
             }
@@ -222,6 +227,10 @@ impl Model {
             }
             DrillStep::Bootstrap { .. } => {
                 self.cores.extend(FOUNDERS.map(str::to_owned));
+                self.is_cluster = true;
+            }
+            DrillStep::ScalePool { nodes, .. } => {
+                self.pool = *nodes;
                 self.is_cluster = true;
             }
             DrillStep::AddEdge => {

@@ -11,7 +11,7 @@ use super::cameras::Cameras;
 use super::footage::{FootageLedger, SHORT_SECONDS};
 use super::machines::{Listener, Machines};
 use super::model::{CameraEntry, Model, Settings, User};
-use super::step::{CORES, EDGE, FOUNDERS, Right};
+use super::step::{CORES, EDGE, FOUNDERS, POOL, Right};
 use crate::experiment::Result;
 
 /// The folder above all storages.
@@ -111,6 +111,7 @@ impl<'a> DrillSite<'a> {
     pub(super) fn write_file(&mut self, model: &Model, node: &str) -> Result<()> {
         let mode = match node {
             EDGE => "edge",
+            _ if POOL.contains(&node) => "pool",
             _ if model.is_cluster => "cluster",
             _ => "standalone",
         };

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 pub(super) const PATHS: [&str; 4] = ["lobby", "yard", "shop/door", "shop/till"];
 pub(super) const CORES: [&str; 4] = ["a", "b", "c", "d"];
 pub(super) const FOUNDERS: [&str; 3] = ["a", "b", "c"];
+pub(super) const POOL: [&str; 2] = ["pool1", "pool2"];
 pub(super) const EDGE: &str = "shop";
 pub(super) const SCOPES: [&str; 2] = ["shop/*", "shop/door"];
 pub(super) const STORAGES: [&str; 3] = ["nas", "cloud", "nas/shop"];
@@ -49,6 +50,11 @@ pub(super) enum DrillStep {
     },
     KillLeader,
     AddEdge,
+    /// Starts or stops pool nodes until there are this many.
+    ScalePool {
+        nodes: usize,
+        kill: bool,
+    },
     Scope {
         paths: String,
     },
@@ -178,6 +184,7 @@ impl DrillStep {
                 | Self::Upgrade { .. }
                 | Self::KillLeader
                 | Self::AddEdge
+                | Self::ScalePool { .. }
                 | Self::Restore
         )
     }

@@ -40,6 +40,22 @@ fn long_drill_upgrades_from_the_last_release() {
 }
 
 #[test]
+fn long_pool_outlives_its_core_nodes() {
+    replay(
+        r#"{"step": "scale-pool", "nodes": 2, "kill": false}
+           {"step": "add-edge"}
+           {"step": "add-camera", "path": "shop/till", "camera": 2, "storage": "cloud"}
+           {"step": "grow", "node": "b", "used": false}
+           {"step": "remove-node", "node": "a"}
+           {"step": "kill-leader"}
+           {"step": "scale-pool", "nodes": 1, "kill": true}
+           {"step": "remove-node", "node": "shop"}
+           {"step": "restore"}
+           {"step": "scale-pool", "nodes": 0, "kill": false}"#,
+    );
+}
+
+#[test]
 fn ca_key_outlives_the_only_voter() {
     replay(
         r#"{"step": "grow", "node": "b", "used": false}
