@@ -135,6 +135,14 @@ impl Cluster {
         self.nodes.len() - 1
     }
 
+    /// Adds a stopped pool node. It joins with the secret, unless it is started with a token.
+    pub fn add_pool_node(&mut self, setup: Setup) -> usize {
+        let at = self.add(&setup.with("mode: pool"));
+        let peer = self.nodes[0].peer();
+        self.nodes[at].bootstrap(&[peer]);
+        at
+    }
+
     /// Waits until all running nodes see each other, a leader and the expected number of voters. The founder is briefly
     /// the only voter.
     pub fn wait_formed(&mut self) {

@@ -27,6 +27,7 @@ pub mod failure;
 pub mod ffmpeg;
 pub mod figures;
 pub mod flood;
+pub mod haproxy;
 pub mod hls;
 pub mod http;
 pub mod imports;

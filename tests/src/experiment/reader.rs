@@ -86,12 +86,24 @@ const HLS_RATE: u64 = 90_000;
 impl Reader {
     /// Starts reading a path. `cut_off` allows HLS gaps. HLS downloads are compared with other viewers' via `contents`.
     pub fn start(node: &Node, protocol: Protocol, path: &str, contents: &Contents, cut_off: bool) -> Self {
-        let shared = Arc::new(Shared::default());
         let server = match protocol {
             Protocol::RtspTcp | Protocol::RtspUdp => node.rtsp_address(),
             Protocol::Rtmp => node.rtmp_address(),
             Protocol::Hls | Protocol::LowLatencyHls => node.hls_address(),
         };
+        Self::at(server, &node.name, protocol, path, contents, cut_off)
+    }
+
+    /// Like [`Self::start`] at any address, such as that of a load balancer.
+    pub fn at(
+        server: SocketAddr,
+        label: &str,
+        protocol: Protocol,
+        path: &str,
+        contents: &Contents,
+        cut_off: bool,
+    ) -> Self {
+        let shared = Arc::new(Shared::default());
         let (inner, path, contents) = (shared.clone(), path.to_owned(), contents.clone());
         let work = move || {
             let join = || match Viewer::join(server, &path, &contents) {
@@ -106,9 +118,9 @@ impl Reader {
             };
             *inner.ended.lock().expect("nobody panics with it") = ended;
         };
-        let name = format!("{protocol} at {}", node.name);
+        let name = format!("{protocol} at {label}");
         let thread = std::thread::Builder::new().name(name).spawn(work).expect("a thread starts");
-        Self { protocol, node: node.name.clone(), shared, thread: Some(thread) }
+        Self { protocol, node: label.to_owned(), shared, thread: Some(thread) }
     }
 
     /// Resets the results, keeping the last unit.

@@ -16,6 +16,8 @@ mod low_bandwidth;
 mod many_edges;
 mod merged_api;
 mod partitions;
+pub(crate) mod pool;
+mod pool_scaling;
 mod reachability;
 mod recovery_times;
 mod rejoin;

@@ -1,39 +1,17 @@
 //! Chromium publishes over WebRTC, and plays over WebRTC and HLS, through HAProxy with `deploy/haproxy.cfg` while each
 //! node is drained and restarted.
 
-use std::net::SocketAddr;
-use std::path::Path;
 use std::process::Command;
 use std::time::Instant;
 
 use weft_tests::browser::{Browser, Role, number, screenshot};
-use weft_tests::cluster::{Cluster, Node, Setup};
+use weft_tests::cluster::{Cluster, Setup};
 use weft_tests::deadline::Deadline;
 use weft_tests::figures::print_figure;
-use weft_tests::process::Process;
-use weft_tests::rust_files::root;
-use weft_tests::{http, ports, tools, wait};
+use weft_tests::haproxy::Haproxy;
+use weft_tests::{tools, wait};
 
 const KEYS: &str = "hlsTrustedProxies: [127.0.0.1]\nwebrtcTrustedProxies: [127.0.0.1]\nwebrtcTrackGatherTimeout: 10s";
-
-/// Starts HAProxy, and returns its addresses for HLS and WebRTC.
-fn start_haproxy(nodes: &[Node], folder: &Path) -> (Process, [SocketAddr; 2]) {
-    let fronts = [(); 2].map(|()| SocketAddr::from(([127, 0, 0, 1], ports::tcp())));
-    let mut text = std::fs::read_to_string(root().join("deploy/haproxy.cfg")).unwrap();
-    for (number, node) in (1..).zip(nodes) {
-        text = text.replace(&format!("node{number}:8888"), &node.hls_address().to_string());
-        text = text.replace(&format!("node{number}:8889"), &node.webrtc_address().to_string());
-    }
-    text = text
-        .replace("bind :8888", &format!("bind {}", fronts[0]))
-        .replace("bind :8889", &format!("bind {}", fronts[1]));
-    std::fs::write(folder.join("haproxy.cfg"), text).unwrap();
-    let mut command = Command::new(tools::haproxy());
-    command.args(["-db", "-f", "haproxy.cfg"]).current_dir(folder);
-    let process = Process::start("HAProxy", command);
-    wait::until("HAProxy", 30, || http::get(fronts[1], "/~ready").ok().filter(|answer| answer.status == 200));
-    (process, fronts)
-}
 
 /// Waits until a page has shown this many more frames. A page that reconnects may count from zero again.
 fn wait_frames(page: &Browser, counter: &str, frames: f64) {
@@ -54,8 +32,9 @@ fn pages_survive_rolling_restart() {
         let setup = Setup::new(name).with_all_protocols().with(KEYS).known_as("127.0.0.9");
         setup.with_variable("WEFT_DRAINDELAY", "5s")
     };
-    let (mut cluster, folder) = (Cluster::with_real_timers(&["a", "b", "c"].map(setup)), tempfile::tempdir().unwrap());
-    let (_haproxy, [hls, webrtc]) = start_haproxy(&cluster.nodes, folder.path());
+    let mut cluster = Cluster::with_real_timers(&["a", "b", "c"].map(setup));
+    let haproxy = Haproxy::before(&cluster.nodes);
+    let Haproxy { hls, webrtc, .. } = haproxy;
     let publisher =
         Browser::publish_clock(&format!("http://{webrtc}/cam/publish"), "h264", &screenshot("haproxy-publisher"));
     publisher.wait_sending();

@@ -35,6 +35,24 @@ fn six_transcoders_spread_and_leave_a_drained_node() {
 }
 
 #[test]
+fn pool_node_transcodes_when_the_core_is_full() {
+    let _limit = Deadline::seconds(180);
+    let keys = format!("{SOFTWARE}transcodeSlots: 1\npathDefaults: {{transcode: [60p]}}");
+    let mut cluster = Cluster::with(&[Setup::new("a").with(&keys)]);
+    let pool = cluster.add_pool_node(Setup::new("p").with(&keys));
+    crate::cluster::pool::start_ready(&mut cluster, pool, &[]);
+    let file = media("testsrc2=size=160x120:rate=10", H264);
+    let _clients = [("first", [1, 0]), ("second", [1, 1])].map(|(path, expected)| {
+        let publisher = publish(&file, &cluster.nodes[0].rtsp(path));
+        cluster.wait_readable(path);
+        let mut reader = read(cluster.nodes[pool].rtsp_address(), path, "60p");
+        frames(&mut reader, 5);
+        cluster.wait("a transcoder", |cluster| counts(cluster) == expected);
+        (publisher, reader)
+    });
+}
+
+#[test]
 fn reader_stays_when_the_node_of_its_transcoder_dies() {
     let _limit = Deadline::seconds(180);
     let mut cluster = start_cluster(Timers::Real, "transcodeNodes: [b, c]");
