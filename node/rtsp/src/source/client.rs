@@ -92,7 +92,7 @@ pub(crate) struct Client {
     pub(super) keeps_alive_by_parameter: bool,
     url: String,
     has_login: bool,
-    login: ConnectionLogin,
+    pub(super) login: ConnectionLogin,
     reader: MessageReader,
 }
 
@@ -122,7 +122,7 @@ impl Client {
     }
 
     /// Describes an error response, and counts it if it refuses the login.
-    pub(super) fn refused(&mut self, method: &Method, response: &Response) -> AttemptError {
+    fn refused(&mut self, method: &Method, response: &Response) -> AttemptError {
         let moved = ClientMachine::moved(&self.url, response);
         let failed = AttemptError::refused(method.name(), response, moved, self.has_login);
         AttemptError { end: self.login.failed(failed.status, failed.end), ..failed }
@@ -170,7 +170,8 @@ impl Client {
     /// The next keep-alive deadline: half the session timeout from now.
     pub(crate) fn keep_alive_at(&self) -> Instant {
         let every = self.machine.session_timeout().max(Duration::from_secs(2)) / 2;
-        Instant::now() + every.min(KEEP_ALIVE_INTERVAL_MAX)
+        let due = Instant::now() + every.min(KEEP_ALIVE_INTERVAL_MAX);
+        self.login.accepted().map_or(due, |account| account.schedule_keep_alive(due))
     }
 
     pub(crate) fn send(&mut self, request: &Request) {

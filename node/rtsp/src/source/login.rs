@@ -48,6 +48,22 @@ impl ConnectionLogin {
         }
     }
 
+    /// The account, while the server takes this connection's login.
+    pub(super) const fn accepted(&self) -> Option<&LoginAccount> {
+        match self.progress {
+            LoginProgress::Accepted { .. } => self.account.as_ref(),
+            _ => None,
+        }
+    }
+
+    /// Notes a refused keep-alive, for which the password was sent this often.
+    pub(super) fn keep_alive_refused(&mut self, logins: u32) {
+        if let Some(account) = self.accepted() {
+            account.keep_alive_refused("the server refused a keep-alive: wrong user or password", logins);
+        }
+        self.progress = LoginProgress::NotSent;
+    }
+
     /// Notes an error response. Returns `end`, as a refused login if it is one.
     pub(super) fn failed(&mut self, status: Option<StatusCode>, end: SourceEnd) -> SourceEnd {
         let Some(account) = &self.account else { return end };

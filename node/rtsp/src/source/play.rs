@@ -5,6 +5,7 @@ use tokio::net::TcpStream;
 use tokio::time::Instant;
 use weft_proto::rtsp::machine::ClientEvent;
 use weft_proto::rtsp::{Method, RtspMessage, StatusCode, write_interleaved_header};
+use weft_serve::logins::LoginAccount;
 use weft_serve::pull::SourceEnd;
 
 use super::client::Client;
@@ -16,11 +17,14 @@ pub(super) struct PlaySession {
     client: Client,
     datagrams: Option<UdpReceiver>,
     keep_alive_at: Instant,
+    /// How often the latest keep-alive has been sent.
+    keep_alive_attempts: u32,
+    has_kept_alive: bool,
 }
 
 impl PlaySession {
     pub(super) fn new(client: Client, datagrams: Option<UdpReceiver>) -> Self {
-        Self { keep_alive_at: client.keep_alive_at(), client, datagrams }
+        Self { keep_alive_at: client.keep_alive_at(), keep_alive_attempts: 0, has_kept_alive: false, client, datagrams }
     }
 
     /// Handles buffered messages. Failed keep-alives are not fatal as long as media arrives.
@@ -31,24 +35,37 @@ impl PlaySession {
                 RtspMessage::Interleaved { channel, data } => inbound.extend(self.client.inbound(channel, data)),
                 RtspMessage::Request(request) => self.client.answer(&request),
                 RtspMessage::Response(response) => match self.client.machine.response(response) {
-                    ClientEvent::Retry(again) => self.client.send(&again),
-                    ClientEvent::Done(Method::GetParameter, response) if !response.status.is_success() => {
-                        // The server advertises the method but does not support it.
-                        self.client.keeps_alive_by_parameter = false;
+                    ClientEvent::Retry(again) => {
+                        self.keep_alive_attempts += 1;
+                        self.client.send(&again);
                     }
-                    ClientEvent::Done(method, response) if response.status == StatusCode::UNAUTHORIZED => {
-                        // The password has been changed, and further keep-alives with it would lock this node out.
-                        self.client.refused(&method, &response);
-                        self.client.machine.forget_login();
-                    }
-                    ClientEvent::Stray | ClientEvent::Done(..) => {}
+                    ClientEvent::Done(method, response) => self.keep_alive_answered(&method, response.status),
+                    ClientEvent::Stray => {}
                 },
             }
         }
         Ok(())
     }
 
+    fn keep_alive_answered(&mut self, method: &Method, status: StatusCode) {
+        if status.is_success() {
+            self.has_kept_alive = true;
+        } else if status == StatusCode::UNAUTHORIZED && (self.has_kept_alive || *method == Method::Options) {
+            // The password has been changed, and further keep-alives with it would lock this node out.
+            self.client.login.keep_alive_refused(self.keep_alive_attempts);
+            self.client.machine.forget_login();
+            self.client.keeps_alive_by_parameter = false;
+        } else {
+            // The server advertises the method but does not support it.
+            self.client.keeps_alive_by_parameter = false;
+        }
+    }
+
     fn keep_alive(&mut self) {
+        if self.client.login.accepted().is_some_and(LoginAccount::refuses_keep_alives) {
+            self.client.machine.forget_login();
+        }
+        self.keep_alive_attempts = 1;
         let machine = &mut self.client.machine;
         let request = if self.client.keeps_alive_by_parameter { machine.keep_alive() } else { machine.options() };
         self.client.send(&request);

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::OwnedMutexGuard;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 use url::{Position, Url};
 use uuid::Uuid;
 use weft_proto::id::PathName;
@@ -18,12 +18,14 @@ const TURN_TIMEOUT: Duration = Duration::from_secs(3);
 /// A pause up to this long is waited for, instead of failing the attempt.
 const BRIEF_PAUSE: Duration = Duration::from_millis(300);
 
+const KEEP_ALIVE_GAP: Duration = Duration::from_millis(200);
+
 const REFUSED_ELSEWHERE: &str = "wrong user or password: the host has refused this login for another path or node";
 
-/// What a login is for.
+/// The purpose of a login.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LoginUse {
-    /// The stream at the URL. Its refusals do not count while another stream works with the same login.
+    /// The stream at the URL. If it has never worked, its refusals do not count while another stream plays.
     Stream,
     /// A service at the URL's port. Its refusals always count, because a stream outlives a change of the password.
     Control,
@@ -114,7 +116,7 @@ impl LoginAccount {
     /// Notes that the login has worked. For a stream, it returns the session to keep while that is connected.
     pub fn accepted(&self) -> Option<LoginSession> {
         let mut state = self.entry.state.lock();
-        if state.budget.accept(self.target) {
+        if state.budget.accept(self.target, self.ledger.now()) {
             self.ledger.announce(&mut state);
         }
         self.target.is_stream().then(|| {
@@ -125,13 +127,37 @@ impl LoginAccount {
 
     /// Counts a refusal.
     pub fn refused(&self, reason: String, is_follow_up: bool) -> LoginHold {
+        self.count(reason, is_follow_up, false)
+    }
+
+    /// Counts a refused keep-alive, for which the password was sent this often.
+    pub fn keep_alive_refused(&self, reason: &str, logins: u32) {
+        for login in 0..logins {
+            self.count(reason.to_owned(), login > 0, true);
+        }
+    }
+
+    /// Whether the host has refused a keep-alive, so that those of its other streams must go without the password.
+    pub fn refuses_keep_alives(&self) -> bool {
+        self.entry.state.lock().budget.counted(self.ledger.now()).any(|(_, it)| it.is_keep_alive)
+    }
+
+    /// Chooses the time of a keep-alive that is due at `wanted`, so that the host has answered that of another stream.
+    pub fn schedule_keep_alive(&self, wanted: Instant) -> Instant {
+        let latest = wanted + wanted.saturating_duration_since(Instant::now()) / 2;
+        let last = &mut self.entry.state.lock().last_keep_alive;
+        let free = last.map_or(wanted, |last| wanted.max(last + KEEP_ALIVE_GAP));
+        if free > latest { wanted } else { *last.insert(free) }
+    }
+
+    fn count(&self, reason: String, is_follow_up: bool, is_keep_alive: bool) -> LoginHold {
         let now = self.ledger.now();
         let mut guard = self.entry.state.lock();
         let state = &mut *guard;
         let had_worked = state.budget.has_worked(self.target);
         let id = Uuid::new_v4().as_u64_pair().1;
-        let is_void =
-            state.budget.add(now, RefusedLogin { id, target: self.target, had_worked, is_follow_up, is_void: false });
+        let refusal = RefusedLogin { id, target: self.target, had_worked, is_follow_up, is_keep_alive, is_void: false };
+        let is_void = state.budget.add(now, refusal);
         state.reasons.insert(self.target, reason.clone());
         state.reasons.retain(|target, _| state.budget.is_refused(*target, now));
         if !is_void {
@@ -146,7 +172,7 @@ impl LoginAccount {
     fn is_trusted(&self) -> bool {
         let budget = &self.entry.state.lock().budget;
         match self.target {
-            LoginTarget::Stream(_) => budget.sessions > 0,
+            LoginTarget::Stream(_) => budget.is_proven(self.ledger.now()),
             target => budget.has_worked(target) && !budget.is_refused(target, self.ledger.now()),
         }
     }

@@ -25,7 +25,7 @@ pub(super) const REMEMBERED_MAX: usize = 32;
 /// A pattern can match any number of streams.
 const WORKING_TARGETS_MAX: usize = 4096;
 
-/// What a login is sent to. A camera may have other users for its control service than for its streams.
+/// The recipient of a login. A camera may have other users for its control service than for its streams.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) enum LoginTarget {
@@ -43,6 +43,8 @@ pub(super) struct RefusedLogin {
     pub(super) had_worked: bool,
     /// It was a further request of the same attempt.
     pub(super) is_follow_up: bool,
+    /// It was the keep-alive of a running stream.
+    pub(super) is_keep_alive: bool,
     /// The login has worked since. The entry stays, so that other nodes learn that.
     pub(super) is_void: bool,
 }
@@ -55,6 +57,8 @@ pub(super) struct LoginBudget {
     working: BTreeSet<LoginTarget>,
     /// The streams of this node that are connected with this login.
     pub(super) sessions: usize,
+    /// When the latest of them logged in.
+    connected_at: Option<Now>,
 }
 
 impl LoginTarget {
@@ -73,9 +77,12 @@ impl LoginBudget {
         // Probably the password has been changed in the camera, so it is wrong for every stream.
         let is_revoked = counted.iter().any(|(_, it)| it.had_worked);
         let is_suspect = is_refused || is_revoked && target.is_stream();
-        if self.sessions > 0 && (target.is_stream() || !is_refused) || self.has_worked(target) && !is_suspect {
+        let is_exempt = if target.is_stream() { self.is_proven(now) } else { self.sessions > 0 && !is_refused };
+        if is_exempt || self.has_worked(target) && !is_suspect {
             return None;
         }
+        // While other streams play, the server may have closed only this one.
+        let may_be_alone = target.is_stream() && is_refused && (!is_revoked || self.sessions > 0);
 
         let targets: BTreeSet<_> = counted.iter().map(|(_, it)| it.target).collect();
         let pause = if is_follow_up && own_attempts == 1 {
@@ -84,20 +91,25 @@ impl LoginBudget {
             QUICK_PAUSE
         } else {
             let attempts = if is_revoked && is_suspect { counted.len() } else { own_attempts };
-            let pauses = if is_revoked { PAUSES_AFTER_WORKING } else { PAUSES };
+            let pauses = if is_revoked && !may_be_alone { PAUSES_AFTER_WORKING } else { PAUSES };
             Duration::from_secs(pauses[attempts.clamp(1, pauses.len()) - 1])
         };
 
-        // A stream that has never worked leaves the last login to one that has not been tried.
-        let allowed = REFUSALS_MAX - usize::from(target.is_stream() && is_refused && !is_revoked);
+        // Such a stream leaves the last login to one that has not been tried.
+        let allowed = REFUSALS_MAX - usize::from(may_be_alone);
         let window_ends = counted.iter().rev().nth(allowed - 1).map(|(at, _)| at.after(WINDOW));
         window_ends.max(Some(last_at.after(pause)))
     }
 
     /// Adds a refusal of this node or of another. Returns whether it is void although its sender counts it.
     pub(super) fn add(&mut self, at: Now, refusal: RefusedLogin) -> bool {
-        let mut is_void = refusal.is_void || self.sessions > 0 && refusal.target.is_stream();
+        let is_outdated = self.sessions > 0 && self.connected_at > Some(at);
+        let is_excused = is_outdated || !refusal.had_worked && self.is_proven(at);
+        let mut is_void = refusal.is_void || is_excused && refusal.target.is_stream();
         if let Some((_, known)) = self.refusals.iter_mut().find(|(_, known)| known.id == refusal.id) {
+            if is_void && !known.is_void && known.target.is_stream() {
+                self.working.remove(&known.target);
+            }
             is_void |= known.is_void;
             known.is_void = is_void;
         } else {
@@ -111,16 +123,29 @@ impl LoginBudget {
     }
 
     /// Notes that a target has accepted the login. Returns whether that has made any refusal void.
-    pub(super) fn accept(&mut self, target: LoginTarget) -> bool {
-        if self.working.len() < WORKING_TARGETS_MAX {
-            self.working.insert(target);
-        }
+    pub(super) fn accept(&mut self, target: LoginTarget, now: Now) -> bool {
         let mut has_changed = false;
         for (_, refusal) in self.refusals.iter_mut().filter(|(_, it)| !it.is_void) {
             refusal.is_void = refusal.target == target || refusal.target.is_stream() && target.is_stream();
-            has_changed |= refusal.is_void;
+            if refusal.is_void {
+                has_changed = true;
+                // Further refusals of that target say nothing about the password.
+                self.working.remove(&refusal.target);
+            }
+        }
+        if self.working.len() < WORKING_TARGETS_MAX {
+            self.working.insert(target);
+        }
+        if target.is_stream() {
+            self.connected_at = Some(now);
         }
         has_changed
+    }
+
+    /// Whether running streams show that the login works. They outlive a change of the password, so they no longer do
+    /// once a stream that has worked is refused.
+    pub(super) fn is_proven(&self, now: Now) -> bool {
+        self.sessions > 0 && !self.counted(now).any(|(_, it)| it.had_worked && it.target.is_stream())
     }
 
     pub(super) fn has_worked(&self, target: LoginTarget) -> bool {

@@ -46,6 +46,8 @@ pub(super) struct LoginEntryState {
     /// The latest message of each target that has refused this node.
     pub(super) reasons: BTreeMap<LoginTarget, String>,
     pub(super) is_unreported: bool,
+    /// The latest keep-alive that has been scheduled.
+    pub(super) last_keep_alive: Option<Instant>,
 }
 
 /// The refusals of one login, for another node.

@@ -131,3 +131,46 @@ async fn slow_stream_delays_the_others_once() {
     let permits = join_all(accounts.iter().map(|account| account.permit(false))).await;
     assert!(permits.iter().all(Result::is_ok) && start.elapsed().as_secs() == 3);
 }
+
+#[tokio::test(start_paused = true)]
+async fn running_stream_does_not_excuse_a_changed_password() {
+    for dropped in 1..8 {
+        let nodes = three_nodes();
+        let accounts: Vec<_> = (0..8).map(|channel| account(&nodes[channel % 3], "old", channel, Stream)).collect();
+        let mut sessions: Vec<_> = accounts.iter().map(LoginAccount::accepted).collect();
+        sleep(Duration::from_secs(60)).await;
+        sessions.drain(..dropped);
+        accounts[0].refused("no".into(), false);
+        exchange(&nodes, false);
+        let seen = refused_for(30, &nodes, &accounts[..dropped]).await;
+        assert!((2..=3).contains(&seen.len()), "{dropped} streams: {seen:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn withdrawn_stream_leaves_a_login_for_the_others() {
+    let accounts = channels(&LoginLedger::new(), Stream);
+    drop(accounts[0].accepted());
+    let playing = accounts[1].accepted();
+    assert_eq!(refused_for(20, &[], &accounts[..1]).await, [0, 10, 70]);
+    drop(playing);
+    assert!(accounts[1].permit(false).await.is_ok());
+    let _playing = accounts[1].accepted();
+    assert_eq!(accounts[0].refused("no".into(), false).wait, Duration::ZERO);
+}
+
+#[tokio::test(start_paused = true)]
+async fn one_refused_keep_alive_warns_the_other_streams() {
+    let accounts = channels(&LoginLedger::new(), Stream);
+    let _playing: Vec<_> = accounts.iter().map(LoginAccount::accepted).collect();
+    let due = Instant::now() + Duration::from_secs(30);
+    let times: Vec<_> = (0..500).map(|_| accounts[0].schedule_keep_alive(due)).collect();
+    assert!(times[..64].windows(2).all(|pair| pair[1] > pair[0] + ROUND_TRIP));
+    assert!(times.iter().all(|at| *at <= due + Duration::from_secs(15)));
+
+    accounts[0].keep_alive_refused("no", 2);
+    assert!(accounts[1].refuses_keep_alives());
+    assert_eq!(refused_for(30, &[], &accounts).await.len(), 2);
+    accounts[2].accepted();
+    assert!(!accounts[1].refuses_keep_alives());
+}
