@@ -13,6 +13,7 @@
 | no-timeout, no-stop | refuses a move with a timeout; lacks Stop. No camera here ends a move by itself |
 | ignores-stop | accepts Stop without effect |
 | hangs-up-on-OPERATION | closes the connection instead of answering that request |
+| drops-pulls | holds each request for notifications, and then closes the connection |
 | denies-OPERATION | calls the login wrong for that request |
 | new-password, locked | refuses every login; says that it has locked the client out |
 | push-only | has no pull points, and posts its notifications |

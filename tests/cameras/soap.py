@@ -4,6 +4,7 @@ import base64
 import hashlib
 import json
 import re
+import time
 from datetime import datetime
 from http.server import BaseHTTPRequestHandler
 from xml.etree import ElementTree
@@ -46,6 +47,9 @@ class SoapHandler(BaseHTTPRequestHandler):
         operation = request.tag.split("}")[1]
         is_public = operation == "GetSystemDateAndTime" and "secret-time" not in self.camera.habits
         takes_digest = "digest" in self.camera.habits
+        if operation == "PullMessages" and "drops-pulls" in self.camera.habits:
+            time.sleep(2)
+            return
         if f"hangs-up-on-{operation}" in self.camera.habits:
             return
         try:

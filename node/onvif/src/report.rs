@@ -54,7 +54,7 @@ async fn first_notifications(device: &Device) -> Result<Vec<String>, OnvifError>
     // If this fails, the subscription expires.
     let _ = subscription.cancel().await;
     let mut topics = Vec::new();
-    for notification in pulled? {
+    for notification in pulled?.unwrap_or_default() {
         let names: Vec<&str> =
             notification.source.iter().chain(&notification.data).map(|(name, _)| name.as_str()).collect();
         topics.push(format!("{} ({})", notification.topic, names.join(", ")));

@@ -4,6 +4,7 @@
 //! `subscription`, from which it pulls notifications, or else gets them through `push`.
 
 pub(crate) mod follower;
+mod hang_ups;
 pub(crate) mod hub;
 pub(crate) mod push;
 pub(crate) mod subscriber;

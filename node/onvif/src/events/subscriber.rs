@@ -10,6 +10,7 @@ use weft_proto::onvif::tracker::EventInquiry;
 use weft_serve::camera::CameraEventState;
 use weft_serve::pull::host_and_port;
 
+use super::hang_ups::{HangUpJudge, HangUpVerdict};
 use super::push::{PushInbox, PushReceiver};
 use super::subscription::DeviceSubscription;
 use crate::device::Device;
@@ -40,6 +41,8 @@ const REFRESH_INTERVAL: Duration = Duration::from_secs(300);
 
 const TICK: Duration = Duration::from_millis(500);
 
+const NO_RESPONSES: &str = "the camera closes each request for events without a response";
+
 struct EventSubscriber<'a> {
     device: &'a Device,
     receiver: &'a PushReceiver,
@@ -48,15 +51,24 @@ struct EventSubscriber<'a> {
     has_worked: bool,
     /// A subscription that could not be cancelled, and may still take up a place in the camera.
     abandoned: Option<DeviceSubscription<'a>>,
+    hang_ups: HangUpJudge,
 }
 
 /// Runs until `stop` is cancelled, and then unsubscribes.
 pub(crate) async fn run(device: Arc<Device>, receiver: PushReceiver, stop: CancellationToken) {
     let subscribe = async {
         let _turn = device.events.subscriber.lock().await;
-        EventSubscriber { device: &device, receiver: &receiver, stop: &stop, has_worked: false, abandoned: None }
-            .stay_subscribed()
-            .await;
+        let hang_ups = HangUpJudge::new(Instant::now());
+        EventSubscriber {
+            device: &device,
+            receiver: &receiver,
+            stop: &stop,
+            has_worked: false,
+            abandoned: None,
+            hang_ups,
+        }
+        .stay_subscribed()
+        .await;
     };
     let keep_time = async {
         while stop.run_until_cancelled(sleep(TICK)).await.is_some() {
@@ -87,7 +99,10 @@ impl EventSubscriber<'_> {
                 if is_pushed { addresses.and_then(|addresses| self.receiver.open(&token, addresses)) } else { None };
             let result = self.subscribe(inbox).await;
             has_pulled |= self.has_worked && !is_pushed;
-            let Err(error) = result else { continue };
+            let Err(error) = result else {
+                is_pushed = false;
+                continue;
+            };
             let device = host_and_port(self.device.source.as_str());
             debug!(device, "subscribing to the camera's events again: {}", self.device.explain(&error));
             // A subscription that has worked is replaced at once. Some cameras refuse to renew any.
@@ -133,13 +148,24 @@ impl EventSubscriber<'_> {
     async fn pull(&mut self, subscription: &mut DeviceSubscription<'_>) -> Result<(), OnvifError> {
         let hub = &self.device.events;
         let mut lost_pulls = 0;
+        self.hang_ups.subscribed(Instant::now());
         while self.maintain(subscription).await? {
             let asked = Instant::now();
             let is_calm = self.has_worked && lost_pulls == 0 && !hub.is_active();
             let wait = if is_calm { PULL_WAIT } else { BRIEF_PULL_WAIT };
             let mut interval = IDLE_PULL_INTERVAL;
             match subscription.pull(wait.min(subscription.renew_at.saturating_duration_since(asked))).await {
-                Ok(notifications) => {
+                Ok(None) => match self.hang_ups.hung_up(Instant::now()) {
+                    HangUpVerdict::Quiet => {
+                        lost_pulls = 0;
+                        self.report_success();
+                    }
+                    HangUpVerdict::Synchronize => self.synchronize(subscription).await,
+                    HangUpVerdict::Resubscribe => return Ok(()),
+                    HangUpVerdict::Broken => self.report_failure(&OnvifError::Broken(NO_RESPONSES.into())),
+                },
+                Ok(Some(notifications)) => {
+                    self.hang_ups.answered(Instant::now());
                     lost_pulls = 0;
                     self.report_success();
                     hub.deliver(&notifications);
@@ -167,9 +193,12 @@ impl EventSubscriber<'_> {
         mut inbox: PushInbox,
     ) -> Result<(), OnvifError> {
         self.report_success();
-        while self.maintain(subscription).await? {
+        // Until a post has arrived, a firewall may block them, so pulling is tried again.
+        let mut give_up_at = Some(Instant::now() + PUSH_RENEWAL_INTERVAL);
+        while give_up_at.is_none_or(|at| Instant::now() < at) && self.maintain(subscription).await? {
             subscription.renew_at = subscription.renew_at.min(Instant::now() + PUSH_RENEWAL_INTERVAL);
             if let Ok(Some(notifications)) = timeout(TICK, inbox.notifications.recv()).await {
+                give_up_at = None;
                 self.device.events.deliver(&notifications);
             }
         }
@@ -182,10 +211,16 @@ impl EventSubscriber<'_> {
             subscription.renew().await?;
         }
         let inquiry = self.device.events.take_inquiry();
-        if inquiry == Some(EventInquiry::Synchronize) && subscription.synchronize().await.is_ok() {
-            self.device.events.expect_replay(subscription.round_trip);
+        if inquiry == Some(EventInquiry::Synchronize) {
+            self.synchronize(subscription).await;
         }
         Ok(inquiry != Some(EventInquiry::Resubscribe))
+    }
+
+    async fn synchronize(&self, subscription: &DeviceSubscription<'_>) {
+        if subscription.synchronize().await.is_ok() {
+            self.device.events.expect_replay(subscription.round_trip);
+        }
     }
 
     fn report_success(&mut self) {

@@ -10,7 +10,7 @@ use weft_proto::onvif::{SoapRequest, XmlElement};
 use crate::device::Device;
 use crate::error::OnvifError;
 
-/// A camera that hangs up after this time means that nothing has happened.
+/// A camera that hangs up after this time may mean that nothing has happened.
 const IDLE_HANG_UP: Duration = Duration::from_millis(800);
 
 /// A subscription that exists in the camera.
@@ -47,12 +47,12 @@ impl<'a> DeviceSubscription<'a> {
         })
     }
 
-    /// Fetches notifications, and lets the camera wait this long for the first.
-    pub(crate) async fn pull(&self, wait: Duration) -> Result<Vec<Notification>, OnvifError> {
+    /// Fetches notifications, and lets the camera wait this long for the first. `None` if it has hung up instead.
+    pub(crate) async fn pull(&self, wait: Duration) -> Result<Option<Vec<Notification>>, OnvifError> {
         let asked = Instant::now();
         match self.call(&self.reference.pull(wait), wait).await {
-            Err(OnvifError::Broken(_)) if asked.elapsed() > IDLE_HANG_UP => Ok(Vec::new()),
-            response => Ok(events::read_notifications(&response?)),
+            Err(OnvifError::Broken(_)) if asked.elapsed() > IDLE_HANG_UP => Ok(None),
+            response => Ok(Some(events::read_notifications(&response?))),
         }
     }
 

@@ -41,6 +41,8 @@ pub(super) struct PreRoll<T> {
     /// The bytes in the pre-rolls of all paths, and their limit.
     total_bytes: Arc<AtomicUsize>,
     total_bytes_max: usize,
+    /// How much more than the pre-roll is held while memory is plentiful.
+    pub(super) reserve: Duration,
 }
 
 struct HeldGroup<T> {
@@ -83,7 +85,7 @@ impl EventWindow {
 
 impl<T> PreRoll<T> {
     pub(super) const fn new(total_bytes: Arc<AtomicUsize>, total_bytes_max: usize) -> Self {
-        Self { groups: VecDeque::new(), bytes: 0, total_bytes, total_bytes_max }
+        Self { groups: VecDeque::new(), bytes: 0, total_bytes, total_bytes_max, reserve: Duration::ZERO }
     }
 
     /// Holds a unit, and drops the groups that are not needed to go back by `length`. Returns `false` if others had to
@@ -102,6 +104,9 @@ impl<T> PreRoll<T> {
         group.bytes += bytes;
         self.bytes += bytes;
         self.total_bytes.fetch_add(bytes, Ordering::Relaxed);
+        let has_space = self.bytes < RECORDING_PRE_ROLL_BYTES_MAX / 2
+            && self.total_bytes.load(Ordering::Relaxed) < self.total_bytes_max / 2;
+        let length = if has_space { length + self.reserve } else { length };
         self.drop_before(Now::from_micros(arrived.micros().saturating_sub(length.as_micros() as u64)));
         let groups = self.groups.len();
         while self.bytes > RECORDING_PRE_ROLL_BYTES_MAX && self.drop_oldest() {}
@@ -169,6 +174,20 @@ mod tests {
             let (mut pre_roll, fits) = filled(1, usize::MAX);
             assert_eq!((pre_roll.take(at(from)), fits), ((first..=30).collect(), true));
             assert!(pre_roll.take(at(0)).is_empty());
+        }
+    }
+
+    #[test]
+    fn reserve_yields_to_other_paths() {
+        for (total_bytes_max, first) in [(1000, 20), (16, 28)] {
+            let (mut pre_roll, _) = filled(1, total_bytes_max);
+            pre_roll.reserve = Duration::from_secs(15);
+            assert!(pre_roll.push(
+                31,
+                HeldUnit { arrived: at(31), starts_group: false, bytes: 1 },
+                Duration::from_secs(1)
+            ));
+            assert_eq!(pre_roll.take(at(0))[0], first);
         }
     }
 

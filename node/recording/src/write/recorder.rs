@@ -311,7 +311,7 @@ impl Recorder {
         }
         info!(path = %self.path, protected = event.is_protected, "clip started");
         self.is_fallback = event.is_fallback;
-        let held = self.pre_roll.take(event.from);
+        let held = self.pre_roll.take(if event.is_fallback { Now::default() } else { event.from });
         self.clip = ClipState::Open { needs_keyframe: held.is_empty() };
         held.iter().for_each(|(entry, zero)| self.push(entry, *zero, event.is_protected));
     }
@@ -351,7 +351,7 @@ impl Recorder {
     async fn write(&mut self) {
         let events = std::mem::take(&mut self.events);
         let Some(mut writer) = self.writer.take_if(|_| !events.is_empty()) else { return };
-        writer.set_fallback(self.is_fallback);
+        writer.set_fallback(self.is_fallback, self.config.pre_roll + self.config.options.part_duration);
         let (config, path, protected) = (self.config.clone(), self.path.clone(), self.protected.due(&events));
         let mut job = tokio::task::spawn_blocking(move || {
             let Ok(template) = &config.template else { return (writer, Ok(())) };

@@ -40,6 +40,9 @@ const FINISH_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long a copy is recorded after its owner's last request. A copy that moves overlaps its successor by this much.
 const LEASE: Duration = Duration::from_secs(6);
 
+/// A hung event service is noticed within this time, so fallback footage begins that much earlier.
+const FALLBACK_LOOKBACK: Duration = Duration::from_secs(15);
+
 /// How long after an event the fallback recording continues. The pre-roll bridges that.
 const FALLBACK_DELAY: Duration = Duration::from_millis(500);
 
@@ -328,8 +331,14 @@ impl Recorders {
                 if publisher.recorded.is_copy() {
                     writer.write_copies();
                 }
-                let clips =
-                    (publisher.event.clone(), PreRoll::new(self.pre_roll_bytes.clone(), self.fabric.budget().max()));
+                let mut pre_roll = PreRoll::new(self.pre_roll_bytes.clone(), self.fabric.budget().max());
+                let source = config.path(path).and_then(|(_, path)| path.pulled());
+                if !publisher.recorded.is_copy()
+                    && source.is_some_and(|it| it.is_onvif() && it.protocol_keys.bool("onvifRecordFallback"))
+                {
+                    pre_roll.reserve = FALLBACK_LOOKBACK;
+                }
+                let clips = (publisher.event.clone(), pre_roll);
                 let recorder = Recorder::new(path.clone(), publisher.recorded.clone(), settings, writer, clips);
                 let (fabric, running) = (self.fabric.clone(), self.running.subscribe());
                 let (conversions, renditions) = (self.conversions.clone(), self.renditions.clone());

@@ -6,6 +6,7 @@ use std::fs::{self, File};
 use std::io::{self, ErrorKind, Seek as _, SeekFrom, Write as _};
 use std::path::Path;
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use tracing::debug;
 use weft_base::sys::{self, ReadAccess, file_names};
@@ -56,6 +57,8 @@ pub(crate) struct SegmentWriter {
     /// Copies have names of their own, and run no hooks.
     is_copy: bool,
     open: Option<OpenSegment>,
+    /// The closed fallback segments that an event's pre-roll may still reach, and when each was closed.
+    recent_fallbacks: Vec<(String, Instant)>,
 }
 
 struct OpenSegment {
@@ -76,7 +79,7 @@ struct OpenSegment {
 impl SegmentWriter {
     pub(crate) fn new(path: PathName, context: Arc<WriteContext>) -> Self {
         let space = SpaceGuard::new(path.clone(), context.clone());
-        Self { path, context, space, is_copy: false, open: None }
+        Self { path, context, space, is_copy: false, open: None, recent_fallbacks: Vec::new() }
     }
 
     /// Makes it write copies.
@@ -84,8 +87,10 @@ impl SegmentWriter {
         self.is_copy = true;
     }
 
-    /// Sets whether the open segment and the following ones are fallback footage.
-    pub(crate) const fn set_fallback(&mut self, is_fallback: bool) {
+    /// Sets whether the open segment and the following ones are fallback footage. If they are not, the segments that
+    /// were closed within `pre_roll` lose their mark too.
+    pub(crate) fn set_fallback(&mut self, is_fallback: bool, pre_roll: Duration) {
+        self.recent_fallbacks.retain(|(_, closed)| closed.elapsed() < pre_roll);
         self.space.is_fallback = is_fallback;
     }
 
@@ -179,6 +184,9 @@ impl SegmentWriter {
     /// A segment without a part gets no mark, because it will be removed.
     fn update_mark(&mut self, template: &FileTemplate) -> Result<(), WriteError> {
         let is_fallback = self.space.is_fallback;
+        while !is_fallback && let Some((file, _)) = self.recent_fallbacks.pop() {
+            self.context.files.set_fallback(template, &file, false).map_err(|error| WriteError::Io { file, error })?;
+        }
         if let Some(open) =
             self.open.as_mut().filter(|open| open.is_fallback != is_fallback && open.duration_micros.is_some())
         {
@@ -207,6 +215,7 @@ impl SegmentWriter {
         self.context.files.open.lock().remove(&name);
         if is_fallback {
             self.context.files.count_fallback();
+            self.recent_fallbacks.push((name.clone(), Instant::now()));
         }
         self.context.metrics.open_segments.dec();
         if let Some(micros) = duration_micros.filter(|_| !is_deleted) {

@@ -1,6 +1,9 @@
 //! A path that records only on events records all the time while they are down.
 
+use std::collections::BTreeSet;
+
 use serde_json::json;
+use weft_tests::auth_server::unix_seconds;
 use weft_tests::cluster::{Cluster, Setup};
 use weft_tests::deadline::Deadline;
 use weft_tests::onvif::OnvifCamera;
@@ -44,6 +47,34 @@ fn path_records_while_its_events_are_down() {
     camera.notify(MOTION, "IsMotion", "true");
     wait::until("a segment without the mark", 30, || (count("mp4") > count("fallback")).then_some(()));
     wait_end(api, "cameraEventsFailing");
+}
+
+#[test]
+fn dropped_requests_are_noticed_and_covered() {
+    let _limit = Deadline::seconds(150);
+    let camera = OnvifCamera::start(&[]);
+    let keys = format!("source: '{}', recordPreRoll: 3s, recordSegmentDuration: 1s", camera.source());
+    let server = Server::with_paths("", &format!("  door: {{{keys}, recordPath: 'recordings/%path/%s'}}\n"));
+    let api = server.api_address();
+    let starts = |extension: &str| -> BTreeSet<u64> {
+        let mut found = files(&server.folder().join("recordings/door"));
+        found.retain(|file| file.extension().unwrap() == extension);
+        found.iter().map(|file| file.file_name().unwrap().to_str().unwrap()[..10].parse().unwrap()).collect()
+    };
+    wait_events(api, "door", "subscribed");
+    camera.add_habit("drops-pulls");
+    assert_eq!(wait_events(api, "door", "failing")["recordingFallback"], true);
+    let noticed = unix_seconds();
+    let first = wait::until("fallback footage", 30, || starts("fallback").first().copied());
+    assert!(first + 6 <= noticed, "the footage begins only {} s earlier", noticed - first);
+
+    camera.drop_habit("drops-pulls");
+    wait_events(api, "door", "subscribed");
+    let motion = unix_seconds();
+    camera.notify(MOTION, "IsMotion", "true");
+    wait::until("a pre-roll without the mark", 30, || {
+        starts("mp4").difference(&starts("fallback")).any(|start| start + 2 <= motion).then_some(())
+    });
 }
 
 #[test]
