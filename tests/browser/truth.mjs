@@ -29,15 +29,13 @@ await run({
     await sees('header .badge[data-state=error]', 'problem');
     await shots('wall');
   },
-  async 'a problem lasts between the starts of an on-demand source'() {
-    const notes = await page.evaluate(async () => {
+  async 'a camera that has stopped pushing has a time'() {
+    const [stopped, back] = await page.evaluate(async () => {
       const { problemNote } = await import('./cameras.js');
-      const failing = (since) => ({ problems: [{ since, cause: 'refused' }] });
-      const states = [failing('2020-01-01T10:00:00Z'), {}, failing('2020-01-02T11:00:00Z'), { ready: true }, {}];
-      return states.map((state) => problemNote({ name: 'shed', ready: false, ...state })?.textContent ?? '');
+      return [false, true].map((ready) => problemNote({ ready, offlineSince: '2020-01-01T10:00:00Z' })?.textContent ?? '');
     });
-    assert.match(notes[0], /No picture since/);
-    assert.deepEqual(notes.slice(1), [notes[0], notes[0], '', '']);
+    assert.match(stopped, /No picture since .*No camera or encoder/);
+    assert.equal(back, '');
   },
   async 'a pause that nobody asked for ends'() {
     await page.$eval('weft-player', ({ video }) => video.pause());

@@ -64,6 +64,8 @@ struct ViewerPathView {
     link_actions: Vec<&'static str>,
     /// Whether it can be read now.
     ready: bool,
+    /// Since when a path with an entry of its own has lacked a publisher that it had, or that it should record.
+    offline_since: Option<Timestamp>,
     /// The codecs.
     tracks: Vec<String>,
     /// The `state` of its `recordState`.
@@ -174,6 +176,7 @@ async fn list(
         let mut item = describe(path, kind, state, &rights, &in_force).await?;
         item.former_names = renames.iter().filter(|it| it.to == item.name).map(|it| it.from.clone()).collect();
         item.problems = problems_of(&item.name, state, &problems, rights.is_administrator);
+        item.offline_since = catalog.console.publisher_absent_since(path).map(Timestamp);
         items.push(item);
     }
     Ok(Json(ViewerView {
@@ -232,6 +235,7 @@ async fn describe(
         actions,
         link_actions,
         ready: state["ready"] == true,
+        offline_since: None,
         tracks: serde_json::from_value(state["tracks"].clone()).unwrap_or_default(),
         recording: state["recordState"]["state"].as_str().unwrap_or_default().to_owned(),
         retention_seconds: in_force.config.record(path).delete_after.unwrap_or_default().as_secs(),

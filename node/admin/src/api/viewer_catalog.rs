@@ -45,7 +45,7 @@ pub(super) struct CatalogPaths {
     originals: BTreeMap<PathName, Vec<PathName>>,
 }
 
-/// What a path is to a viewer.
+/// The role of a path for a viewer.
 #[derive(Clone, Copy, PartialEq, Eq, Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub(super) enum ViewerPathKind {

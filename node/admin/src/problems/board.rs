@@ -12,6 +12,7 @@ use futures_util::future::ready;
 use parking_lot::Mutex;
 use weft_cluster::membership::Cluster;
 use weft_cluster::ownership::{MemberInfo, NodeId};
+use weft_proto::id::PathName;
 use weft_serve::server::PeerResponder;
 
 use super::code::ProblemCode;
@@ -42,7 +43,8 @@ pub struct ProblemBoard {
     node: String,
     own: Mutex<OwnProblems>,
     peers: Mutex<BTreeMap<NodeId, PeerProblems>>,
-    /// What has changed in the reports of edges since the last round of checks.
+    absent_publishers: Mutex<BTreeMap<PathName, SystemTime>>,
+    /// The changes in the reports of edges since the last round of checks.
     edge_changes: Mutex<ProblemChanges>,
     /// Held while reports are fetched, so that simultaneous requests share them.
     fetching: tokio::sync::Mutex<()>,
@@ -78,6 +80,7 @@ impl ProblemBoard {
             node,
             own: own.into(),
             peers: Mutex::default(),
+            absent_publishers: Mutex::default(),
             edge_changes: Mutex::default(),
             fetching: Default::default(),
         })
@@ -92,6 +95,15 @@ impl ProblemBoard {
             shared: tracker.problems(|code| code.is_shared() && code != ProblemCode::NodeSilent),
             counts: tracker.counts(),
         };
+    }
+
+    /// Sets since when each named path has lacked its publisher.
+    pub fn set_absent_publishers(&self, paths: BTreeMap<PathName, SystemTime>) {
+        *self.absent_publishers.lock() = paths;
+    }
+
+    pub(crate) fn publisher_absent_since(&self, path: &PathName) -> Option<SystemTime> {
+        self.absent_publishers.lock().get(path).copied()
     }
 
     /// Sets the other nodes that run. The reports of all others are forgotten, because their problems are unknown.

@@ -125,6 +125,7 @@ impl PullContext {
         let labels = labels(&tracks);
         let claimed = self.fabric.publish_source(self.path.clone(), self.info(), tracks).await;
         let publication = claimed.map_err(SourceEnd::Refused)?;
+        self.record.started();
         // A server that accepts the session but sends nothing would log this on every retry. Recovery is logged separately.
         if !self.record.is_failing() {
             info!(path = %self.path, source = self.config.kind.name, tracks = labels, "source ready");

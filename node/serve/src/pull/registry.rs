@@ -26,6 +26,9 @@ const SLOW_CONNECT: Duration = Duration::from_secs(2);
 /// A source that breaks this soon after it has recovered is unsteady, until it has run for this long.
 const STEADY_AFTER: Duration = Duration::from_secs(30);
 
+/// A failed start of an on-demand source counts for this long, which bridges the pause until its viewers try again.
+const FAILED_START_MEMORY: Duration = Duration::from_secs(20);
+
 /// All sources of a node. Cheap to clone.
 #[derive(Clone, Debug, Default)]
 pub struct SourceRegistry {
@@ -56,7 +59,7 @@ pub struct Unreachable {
     pub status: Arc<SourceStatus>,
 }
 
-/// What a source has been through lately.
+/// The recent failures of a source.
 #[derive(Debug, Default)]
 struct RecentBreaks {
     /// When it last recovered from a failure.
@@ -85,6 +88,8 @@ pub struct SourceStatus {
     url: String,
     failure: Mutex<Option<SourceFailure>>,
     breaks: Mutex<RecentBreaks>,
+    /// The failure with which an on-demand source was last stopped, and when.
+    failed_start: Mutex<Option<(Instant, SourceFailure)>>,
     events: Mutex<Option<CameraEvents>>,
     pub(super) logged: Mutex<RetryLogThrottle>,
     pub(super) activity: Arc<SourceActivity>,
@@ -173,6 +178,15 @@ impl SourceRegistry {
         statuses.iter().filter_map(|(path, status)| Some((path.clone(), status.breaks.lock().unsteady(now)?))).collect()
     }
 
+    /// Returns the on-demand paths whose start has just failed, each with the reason and its URL.
+    pub fn failed_starts(&self) -> Vec<(PathName, String, String)> {
+        let statuses = self.statuses.lock();
+        statuses
+            .iter()
+            .filter_map(|(path, it)| Some((path.clone(), it.failed_start()?.reason, it.url.clone())))
+            .collect()
+    }
+
     /// Returns the paths that follow their camera's events, sorted by name.
     pub fn all_events(&self) -> Vec<(PathName, CameraEvents)> {
         let statuses = self.statuses.lock();
@@ -197,6 +211,7 @@ impl SourceStatus {
             url: url.to_owned(),
             failure,
             breaks: Mutex::default(),
+            failed_start: Mutex::default(),
             events: Mutex::default(),
             logged,
             activity: Arc::default(),
@@ -217,7 +232,7 @@ impl SourceStatus {
         let is_unreachable = self.connecting.lock().take().is_some() || matches!(end, SourceEnd::Connect { .. });
         self.is_unreachable.store(is_unreachable || *self.has_address.lock() == Some(false), Ordering::Relaxed);
         let mut failure = self.failure.lock();
-        let since = failure.as_ref().map_or_else(SystemTime::now, |before| before.since);
+        let since = failure.clone().or_else(|| self.failed_start()).map_or_else(SystemTime::now, |before| before.since);
         let shown = without_errno(&reason);
         if failure.is_none() {
             self.breaks.lock().broke(&shown, Instant::now());
@@ -233,9 +248,23 @@ impl SourceStatus {
     }
 
     /// Records that the source is no longer pulled.
-    pub(crate) fn stopped(&self) {
+    pub(crate) fn stopped(&self, is_on_demand: bool) {
+        let failure = self.failure.lock().take();
+        if is_on_demand && let Some(failure) = failure {
+            *self.failed_start.lock() = Some((Instant::now(), failure));
+        }
         *self.breaks.lock() = RecentBreaks::default();
         self.clear_failure();
+    }
+
+    /// Records that the source has its tracks.
+    pub(super) fn started(&self) {
+        *self.failed_start.lock() = None;
+    }
+
+    fn failed_start(&self) -> Option<SourceFailure> {
+        let (stopped, failure) = self.failed_start.lock().clone()?;
+        (stopped.elapsed() < FAILED_START_MEMORY).then_some(failure)
     }
 
     fn clear_failure(&self) {
@@ -357,6 +386,20 @@ mod tests {
         breaks.broke("closed", at(100));
         breaks.recovered = Some(at(101));
         assert_eq!(breaks.unsteady(at(102)), None);
+    }
+
+    #[test]
+    fn failure_outlasts_a_start_on_demand() {
+        let registry = SourceRegistry::default();
+        let record = registry.record(&path(), "rtsp://h/a");
+        record.fail(&SourceEnd::Closed);
+        let first = registry.failure(&path());
+        record.stopped(true);
+        assert_eq!(registry.failed_starts().len(), 1);
+        record.fail(&SourceEnd::Closed);
+        assert_eq!(registry.failure(&path()), first);
+        record.started();
+        assert_eq!(registry.failed_starts(), []);
     }
 
     #[test]

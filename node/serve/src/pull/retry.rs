@@ -35,7 +35,7 @@ pub async fn run_with_retries(pull: PullContext, attempt: impl AsyncFn(&PullCont
             () = pull.stop.cancelled() => SourceEnd::Stopped,
         };
         if is_final(&end) {
-            pull.record.stopped();
+            pull.record.stopped(pull.config.on_demand.is_some());
             info!(%path, source = kind, "source stopped: {end}");
             return;
         }
@@ -57,7 +57,7 @@ pub async fn run_with_retries(pull: PullContext, attempt: impl AsyncFn(&PullCont
         tokio::select! {
             biased;
             () = pull.stop.cancelled() => {
-                pull.record.stopped();
+                pull.record.stopped(pull.config.on_demand.is_some());
                 info!(%path, source = kind, "source stopped");
                 return;
             }

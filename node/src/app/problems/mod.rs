@@ -8,6 +8,7 @@
 //! | `machine` | The data folder's disk, and certificates |
 //! | `settings`, `file_access` | The configuration and its file; the users of that file |
 //! | `sources`, `placement` | The sources on this node; those that no node runs |
+//! | `publishers` | The named paths whose publisher is absent |
 //! | `outputs`, `recordings` | Forwards and transcoding; recordings |
 //!
 //! A cause says only what was observed. Guesses belong in the remedy.
@@ -20,6 +21,7 @@ pub(super) mod members;
 mod outputs;
 mod peers;
 mod placement;
+mod publishers;
 mod recordings;
 pub(super) mod settings;
 mod sources;
@@ -48,6 +50,7 @@ use weft_serve::session::Services;
 use self::announcer::Announcer;
 use self::members::Members;
 use self::placement::PlacementCheck;
+use self::publishers::PublisherCheck;
 use self::settings::SettingsCheck;
 use super::configuration::ConfigManager;
 
@@ -96,6 +99,7 @@ struct Checker {
     symptoms: Arc<Mutex<unconnected::Symptoms>>,
     settings: SettingsCheck,
     placement: PlacementCheck,
+    publishers: PublisherCheck,
     tracker: ProblemTracker,
     /// Whether this node speaks for the cluster.
     is_reporter: Arc<AtomicBool>,
@@ -112,6 +116,7 @@ pub(super) fn start(parts: CheckedParts) {
         symptoms: unconnected::start(&parts.cluster),
         settings: SettingsCheck::new(&parts.cluster, parts.storage.clone()),
         placement: PlacementCheck::default(),
+        publishers: PublisherCheck::default(),
         tracker: ProblemTracker::new(node),
         is_reporter: Arc::default(),
         announcer: Announcer::default(),
@@ -181,6 +186,7 @@ impl Checker {
             let placement = self.placement.check(cluster, &self.parts.policy);
             findings.extend(placement.findings(status.quorum));
             findings.extend(members.absent(&placement.stranded, &self.symptoms.lock()));
+            findings.extend(self.publishers.check(&self.parts));
             findings.extend(members.draining());
             findings.extend(members.single_voter());
             findings.extend(settings::absent_file(&self.parts.configuration.in_force(), status.nodes.len()));

@@ -19,13 +19,22 @@ pub(super) fn check(parts: &CheckedParts, has_quorum: bool) -> Vec<ProblemFindin
     let config = services.config.load();
     let mut findings = Vec::new();
 
+    // Other nodes try a failing source for a moment. Its owner reports it.
+    let is_reported_here = |path: &PathName| {
+        let owner = cluster.state().read().paths().get(path).and_then(|record| record.owner_node());
+        owner.is_none_or(|owner| owner == cluster.id())
+    };
     for path in sources.failing() {
-        // Other nodes try a failing source for a moment. Its owner reports it.
-        let owner = cluster.state().read().paths().get(&path).and_then(|record| record.owner_node());
-        if owner.is_none_or(|owner| owner == cluster.id())
+        if is_reported_here(&path)
             && let Some(failure) = sources.failure(&path)
         {
             findings.push(failing(&config, &path, &failure.reason));
+        }
+    }
+
+    for (path, reason, url) in sources.failed_starts() {
+        if is_reported_here(&path) && services.fabric.permitted_source(&path).is_some_and(|source| source.url == url) {
+            findings.push(failing(&config, &path, &reason));
         }
     }
 

@@ -9,11 +9,12 @@ use weft_tests::camera::Cameras;
 use weft_tests::cluster::{Cluster, Setup};
 use weft_tests::deadline::Deadline;
 use weft_tests::mock::MockServer;
+use weft_tests::numbered::NumberedPublisher;
 use weft_tests::onvif::OnvifCamera;
 use weft_tests::problems::{wait_codes, wait_end, wait_list, wait_start};
 use weft_tests::publisher::Publisher;
 use weft_tests::server::Server;
-use weft_tests::{tools, wait};
+use weft_tests::{problems, tools, wait};
 
 use crate::cluster::edges::administer;
 use crate::recording::support::change;
@@ -188,4 +189,32 @@ fn ten_thousand_paths_give_a_short_list() {
     cluster.nodes[2].terminate();
     wait_start(api, "nodeDown", &["permitted to pull its 10000 sources"]);
     wait_codes(api, &["nodeDown"]);
+}
+
+#[test]
+fn pushing_camera_that_stops_has_a_time() {
+    let _limit = Deadline::seconds(120);
+    let paths =
+        "  door: {record: yes}\n  off: {record: yes, disabled: yes}\n  talk:\n  unused:\n  ~^show$: {record: yes}\n";
+    let server = Server::with_paths("", paths);
+    let api = server.api_address();
+    let wait_offline = |names: &[&str]| {
+        wait::until(format!("{names:?} to be offline"), 30, || {
+            let list = server.api("/v3/viewer/paths").json();
+            let offline = list["items"].as_array()?.iter().filter(|path| path["offlineSince"].is_string());
+            offline.map(|path| &path["name"]).eq(names).then_some(())
+        });
+    };
+    let publish = |path| NumberedPublisher::start(server.rtsp_address(), path, 1).unwrap();
+    wait_offline(&["door"]);
+    let publishers = ["show", "talk", "door"].map(publish);
+    wait_offline(&[]);
+    drop(publishers);
+    wait_offline(&["door", "talk"]);
+    wait::until("the problem", 60, || problems::list(api)?.into_iter().find(|it| it["code"] == "publisherMissing"));
+    wait_start(api, "publisherMissing", &[r#""names":["door"]"#]);
+    let _back = publish("door");
+    wait_end(api, "publisherMissing");
+    change(api, "DELETE", "paths/delete/talk", &Value::Null);
+    wait_offline(&[]);
 }

@@ -144,6 +144,10 @@ impl Console {
         self.backends.paths.owners().into_keys().chain(configured)
     }
 
+    pub(super) fn publisher_absent_since(&self, path: &PathName) -> Option<SystemTime> {
+        self.backends.problems.publisher_absent_since(path)
+    }
+
     /// The list of problems. A silent node must not delay the caller, so the request continues in its own task.
     pub(super) async fn problems(&self) -> Vec<ProblemEntry> {
         let board = self.backends.problems.clone();

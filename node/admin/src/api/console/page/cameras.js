@@ -1,5 +1,5 @@
 // @ts-check
-// What the wall and a camera's page share: the live source, its problem, and the mark of recording.
+// Parts of both the wall and a camera's page: the live source, its problem, and the mark of recording.
 
 /** @import { Camera } from './types.js' */
 import { inUrl, nodeUrl } from './api.js';
@@ -14,24 +14,10 @@ export const liveSource = (/** @type {Camera} */ { name, smallRendition }) => ({
   src: nodeUrl(`console/media/${inUrl(name)}`).href, 'small-rendition': smallRendition ?? '',
 });
 
-/** Milliseconds for which a camera without a picture keeps its problem. An on-demand source has none between two starts. */
-const PROBLEM_MEMORY = 30000;
-
-/** @type {Map<string, { problem: NonNullable<Camera['problems']>[number], since: string, seenAt: number }>} */
-const outages = new Map();
-
-function lastingProblem(/** @type {Camera} */ { name, ready, problems: [problem] = [] }) {
-  const now = Date.now();
-  if (ready || now - (outages.get(name)?.seenAt ?? 0) > PROBLEM_MEMORY) outages.delete(name);
-  const known = outages.get(name);
-  if (!ready && problem && problem !== known?.problem) outages.set(name, { problem, since: known?.since ?? problem.since, seenAt: now });
-  return known ? { ...problem ?? known.problem, since: known.since } : problem;
-}
-
 /** A problem is shown in place of the player's own message, which knows less. */
-export function problemNote(/** @type {Camera} */ camera) {
-  const { ready } = camera;
-  const problem = lastingProblem(camera);
+export function problemNote(/** @type {Camera} */ { ready, offlineSince, problems = [] }) {
+  const absence = { title: '', since: offlineSince ?? '', cause: 'no camera or encoder is publishing to it' };
+  const problem = offlineSince && !ready ? absence : problems[0];
   return problem && h('div.trouble', { 'data-covers': !ready },
     h('strong', {}, `${ready ? problem.title : 'No picture'} since ${time(problem.since)}`),
     problem.cause && h('span', { title: problem.cause }, sentence(problem.cause.replace('its source fails: ', ''))));

@@ -58,7 +58,7 @@ export interface Frame {
 export interface Camera {
   name: string; title: string; actions: string[]; linkActions: string[]; ready: boolean; tracks: string[]; recording: string; smallRendition: string | null;
   /** A node of an earlier release, behind the same load balancer, leaves these out. */
-  kind?: 'camera' | 'rendition' | 'footage'; formerNames?: string[]; retentionSeconds?: number;
+  kind?: 'camera' | 'rendition' | 'footage'; formerNames?: string[]; retentionSeconds?: number; offlineSince?: string | null;
   problems?: { code: string; title: string; since: string; cause: string | null }[];
 }
 
