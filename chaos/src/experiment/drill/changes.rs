@@ -46,6 +46,9 @@ impl DrillSite<'_> {
             DrillStep::RemoveLink { link } => {
                 (format!("DELETE /v3/links/delete/{}", text(&self.links[link]["id"])), Value::Null)
             }
+            DrillStep::RevokeLogin { token } => {
+                (format!("DELETE /v3/logins/delete/{}", text(&self.links[token]["id"])), Value::Null)
+            }
             _ => return self.run_command(node, step, next),
         };
         self.send(node, &request, &body)
@@ -59,6 +62,10 @@ impl DrillSite<'_> {
                 let made =
                     self.machines.send(node, &login(user, &next.settings.users[user]), "POST /v3/links/add", &body)?;
                 self.links.insert(*link, made);
+            }
+            DrillStep::SaveLogin { token, user } => {
+                let login = login(user, &next.settings.users[user]);
+                self.links.insert(*token, self.machines.send(node, &login, "POST /v3/logins/add", &json!({}))?);
             }
             DrillStep::Protect { path } => {
                 let interval = format!("start=2000-01-01T00:00:00Z&end={:.3}", jiff::Timestamp::now());

@@ -7,7 +7,7 @@ use super::step::{API_USERS, CORES, DrillFault, DrillStep, EDGE, FILE_USERS, PAT
 use crate::experiment::schedule::Seeded;
 
 /// The arms of [`TurnGenerator::step`] and [`TurnGenerator::fault`].
-const STEP_CHOICES: usize = 42;
+const STEP_CHOICES: usize = 46;
 const FAULT_CHOICES: usize = 7;
 
 /// One turn in this many has a fault.
@@ -82,6 +82,8 @@ impl TurnGenerator {
             27 => DrillStep::RemoveUser { user },
             28 | 29 => DrillStep::AddLink { link: self.serial, user, right, path },
             30 | 37 | 38 => DrillStep::RemoveLink { link: self.below(self.serial.into()) as u16 },
+            42 | 43 => DrillStep::SaveLogin { token: self.serial, user },
+            44 | 45 => DrillStep::RevokeLogin { token: self.below(self.serial.into()) as u16 },
             31 => DrillStep::EditFile { user },
             32 => DrillStep::Import { path, camera: self.serial },
             33 => DrillStep::RollBack { changes: 1 + self.below(4) },

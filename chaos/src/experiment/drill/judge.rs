@@ -129,6 +129,7 @@ impl DrillSite<'_> {
     fn check_access(&self) -> Result<()> {
         let node = self.model.nodes().cycle().nth(self.turns).unwrap_or_default();
         let users = self.model.settings.users.iter().map(|(name, user)| Credential::Login(login(name, user)));
+        let users = users.chain(self.model.saved_logins.keys().copied().map(Credential::Saved));
         let clients = users.chain(self.model.links.keys().copied().map(Credential::Link)).chain([Credential::None]);
         let mut attempts = Vec::new();
         for client in clients {
@@ -242,6 +243,9 @@ impl DrillSite<'_> {
                 .users
                 .iter()
                 .any(|(name, user)| login(name, user) == *given && user.may(right, path)),
+            Credential::Saved(token) => {
+                self.model.saved_logins.get(token).is_some_and(|user| self.model.settings.users[user].may(right, path))
+            }
             Credential::Link(link) => {
                 self.model.links.get(link).is_some_and(|link| link.right == right && link.path == path)
             }
@@ -253,7 +257,9 @@ impl DrillSite<'_> {
         match client {
             Credential::None => (None, String::new()),
             Credential::Login(login) => (Some(login), String::new()),
-            Credential::Link(link) => (None, format!("?token={}", text(&self.links[link]["token"]))),
+            Credential::Link(number) | Credential::Saved(number) => {
+                (None, format!("?token={}", text(&self.links[number]["token"])))
+            }
         }
     }
 

@@ -20,6 +20,8 @@ pub(super) struct Model {
     /// The first node's file, while that machine exists.
     pub(super) file: Option<Settings>,
     pub(super) links: BTreeMap<u16, Link>,
+    /// The user of each saved login.
+    pub(super) saved_logins: BTreeMap<u16, String>,
     /// The codes of warnings that earlier steps have given a reason for.
     pub(super) excused: BTreeSet<&'static str>,
     used_names: BTreeSet<String>,
@@ -67,6 +69,12 @@ impl User {
 
     pub(super) fn may(&self, right: Right, path: &str) -> bool {
         self.rights.contains(&(right, path.to_owned()))
+    }
+}
+
+impl Settings {
+    fn password(&self, user: &str) -> Option<u16> {
+        self.users.get(user).map(|user| user.password)
     }
 }
 
@@ -165,7 +173,10 @@ impl Model {
                 API_USERS.contains(&&**user) && !users.contains_key(user) && is_path(path)
             }
             DrillStep::Permission { user, path, .. } => users.contains_key(user) && is_path(path),
-            DrillStep::Password { user, .. } | DrillStep::RemoveUser { user } => users.contains_key(user),
+            DrillStep::Password { user, .. } | DrillStep::RemoveUser { user } | DrillStep::SaveLogin { user, .. } => {
+                users.contains_key(user)
+            }
+            DrillStep::RevokeLogin { token } => self.saved_logins.contains_key(token),
             DrillStep::AddLink { user, right, path, .. } => {
                 paths.contains_key(path) && users.get(user).is_some_and(|user| user.may(*right, path))
             }
@@ -197,6 +208,7 @@ impl Model {
         next.change_paths(step);
         next.change_access(step);
         next.end_links(&self.settings, step);
+        next.saved_logins.retain(|_, user| self.settings.password(user) == next.settings.password(user));
         if next.is_cluster != self.is_cluster || *step == DrillStep::Restore {
             next.history.clear();
             next.links.values_mut().for_each(|link| link.made_at = None);
@@ -284,6 +296,8 @@ impl Model {
             DrillStep::AddLink { link, user, right, path } => {
                 self.links.insert(link, Link { maker: user, right, path, made_at: Some(self.history.len()) });
             }
+            DrillStep::SaveLogin { token, user } => _ = self.saved_logins.insert(token, user),
+            DrillStep::RevokeLogin { token } => _ = self.saved_logins.remove(&token),
             DrillStep::Import { .. } => self.settings.renamed.clear(),
             DrillStep::RemoveLink { link } => _ = self.links.remove(&link),
             DrillStep::EditFile { user } => {
@@ -345,9 +359,8 @@ impl Model {
     fn end_links(&mut self, before: &Settings, step: &DrillStep) {
         let after = &self.settings;
         self.links.retain(|_, Link { maker, right, path, .. }| {
-            let password = |settings: &Settings| settings.users.get(maker).map(|user| user.password);
             let entry = |settings: &Settings| settings.paths.get(path).map(|entry| entry.id);
-            password(before) == password(after)
+            before.password(maker) == after.password(maker)
                 && after.users.get(maker).is_some_and(|user| user.may(*right, path))
                 && (entry(before) == entry(after) && before.renamed.contains(path) == after.renamed.contains(path)
                     || matches!(step, DrillStep::RenameCamera { .. }))

@@ -119,11 +119,13 @@ impl DrillSite<'_> {
             let again = retry(self.options.patience, || {
                 self.perform(step, next).map(Ok).or_else(|why| if is_settled(&why) { Ok(Err(why)) } else { Err(why) })
             })?;
-            return Ok(if matches!(step, DrillStep::AddLink { .. } | DrillStep::Mistake { .. }) {
-                again
-            } else {
-                Ok(())
-            });
+            return Ok(
+                if matches!(step, DrillStep::AddLink { .. } | DrillStep::SaveLogin { .. } | DrillStep::Mistake { .. }) {
+                    again
+                } else {
+                    Ok(())
+                },
+            );
         }
         Ok(outcome)
     }
@@ -141,6 +143,12 @@ impl DrillSite<'_> {
                         .map(|(right, path)| (Credential::Login(login(name, user)), *right, path.clone())),
                 );
             }
+        }
+        for (token, user) in
+            before.saved_logins.iter().filter(|(token, _)| !self.model.saved_logins.contains_key(token))
+        {
+            let right = before.settings.users[user].rights.last().cloned();
+            self.ended.extend(right.map(|(right, path)| (Credential::Saved(*token), right, path)));
         }
         let ended = before.links.into_iter().filter(|(number, _)| !self.model.links.contains_key(number));
         self.ended.extend(ended.map(|(number, link)| (Credential::Link(number), link.right, link.path)));

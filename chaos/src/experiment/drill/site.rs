@@ -31,6 +31,7 @@ pub(super) enum Credential {
     None,
     Login(String),
     Link(u16),
+    Saved(u16),
 }
 
 pub(super) struct DrillSite<'a> {
@@ -44,7 +45,7 @@ pub(super) struct DrillSite<'a> {
     pub(super) turns: usize,
     /// The revision of each item in the model's history.
     pub(super) revisions: Vec<u64>,
-    /// The response that made each link.
+    /// The response that made each link and saved login.
     pub(super) links: BTreeMap<u16, Value>,
     /// Logins and links that have ended, with something that they once allowed.
     pub(super) ended: Vec<(Credential, Right, String)>,

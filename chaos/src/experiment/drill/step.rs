@@ -118,6 +118,14 @@ pub(super) enum DrillStep {
     RemoveLink {
         link: u16,
     },
+    /// A browser stays logged in.
+    SaveLogin {
+        token: u16,
+        user: String,
+    },
+    RevokeLogin {
+        token: u16,
+    },
     /// Deletes a user from the first node's file.
     EditFile {
         user: String,
