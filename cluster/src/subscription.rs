@@ -20,7 +20,7 @@ use crate::path::{
 use crate::stream::{
     Bookmark, Cursor, Delivery, Entry, Join, ReadState, Start, StartLimits, Stream, StreamKey, Times, WorkerWaker,
 };
-use crate::trace::{FirstFrame, SpanKey, TraceSpan};
+use crate::trace::{FirstFrame, SpanKey, TraceSpan, ViewerStep};
 use crate::track_watch::{TrackTolerance, TrackWatch};
 
 /// A registration as a reader of a path. Dropping it unregisters the reader.
@@ -51,8 +51,10 @@ impl ReaderHandle {
             ReaderRole::Asking => TraceSpan::of_reader("describe", &path),
             _ => TraceSpan::of_reader("subscribe", &path),
         };
-        let (span_key, span) =
-            (span.key(), span.session(info.kind, &info.id).fail("the client disconnected while waiting"));
+        let step = ViewerStep::opening(&info.id, info.kind, &path);
+        let span = span.child_of(step.as_ref().map_or(SpanKey::ROOT, ViewerStep::parent));
+        let span = span.session(info.kind, &info.id).fail("the client disconnected while waiting");
+        let span_key = span.key();
         let viewer = (role == ReaderRole::Viewer).then(|| registry.viewers.add());
         let need = Mutex::new(registry.need(&path, videos));
         let request = SubscribeRequest { path, info, role };
@@ -60,6 +62,9 @@ impl ReaderHandle {
             move |registry, (shared, slot)| Self { registry, shared, slot, span_key, viewer, seat: None, need };
         let opened = registry.open(request, handle).await.unwrap_or(Err(SubscribeError::Unavailable));
         span.outcome(&opened);
+        if let Some(step) = step {
+            step.end(&opened);
+        }
         opened
     }
 
@@ -131,6 +136,7 @@ pub struct Subscription {
     until_sample: u8,
     latency_sample: Option<LatencySample>,
     first_frame: Option<FirstFrame>,
+    first_keyframe: Option<Box<ViewerStep>>,
 }
 
 impl Subscription {
@@ -147,6 +153,7 @@ impl Subscription {
         }
         handle.stream().wakers().add(waker);
         let first_frame = handle.span_key.map(FirstFrame::after);
+        let first_keyframe = ViewerStep::begin(&handle.slot.info.id, "first keyframe").map(Box::new);
         Self {
             stream: handle.stream().clone(),
             bookmark: handle.stream().bookmark(),
@@ -159,6 +166,7 @@ impl Subscription {
             until_sample: 0,
             latency_sample: None,
             first_frame,
+            first_keyframe,
         }
     }
 
@@ -287,6 +295,9 @@ impl Subscription {
     /// Measures the first batch, and then one in [`SAMPLE_EVERY`].
     fn sample(&mut self, batch: &[Delivery]) {
         let Some(Delivery { entry, .. }) = batch.first() else { return };
+        if let Some(step) = self.first_keyframe.take_if(|_| batch.iter().any(|it| it.entry.group_start)) {
+            step.served();
+        }
         if self.until_sample == 0 {
             self.until_sample = SAMPLE_EVERY;
             if let Some(wait) = self.first_frame.take() {

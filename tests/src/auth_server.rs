@@ -3,7 +3,7 @@
 use std::io::{self, BufRead as _, BufReader, Read as _, Write as _};
 use std::net::TcpStream;
 use std::sync::{Arc, Mutex, MutexGuard};
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use aws_lc_rs::rand::SystemRandom;
 use aws_lc_rs::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair, KeyPair as _};
@@ -34,6 +34,8 @@ pub enum AuthBehaviour {
     Body(&'static str),
     /// Like `Normal`, and lists these paths to a client with the right password.
     Paths(&'static [&'static str]),
+    /// It admits everybody after this time.
+    Late(Duration),
     /// It never answers.
     Hang,
 }
@@ -102,6 +104,10 @@ fn serve(mut stream: &TcpStream, state: &Mutex<State>) -> io::Result<()> {
         let length = head.iter().find_map(|line| line.strip_prefix("Content-Length: ")?.parse().ok());
         let mut body = vec![0; length.unwrap_or(0)];
         reader.read_exact(&mut body)?;
+        let behaviour = lock(state).behaviour;
+        if let AuthBehaviour::Late(delay) = behaviour {
+            std::thread::sleep(delay);
+        }
         let answer = lock(state).answer(route, serde_json::from_slice(&body).unwrap_or_default());
         if let Some((status, body)) = answer {
             let length = body.len();
@@ -118,6 +124,7 @@ impl State {
         self.requests.push(request);
         Some(match (self.behaviour, route) {
             (AuthBehaviour::Hang, _) => return None,
+            (AuthBehaviour::Late(_), _) => (200, String::new()),
             (AuthBehaviour::Status(status), _) => (status, String::new()),
             (AuthBehaviour::Body(body), _) => (200, body.to_owned()),
             (AuthBehaviour::Paths(paths), _) if !is_allowed => {

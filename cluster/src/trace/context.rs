@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt::Display;
+use std::time::Instant;
 
 use parking_lot::Mutex;
 use weft_proto::id::PathName;
@@ -14,8 +15,8 @@ const CALLERS_MAX: usize = 256;
 /// The length of a `traceparent` (W3C Trace Context section 3.2). Later versions only append to it.
 const TRACEPARENT_BYTES: usize = 55;
 
-/// The first open span of each kind per path. A claim or relay serves all waiters, and becomes a child of this span.
-pub(super) static WAITING: Mutex<BTreeMap<(Waiter, PathName), SpanKey>> = Mutex::new(BTreeMap::new());
+/// The first open span of each kind per path, and its start. A claim or relay serves all waiters, and becomes its child.
+pub(super) static WAITING: Mutex<BTreeMap<(Waiter, PathName), (SpanKey, Instant)>> = Mutex::new(BTreeMap::new());
 
 /// Session ids, and the `traceparent` of the requests that opened them.
 static CALLERS: Mutex<VecDeque<(String, Box<str>)>> = Mutex::new(VecDeque::new());

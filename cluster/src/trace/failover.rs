@@ -14,6 +14,7 @@ use weft_proto::wire::entry::NodeId;
 
 use super::recorder::is_installed;
 use super::{Trace, TraceSpan};
+use crate::ownership::State;
 
 /// A node and its incarnation.
 pub(crate) type NodeProcess = (NodeId, u64);
@@ -25,6 +26,9 @@ static OUTAGES: Mutex<BTreeMap<PathName, Outage>> = Mutex::new(BTreeMap::new());
 
 /// A frame that precedes the last heartbeat by more than this says nothing about the failure: its relay had ended.
 const LAST_FRAME_AGE_MAX: Duration = Duration::from_secs(1);
+
+/// A path that has no frame this long after it lost its owner is named in the trace.
+const RESUME_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The events since a peer's last heartbeat.
 #[derive(Clone, Copy, Debug)]
@@ -47,6 +51,9 @@ struct Outage {
     heard: Instant,
     detected: Instant,
     committed: Instant,
+    /// Whether this node has recorded the trace's root.
+    has_root: bool,
+    is_overdue: bool,
 }
 
 impl Outage {
@@ -106,6 +113,7 @@ pub(crate) fn root(failed: NodeProcess, name: impl Display, at_least: Duration) 
     if peer.is_some_and(|peer| peer.has_root) {
         return TraceSpan::NONE;
     }
+    OUTAGES.lock().values_mut().for_each(|outage| outage.has_root |= outage.failed == failed);
     let root = trace_of(failed).root("failover").named("failover from", &name).set("weft.peer", &name);
     let root = root.took(peer.map_or(at_least, |peer| peer.heard.elapsed().max(at_least)));
     if peer.is_some_and(|peer| peer.has_stopped) { root } else { root.fail("the node stopped responding") }
@@ -121,7 +129,8 @@ pub(crate) fn path_lost(path: &PathName, failed: NodeProcess) {
     with_peer(failed, |peer| {
         let committed = Instant::now();
         let detected = peer.voted_down.or(peer.suspected).unwrap_or(committed);
-        OUTAGES.lock().insert(path.clone(), Outage { failed, heard: peer.heard, detected, committed });
+        let PeerSilence { heard, has_root, .. } = *peer;
+        OUTAGES.lock().insert(path.clone(), Outage { failed, heard, detected, committed, has_root, is_overdue: false });
     });
 }
 
@@ -148,6 +157,24 @@ pub(crate) fn path_resumed(path: &PathName, since_relayed: Option<Duration>) {
     }
 }
 
+/// Names the paths that have not come back, once. A path's new owner does that, or else the node with the root span.
+pub(super) fn record_silent_paths(state: &State) {
+    for (path, outage) in OUTAGES.lock().iter_mut() {
+        if outage.is_overdue || outage.committed.elapsed() < RESUME_TIMEOUT {
+            continue;
+        }
+        outage.is_overdue = true;
+        // A path of another node has been settled, so an owner is this node.
+        let reason = match state.paths().get(path).and_then(|record| record.owner) {
+            Some(_) => "no media: the path has a new node, but its source delivers nothing",
+            None if outage.has_root => "no media: no publisher has returned",
+            None => continue,
+        };
+        let span = trace_of(outage.failed).path_span("not resumed", path).named("not resumed", path);
+        span.link(Trace::Path(path)).fail(reason).took(outage.heard.elapsed());
+    }
+}
+
 fn with_peer<R>((node, incarnation): NodeProcess, change: impl FnOnce(&mut PeerSilence) -> R) -> Option<R> {
     PEERS.lock().get_mut(&node).filter(|peer| peer.incarnation == incarnation).map(change)
 }
@@ -160,7 +187,14 @@ mod tests {
     fn outage_starts_at_last_frame() {
         let start = Instant::now();
         let at = |ms| start + Duration::from_millis(ms);
-        let outage = Outage { failed: (NodeId(1), 1), heard: at(5000), detected: at(5200), committed: at(5300) };
+        let outage = Outage {
+            failed: (NodeId(1), 1),
+            heard: at(5000),
+            detected: at(5200),
+            committed: at(5300),
+            has_root: false,
+            is_overdue: false,
+        };
         assert_eq!(outage.steps(Some(at(4900))), ("last frame", [4900, 5200, 5300].map(at)));
         assert_eq!(outage.steps(Some(at(5250))), ("last frame", [5250, 5250, 5300].map(at)));
         for unrelated in [None, Some(at(0))] {

@@ -8,6 +8,7 @@ mod context;
 pub(crate) mod failover;
 mod recorder;
 mod span;
+mod viewer;
 
 use std::fmt;
 
@@ -21,6 +22,15 @@ pub(crate) use self::recorder::is_installed;
 pub use self::recorder::{count_dropped, dropped, install, set_paused};
 pub(crate) use self::span::FirstFrame;
 pub use self::span::{TraceSpan, fields};
+pub use self::viewer::{ViewerStep, viewer_authenticated};
+use crate::raft::SharedState;
+
+/// Records the spans that no event ends: viewers that have left, and paths that stay silent after a failover. Call it
+/// about once a second.
+pub fn record_overdue(state: &SharedState) {
+    viewer::end_idle();
+    failover::record_silent_paths(&state.read());
+}
 
 /// The subject of a trace. Its `Display` output must be the same in all releases.
 #[derive(Clone, Copy, Debug)]

@@ -13,6 +13,9 @@ pub(super) static PATH_SPANS: SpanLimit = SpanLimit::per_second(1000);
 /// Rate limit for reader spans, so that a surge of readers leaves room for the spans of a failover.
 pub(super) static READERS: SpanLimit = SpanLimit::per_second(100);
 
+/// The same for the waits of viewers, each of which also has a reader's span.
+pub(super) static VIEWERS: SpanLimit = SpanLimit::per_second(100);
+
 static SUBSCRIBER: OnceLock<Dispatch> = OnceLock::new();
 static IS_PAUSED: AtomicBool = AtomicBool::new(false);
 static DROPPED: AtomicU64 = AtomicU64::new(0);

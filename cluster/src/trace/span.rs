@@ -113,6 +113,12 @@ impl TraceSpan {
         Trace::Path(path).begin(name, &[&READERS, &PATH_SPANS]).set("weft.path", path).waiting_as(Waiter::Reader, path)
     }
 
+    /// Records how long a reader has waited for the publisher that arrives now, if one has.
+    pub(crate) fn record_awaited_start(path: &PathName, kind: &str) {
+        let Some((reader, since)) = WAITING.lock().get(&(Waiter::Reader, path.clone())).copied() else { return };
+        Trace::Path(path).span("start source").set("weft.session.kind", kind).child_of(reader).took(since.elapsed());
+    }
+
     /// Appends a subject to the span's name, because trace viewers list names but not attributes.
     pub(crate) fn named(self, name: &str, subject: impl Display) -> Self {
         self.record("otel.name", display(format_args!("{name} {subject}")))
@@ -172,6 +178,11 @@ impl TraceSpan {
         self.record(fields::LINK, display(other))
     }
 
+    /// Replaces the `traceparent` of the current request.
+    pub(super) fn called_by(self, traceparent: Option<Box<str>>) -> Self {
+        self.change(|open| open.caller = traceparent)
+    }
+
     pub(crate) fn epoch(self, Epoch(epoch): Epoch) -> Self {
         self.set_number("weft.epoch", epoch)
     }
@@ -185,13 +196,15 @@ impl TraceSpan {
     /// While this span is open, makes it the parent of work done [on behalf of](Self::on_behalf_of) such waiters.
     pub(crate) fn waiting_as(self, waiter: Waiter, path: &PathName) -> Self {
         self.change(|open| {
-            let is_first = *WAITING.lock().entry((waiter, path.clone())).or_insert(open.key) == open.key;
-            open.waits = is_first.then(|| (waiter, path.clone()));
+            let (first, _) = *WAITING.lock().entry((waiter, path.clone())).or_insert((open.key, Instant::now()));
+            open.waits = (first == open.key).then(|| (waiter, path.clone()));
         })
     }
 
     pub(crate) fn on_behalf_of(self, waiter: Waiter, path: &PathName) -> Self {
-        self.change(|open| open.parent = WAITING.lock().get(&(waiter, path.clone())).copied().unwrap_or(SpanKey::ROOT))
+        self.change(|open| {
+            open.parent = WAITING.lock().get(&(waiter, path.clone())).map_or(SpanKey::ROOT, |(key, _)| *key);
+        })
     }
 
     fn record(self, field: &'static str, value: impl Value) -> Self {

@@ -7,6 +7,7 @@ use std::time::SystemTime;
 
 use axum::http::header::{HeaderName, HeaderValue};
 use axum::http::{Method, Request};
+use weft_cluster::trace::ViewerStep;
 use weft_media::egress::reader_start::ClientLibrary;
 use weft_proto::hls::{BlockingReload, FileKind, MediaFile, Rendition};
 use weft_proto::id::PathName;
@@ -146,6 +147,7 @@ impl RequestHead {
                 let reload =
                     BlockingReload::parse(&self.query).map_err(|error| HttpError::Bad(error.to_string().into()))?;
                 let viewer = self.viewer(server, &path).await?;
+                let step = ViewerStep::begin(viewer.session.record.id, "first playlist").map(Box::new);
                 let muxer = open(local_server, &viewer.muxer_key(rendition)?).await?;
                 viewer.session.requests_playlist(&server.services, &viewer.target, rendition);
                 let playlist = made(match self.browser_player() {
@@ -158,6 +160,9 @@ impl RequestHead {
                     }
                     None => muxer.playlist(rendition, reload, self.is_apple_player && !muxer.has_ended()).await,
                 })?;
+                if let Some(step) = step {
+                    step.served();
+                }
                 let cache = match (viewer.is_cdn, reload.segment) {
                     (true, Some(_)) => CACHE_BRIEFLY,
                     _ => NO_CACHE,
@@ -247,6 +252,7 @@ impl RequestHead {
             None => return self.check_cookies(server, &path).await,
         };
         drop(booking);
+        let _step = ViewerStep::begin(viewer.session.record.id, "multivariant playlist");
         let path = viewer.target.path().clone();
         let offer = server.muxers.offer(&path, &self.query);
         // libavformat would download all variants, and show each track twice.

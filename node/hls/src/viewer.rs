@@ -1,11 +1,12 @@
 //! Identifies the client of a request: a new viewer with credentials, a known viewer with a token, or a CDN.
 
 use std::sync::Arc;
-use std::time::SystemTime;
+use std::time::{Instant, SystemTime};
 
 use axum::http::header::{HeaderValue, SET_COOKIE};
 use futures_util::future::LocalBoxFuture;
 use uuid::Uuid;
+use weft_cluster::trace::viewer_authenticated;
 use weft_proto::hls::{PlaylistTemplate, Rendition};
 use weft_proto::id::PathName;
 use weft_proto::query::parameter;
@@ -218,6 +219,10 @@ impl RequestHead {
             return Err(HttpError::RetryLater(
                 "too many HLS viewers on this node, in total or from one address".into(),
             ));
+        }
+        if is_resumed && self.is_cookie_check() {
+            // Another node may have checked the login, and redirected the client.
+            viewer_authenticated(id, Some(&permit.path), Instant::now());
         }
         let mut record = SessionRecord::new(&KIND, self.peer, Details { is_cdn: self.is_cdn(server), is_resumed });
         record.id = id;

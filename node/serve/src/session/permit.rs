@@ -5,11 +5,12 @@
 
 use std::net::{IpAddr, SocketAddr};
 use std::num::NonZeroU8;
+use std::time::Instant;
 
 use futures_util::FutureExt as _;
 use uuid::Uuid;
 use weft_cluster::path::STANDBY_RANK;
-use weft_cluster::{PublishError, SubscribeError};
+use weft_cluster::{PublishError, SubscribeError, trace};
 use weft_proto::credentials::ClientCredentials;
 use weft_proto::id::{PathKind, PathName, original_name};
 use weft_proto::query::StandbyRequest;
@@ -118,7 +119,14 @@ impl Role {
 impl Services {
     /// Queries the authenticator, waiting at most [`PERMIT_TIMEOUT`].
     pub async fn permit(&self, request: PermitRequest<'_>) -> Result<Permit, Refusal> {
-        self.permit_action(if request.role == Role::Reader { Action::Read } else { Action::Publish }, request).await
+        let PermitRequest { role, id, .. } = request;
+        let began = Instant::now();
+        let permit =
+            self.permit_action(if role == Role::Reader { Action::Read } else { Action::Publish }, request).await;
+        if let (Role::Reader, Some(id)) = (role, id) {
+            trace::viewer_authenticated(id, permit.as_ref().ok().map(|permit| &permit.path), began);
+        }
+        permit
     }
 
     /// Like [`Self::permit`], for an action that the role does not imply, such as playing back recordings.

@@ -5,3 +5,4 @@ mod export_limits;
 mod operations;
 mod path_lifetime;
 mod transcoders;
+mod viewers;

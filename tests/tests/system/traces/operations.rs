@@ -9,7 +9,7 @@ use weft_tests::{http, ports};
 
 use super::collector::{Collector, attribute};
 
-const TRACEPARENT: &str = "traceparent: 00-11111111111111111111111111111111-2222222222222222-01\r\n";
+pub(super) const TRACEPARENT: &str = "traceparent: 00-11111111111111111111111111111111-2222222222222222-01\r\n";
 
 fn is_linked(span: &Span) -> bool {
     span.links.iter().any(|link| link.trace_id == [0x11; 16] && link.span_id == [0x22; 8])

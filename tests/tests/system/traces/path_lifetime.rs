@@ -2,6 +2,7 @@
 
 use opentelemetry_proto::tonic::trace::v1::Span;
 use weft_tests::browser::{Browser, Role, number, screenshot};
+use weft_tests::camera::Cameras;
 use weft_tests::clients::Client::Ffmpeg;
 use weft_tests::clients::Transport::Tcp;
 use weft_tests::cluster::Cluster;
@@ -29,8 +30,9 @@ fn trace_spans_three_nodes_and_failover() {
     let reader =
         Browser::open_webrtc(Role::Read, &format!("{}/cam/", cluster.nodes[2].webrtc()), &screenshot("traced"));
     reader.wait_for("video frames", 60, |state| number(state, "shown") > 0.0);
-    collector.wait("path cam > subscribe@c > open relay@c > serve relay@a");
-    collector.wait("path cam > subscribe@c > first frame out@c");
+    collector.wait("path cam > viewer@c > subscribe@c > open relay@c > serve relay@a");
+    collector.wait("path cam > viewer@c > subscribe@c > first frame out@c");
+    collector.wait("path cam > viewer@c > first keyframe@c");
 
     let _standby = Ffmpeg.publish_looping(&cluster.nodes[1], Tcp, "cam?standby=1", media);
     collector.wait_where("path cam > commit", |span| attribute(span, "weft.entry").contains("is a standby for"));
@@ -69,6 +71,31 @@ fn outage_starts_at_last_relayed_frame() {
     reader.read_from(1, 10).unwrap();
     cluster.nodes[0].kill();
     assert_eq!(attribute(&collector.wait("failover from a > outage cam@b"), "weft.since"), "last frame");
+}
+
+#[test]
+fn failover_names_the_paths_that_stay_silent() {
+    let _limit = Deadline::seconds(120);
+    let collector = Collector::start();
+    let cameras = Cameras::start();
+    let setup = |name| collector.node(name, "grpc").with_path("pulled", &format!("source: {}", cameras.url("one")));
+    let mut cluster = Cluster::with_real_timers(&["a", "b", "c"].map(setup));
+    cluster.wait_readable("pulled");
+    let owner = cluster.wait_owned("pulled");
+    let other = (owner + 1) % 3;
+    let _publishers = [(owner, "pushed"), (owner, "kept"), (other, "kept?standby=1")]
+        .map(|(node, path)| cluster.publish_numbered(node, path, 1));
+    cluster.wait_standby("kept", other);
+    cameras.turn_off();
+    cluster.nodes[owner].kill();
+
+    let root = format!("failover from {}", ["a", "b", "c"][owner]);
+    collector.wait(&format!("{root} > outage kept"));
+    for (path, reason) in [("pushed", "no publisher"), ("pulled", "its source delivers nothing")] {
+        let span = collector.wait(&format!("{root} > not resumed {path}"));
+        assert!(span.status.unwrap().message.contains(reason));
+    }
+    assert_eq!(collector.spans().iter().filter(|span| span.name.starts_with("not resumed")).count(), 2, "{collector}");
 }
 
 /// Asserts that promoting the standby and declaring the node down share a trace, and that the steps fill the outage.

@@ -18,6 +18,7 @@ fn start_is_a_span() {
     let _publisher = signal::publish(&options, 1, &node.rtsp("cam"));
     cluster.wait_readable("cam");
     let _reader = Player::start(node.rtsp_address(), &node.rtsp("cam?rendition=60p"));
+    assert_eq!(collector.wait("path cam > viewer@a > start transcoder@a").links.len(), 1);
     let span = collector.wait("path cam > transcode@a");
     assert_eq!([attribute(&span, "weft.outputs"), attribute(&span, "weft.encoder")], ["60p", "libx264"]);
 }

@@ -3,6 +3,7 @@
 //! The SDK's batch processor lacks two required features: waiting for a path's creation time, and pausing recording
 //! while the collector is down.
 
+use std::pin::pin;
 use std::time::Duration;
 
 use opentelemetry::Context;
@@ -23,6 +24,8 @@ const PATH_CREATION_WAIT: Duration = Duration::from_millis(500);
 
 /// After a failed export, nothing is recorded for this long.
 const FAILURE_PAUSE: Duration = Duration::from_secs(5);
+
+const OVERDUE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Accepts spans from any thread without blocking.
 #[derive(Debug)]
@@ -60,7 +63,15 @@ pub(super) struct ExportLoop {
 
 impl ExportLoop {
     /// Runs until the node stops and the queue is empty.
-    pub(super) async fn run(mut self) {
+    pub(super) async fn run(self) {
+        let state = self.state.clone();
+        let mut export = pin!(self.export());
+        while timeout(OVERDUE_INTERVAL, &mut export).await.is_err() {
+            trace::record_overdue(&state);
+        }
+    }
+
+    async fn export(mut self) {
         while let Some(spans) = self.gather().await {
             let mut spans: Vec<_> =
                 spans.into_iter().filter_map(|span| ids::assign(span, &self.state, self.settings.ratio)).collect();
