@@ -9,6 +9,9 @@ use tokio::time::Instant;
 /// A camera that has only hung up for this long is checked again.
 const CHECK_INTERVAL: Duration = Duration::from_secs(30);
 
+/// A camera that has not responded yet may just have no state. It gets this long for a first event.
+const FIRST_RESPONSE_TIMEOUT: Duration = Duration::from_secs(120);
+
 /// The meaning of a request for notifications that the camera has held and then closed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum HangUpVerdict {
@@ -35,6 +38,8 @@ pub(super) struct HangUpJudge {
     /// It has worked after it had hung up.
     is_habit: bool,
     has_ever_hung_up: bool,
+    /// `None` after the first response.
+    started_at: Option<Instant>,
 }
 
 impl HangUpJudge {
@@ -47,6 +52,7 @@ impl HangUpJudge {
             answers_first_request: false,
             is_habit: false,
             has_ever_hung_up: false,
+            started_at: Some(now),
         }
     }
 
@@ -59,6 +65,7 @@ impl HangUpJudge {
         self.answers_first_request |= self.is_new && !self.has_hung_up;
         self.is_habit = self.has_ever_hung_up;
         self.is_new = false;
+        self.started_at = None;
         self.confirm(now);
     }
 
@@ -66,8 +73,9 @@ impl HangUpJudge {
         self.has_hung_up = true;
         self.has_ever_hung_up = true;
         let is_due = now - self.confirmed_at >= CHECK_INTERVAL;
+        let is_starting = self.started_at.is_some_and(|at| now - at < FIRST_RESPONSE_TIMEOUT);
         // A camera that never reports its state cannot be checked, and is believed after its first event.
-        if self.is_habit && (!self.answers_first_request || !self.is_new && !is_due) {
+        if is_starting || self.is_habit && (!self.answers_first_request || !self.is_new && !is_due) {
             HangUpVerdict::Quiet
         } else if self.is_new && !is_due {
             HangUpVerdict::Broken
@@ -110,6 +118,9 @@ mod tests {
     fn camera_without_state_is_believed_after_an_event() {
         let now = Instant::now();
         let mut judge = HangUpJudge::new(now);
+        assert_eq!(judge.hung_up(now), Quiet);
+        let now = now + FIRST_RESPONSE_TIMEOUT;
+        judge.subscribed(now);
         assert_eq!(judge.hung_up(now), Broken);
         judge.answered(now);
         judge.subscribed(now);

@@ -56,6 +56,15 @@ impl ConnectionLogin {
         }
     }
 
+    /// Returns whether to stop sending the password, because the host has refused another stream's keep-alive.
+    pub(super) fn withdraw_if_refused(&mut self) -> bool {
+        let is_refused = self.accepted().is_some_and(LoginAccount::refuses_keep_alives);
+        if is_refused {
+            self.progress = LoginProgress::NotSent;
+        }
+        is_refused
+    }
+
     /// Notes a refused keep-alive, for which the password was sent this often.
     pub(super) fn keep_alive_refused(&mut self, logins: u32) {
         if let Some(account) = self.accepted() {
@@ -86,16 +95,32 @@ mod tests {
 
     use super::*;
 
+    fn connection(account: &LoginAccount) -> ConnectionLogin {
+        ConnectionLogin { account: Some(account.clone()), ..ConnectionLogin::default() }
+    }
+
+    #[actix::test]
+    async fn keep_alive_without_password_is_not_counted() {
+        let url = Url::parse("rtsp://admin:old@changed.invalid/1").unwrap();
+        let account = LoginAccount::of(&PathName::new("cam").unwrap(), &url, LoginUse::Stream).unwrap();
+        let mut logins = [(); 8].map(|()| connection(&account));
+        for login in &mut logins {
+            login.before_sending().await.unwrap();
+            login.succeeded();
+        }
+        for (index, login) in logins.iter_mut().enumerate() {
+            assert_eq!(login.withdraw_if_refused(), index > 0);
+            login.keep_alive_refused(2);
+        }
+        assert!(account.check().unwrap_err().wait.as_secs() <= 10);
+    }
+
     #[actix::test]
     async fn forbidden_stream_is_not_a_wrong_login() {
         let url = Url::parse("rtsp://guest:right@forbidding.invalid/1").unwrap();
         let account = LoginAccount::of(&PathName::new("cam").unwrap(), &url, LoginUse::Stream).unwrap();
         for (status, is_counted) in [(StatusCode::FORBIDDEN, false), (StatusCode::UNAUTHORIZED, true)] {
-            let mut login = ConnectionLogin {
-                account: Some(account.clone()),
-                url: url.to_string(),
-                progress: LoginProgress::NotSent,
-            };
+            let mut login = connection(&account);
             login.before_sending().await.unwrap();
             let end = login.failed(Some(status), SourceEnd::Closed);
             assert_eq!(matches!(end, SourceEnd::Login(_)), is_counted);

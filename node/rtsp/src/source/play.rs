@@ -5,7 +5,6 @@ use tokio::net::TcpStream;
 use tokio::time::Instant;
 use weft_proto::rtsp::machine::ClientEvent;
 use weft_proto::rtsp::{Method, RtspMessage, StatusCode, write_interleaved_header};
-use weft_serve::logins::LoginAccount;
 use weft_serve::pull::SourceEnd;
 
 use super::client::Client;
@@ -62,7 +61,7 @@ impl PlaySession {
     }
 
     fn keep_alive(&mut self) {
-        if self.client.login.accepted().is_some_and(LoginAccount::refuses_keep_alives) {
+        if self.client.login.withdraw_if_refused() {
             self.client.machine.forget_login();
         }
         self.keep_alive_attempts = 1;
