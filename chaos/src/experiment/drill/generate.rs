@@ -3,11 +3,13 @@
 use std::collections::BTreeSet;
 
 use super::model::Model;
-use super::step::{API_USERS, CORES, DrillFault, DrillStep, EDGE, FILE_USERS, PATHS, Right, SCOPES, STORAGES, Turn};
+use super::step::{
+    API_USERS, CORES, DrillFault, DrillStep, EDGE, FILE_USERS, PATHS, POOL, Right, SCOPES, STORAGES, Turn,
+};
 use crate::experiment::schedule::Seeded;
 
 /// The arms of [`TurnGenerator::step`] and [`TurnGenerator::fault`].
-const STEP_CHOICES: usize = 42;
+const STEP_CHOICES: usize = 46;
 const FAULT_CHOICES: usize = 7;
 
 /// One turn in this many has a fault.
@@ -57,7 +59,8 @@ impl TurnGenerator {
         let flag = self.below(2) == 1;
         let right = if flag { Right::Read } else { Right::Playback };
         match choice {
-            0..=2 => DrillStep::Grow { node, used: flag },
+            0 | 1 => DrillStep::Grow { node, used: flag },
+            2 => DrillStep::ScalePool { nodes: self.below(POOL.len() + 1), kill: flag },
             3 => DrillStep::Drain { node },
             4 | 5 => DrillStep::RemoveNode { node },
             6 => DrillStep::ReplaceNode { node },
@@ -82,6 +85,8 @@ impl TurnGenerator {
             27 => DrillStep::RemoveUser { user },
             28 | 29 => DrillStep::AddLink { link: self.serial, user, right, path },
             30 | 37 | 38 => DrillStep::RemoveLink { link: self.below(self.serial.into()) as u16 },
+            42 | 43 => DrillStep::SaveLogin { token: self.serial, user },
+            44 | 45 => DrillStep::RevokeLogin { token: self.below(self.serial.into()) as u16 },
             31 => DrillStep::EditFile { user },
             32 => DrillStep::Import { path, camera: self.serial },
             33 => DrillStep::RollBack { changes: 1 + self.below(4) },

@@ -3,13 +3,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::step::{
-    API_USERS, CORES, DrillFault, DrillStep, EDGE, FILE_USERS, FOUNDERS, PATHS, Right, SCOPES, STORAGES, Turn,
+    API_USERS, CORES, DrillFault, DrillStep, EDGE, FILE_USERS, FOUNDERS, PATHS, POOL, Right, SCOPES, STORAGES, Turn,
 };
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Model {
     pub(super) cores: BTreeSet<String>,
     pub(super) is_cluster: bool,
+    /// The number of pool nodes.
+    pub(super) pool: usize,
     /// The scope of the edge, if there is one.
     pub(super) scope: Option<String>,
     /// The nodes that run the earlier release.
@@ -20,6 +22,8 @@ pub(super) struct Model {
     /// The first node's file, while that machine exists.
     pub(super) file: Option<Settings>,
     pub(super) links: BTreeMap<u16, Link>,
+    /// The user of each saved login.
+    pub(super) saved_logins: BTreeMap<u16, String>,
     /// The codes of warnings that earlier steps have given a reason for.
     pub(super) excused: BTreeSet<&'static str>,
     used_names: BTreeSet<String>,
@@ -70,6 +74,12 @@ impl User {
     }
 }
 
+impl Settings {
+    fn password(&self, user: &str) -> Option<u16> {
+        self.users.get(user).map(|user| user.password)
+    }
+}
+
 impl Model {
     /// A lone node with two cameras and two users in its file.
     pub(super) fn new(is_old: bool) -> Self {
@@ -87,7 +97,8 @@ impl Model {
     }
 
     pub(super) fn nodes(&self) -> impl Iterator<Item = &str> + Clone {
-        self.cores.iter().map(String::as_str).chain(self.scope.as_ref().map(|_| EDGE))
+        let pool = POOL.into_iter().take(self.pool);
+        self.cores.iter().map(String::as_str).chain(pool).chain(self.scope.as_ref().map(|_| EDGE))
     }
 
     pub(super) fn edge_has(&self, path: &str) -> bool {
@@ -139,10 +150,12 @@ impl Model {
             }
             DrillStep::ReplaceNode { node } => self.cores.len() > 2 && self.cores.contains(node),
             DrillStep::Upgrade { node } => {
-                self.old_nodes.contains(node) || self.old_nodes.is_empty() && self.nodes().any(|it| it == node)
+                self.old_nodes.contains(node)
+                    || self.old_nodes.is_empty() && !POOL.contains(&&**node) && self.nodes().any(|it| it == node)
             }
             DrillStep::Bootstrap { .. } => !self.is_cluster,
             DrillStep::AddEdge => self.scope.is_none(),
+            DrillStep::ScalePool { nodes, .. } => *nodes <= POOL.len() && *nodes != self.pool,
             DrillStep::Scope { paths } => {
                 SCOPES.contains(&&**paths) && self.scope.as_ref().is_some_and(|scope| scope != paths)
             }
@@ -165,7 +178,10 @@ impl Model {
                 API_USERS.contains(&&**user) && !users.contains_key(user) && is_path(path)
             }
             DrillStep::Permission { user, path, .. } => users.contains_key(user) && is_path(path),
-            DrillStep::Password { user, .. } | DrillStep::RemoveUser { user } => users.contains_key(user),
+            DrillStep::Password { user, .. } | DrillStep::RemoveUser { user } | DrillStep::SaveLogin { user, .. } => {
+                users.contains_key(user)
+            }
+            DrillStep::RevokeLogin { token } => self.saved_logins.contains_key(token),
             DrillStep::AddLink { user, right, path, .. } => {
                 paths.contains_key(path) && users.get(user).is_some_and(|user| user.may(*right, path))
             }
@@ -197,6 +213,7 @@ impl Model {
         next.change_paths(step);
         next.change_access(step);
         next.end_links(&self.settings, step);
+        next.saved_logins.retain(|_, user| self.settings.password(user) == next.settings.password(user));
         if next.is_cluster != self.is_cluster || *step == DrillStep::Restore {
             next.history.clear();
             next.links.values_mut().for_each(|link| link.made_at = None);
@@ -222,6 +239,10 @@ impl Model {
             }
             DrillStep::Bootstrap { .. } => {
                 self.cores.extend(FOUNDERS.map(str::to_owned));
+                self.is_cluster = true;
+            }
+            DrillStep::ScalePool { nodes, .. } => {
+                self.pool = *nodes;
                 self.is_cluster = true;
             }
             DrillStep::AddEdge => {
@@ -284,6 +305,8 @@ impl Model {
             DrillStep::AddLink { link, user, right, path } => {
                 self.links.insert(link, Link { maker: user, right, path, made_at: Some(self.history.len()) });
             }
+            DrillStep::SaveLogin { token, user } => _ = self.saved_logins.insert(token, user),
+            DrillStep::RevokeLogin { token } => _ = self.saved_logins.remove(&token),
             DrillStep::Import { .. } => self.settings.renamed.clear(),
             DrillStep::RemoveLink { link } => _ = self.links.remove(&link),
             DrillStep::EditFile { user } => {
@@ -345,9 +368,8 @@ impl Model {
     fn end_links(&mut self, before: &Settings, step: &DrillStep) {
         let after = &self.settings;
         self.links.retain(|_, Link { maker, right, path, .. }| {
-            let password = |settings: &Settings| settings.users.get(maker).map(|user| user.password);
             let entry = |settings: &Settings| settings.paths.get(path).map(|entry| entry.id);
-            password(before) == password(after)
+            before.password(maker) == after.password(maker)
                 && after.users.get(maker).is_some_and(|user| user.may(*right, path))
                 && (entry(before) == entry(after) && before.renamed.contains(path) == after.renamed.contains(path)
                     || matches!(step, DrillStep::RenameCamera { .. }))

@@ -11,7 +11,7 @@ use super::cameras::Cameras;
 use super::footage::{FootageLedger, SHORT_SECONDS};
 use super::machines::{Listener, Machines};
 use super::model::{CameraEntry, Model, Settings, User};
-use super::step::{CORES, EDGE, FOUNDERS, Right};
+use super::step::{CORES, EDGE, FOUNDERS, POOL, Right};
 use crate::experiment::Result;
 
 /// The folder above all storages.
@@ -31,6 +31,7 @@ pub(super) enum Credential {
     None,
     Login(String),
     Link(u16),
+    Saved(u16),
 }
 
 pub(super) struct DrillSite<'a> {
@@ -44,7 +45,7 @@ pub(super) struct DrillSite<'a> {
     pub(super) turns: usize,
     /// The revision of each item in the model's history.
     pub(super) revisions: Vec<u64>,
-    /// The response that made each link.
+    /// The response that made each link and saved login.
     pub(super) links: BTreeMap<u16, Value>,
     /// Logins and links that have ended, with something that they once allowed.
     pub(super) ended: Vec<(Credential, Right, String)>,
@@ -111,6 +112,7 @@ impl<'a> DrillSite<'a> {
     pub(super) fn write_file(&mut self, model: &Model, node: &str) -> Result<()> {
         let mode = match node {
             EDGE => "edge",
+            _ if POOL.contains(&node) => "pool",
             _ if model.is_cluster => "cluster",
             _ => "standalone",
         };
