@@ -14,7 +14,7 @@ def project(tmp_path: Path) -> Iterator[Project]:
     assert "WEFT_OWN_ENGINE" in os.environ, "these tests empty their engine: run them with tests/docker"
     project = Project(tmp_path)
     yield project
-    logs = project.attempt("docker compose --profile '*' logs --no-color").stdout
+    logs = project.attempt("docker compose --profile '*' logs --no-color; docker compose logs balancer").stdout
     print(logs, project.ask("problems"))
     project.run("docker ps --all --quiet | xargs --no-run-if-empty docker rm --force --volumes")
     project.run("docker volume ls --quiet | xargs --no-run-if-empty docker volume rm")

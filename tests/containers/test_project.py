@@ -48,10 +48,15 @@ def test_balancer_serves_without_a_quorum(project: Project) -> None:
     project.check_out()
     project.run("docker compose --profile demo up --wait")
     project.wait_for_standby()
+    earlier = len(project.run("docker compose logs balancer"))
     project.run("docker compose kill b c")
-    wait("the loss of the quorum", lambda: b"no quorum" in request(9997, "/ready")[1])
-    # The first viewer takes longer than the balancer needs to take a node out.
-    for port in [7554, 6554, 7554]:
+
+    def has_noticed() -> bool:
+        log = project.run("docker compose logs balancer")[earlier:]
+        return all(f"'{name}' has no server available" in log for name in ["rtsp-and-rtmp", "rtsp-and-rtmp-viewers"])
+
+    wait("the balancer to find no ready node", has_noticed)
+    for port in [7554, 6554]:
         with closing(Viewer(f"rtsp://127.0.0.1:{port}/demo")) as viewer:
             viewer.wait_for_video(grey=False)
     assert b"no quorum" in request(7997, "/ready")[1]
