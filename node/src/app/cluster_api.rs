@@ -310,7 +310,9 @@ impl ClusterSource for ClusterApi {
             self.refresh().await;
             let status = self.member_status().await?;
             let known = named(&status, &node)?;
-if known.id.is_pool() { return Err(ClusterError::Conflict(format!("node {node} is a pool node, and pulls no sources"))); }
+            if known.id.is_pool() {
+                return Err(ClusterError::Conflict(format!("node {node} is a pool node, and pulls no sources")));
+            }
             if known.state != MemberState::Up || known.facts.witness {
                 return Err(ClusterError::Conflict(format!(
                     "node {node} cannot pull sources: it is not up, is being drained, or is a witness"

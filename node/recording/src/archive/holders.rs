@@ -47,7 +47,7 @@ pub(crate) struct Audience {
 pub(crate) type Answers<T> = Gathered<Vec<(Arc<LabelledHolder>, T)>>;
 
 impl Archive {
-    /// The media nodes, beginning with this one. An edge that is down is missing only if it may have footage of `path`.
+    /// The nodes that record, beginning with this one. An edge that is down is missing only if it may have footage of `path`.
     pub(crate) fn nodes(&self, scope: ArchiveScope, path: Option<&PathName>) -> Audience {
         self.nodes_among(path, |_, _| scope == ArchiveScope::Cluster)
     }
@@ -59,7 +59,9 @@ impl Archive {
 
     fn nodes_among(&self, path: Option<&PathName>, is_wanted: impl Fn(&State, NodeId) -> bool) -> Audience {
         let mut audience = Audience::default();
-        audience.add(self.fabric.node(), Some(self.cluster.id()), HolderKind::Here(self.local.clone()));
+        if !self.cluster.is_pool() {
+            audience.add(self.fabric.node(), Some(self.cluster.id()), HolderKind::Here(self.local.clone()));
+        }
         // Without a quorum nobody is declared down, and each request would wait for its timeout.
         let is_alone = !self.cluster.is_edge() && !self.cluster.reaches_a_peer();
         let state = self.cluster.state().read();

@@ -67,7 +67,9 @@ fn diagnose(problems: &[ProblemEntry]) -> Vec<Diagnosis> {
 
 /// Counts the members, and describes their roles and detours.
 fn describe(status: &Value, has_error: bool) -> Vec<Diagnosis> {
-    let nodes = status["nodes"].as_array().map_or(&[][..], Vec::as_slice);
+    // It is normal for a pool node to come and go.
+    let is_expected = |node: &&Value| node["role"] != "pool" || node["state"] == "up";
+    let nodes: Vec<&Value> = status["nodes"].as_array().into_iter().flatten().filter(is_expected).collect();
     let answering = nodes.iter().filter(|node| node["state"] == "up" || node["state"] == "draining").count();
     let summary = match nodes.len() {
         1 => "this is the only node".to_owned(),
@@ -76,7 +78,8 @@ fn describe(status: &Value, has_error: bool) -> Vec<Diagnosis> {
     };
     let is_fine = answering == nodes.len() && status["quorum"] == true && !has_error;
     let mut found = vec![(if is_fine { CheckStatus::Ok } else { CheckStatus::Note }, summary)];
-    let notes = nodes.iter().filter_map(describe_role).chain(reach::detours(status));
+    let notes =
+        nodes.into_iter().filter(|node| node["role"] != "pool").filter_map(describe_role).chain(reach::detours(status));
     found.extend(notes.map(|note| (CheckStatus::Note, note)));
     found
 }
@@ -93,6 +96,14 @@ fn describe_role(node: &Value) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn pool_nodes_need_no_note() {
+        let node = |role, state| serde_json::json!({"name": "n", "role": role, "state": state, "reaches": []});
+        let nodes = [node("voter", "up"), node("pool", "up"), node("pool", "down")];
+        let found = describe(&serde_json::json!({"quorum": true, "nodes": nodes}), false);
+        assert_eq!(found, [(CheckStatus::Ok, "all 2 nodes answer".to_owned())]);
+    }
 
     #[test]
     fn edges_and_detours_are_described() {

@@ -93,6 +93,22 @@ fn serves_every_protocol_and_no_publisher() {
 }
 
 #[test]
+fn lists_recordings_but_has_no_disk() {
+    let _limit = Deadline::seconds(120);
+    let mut cluster = Cluster::with(&[Setup::new("a").with_path("cam", "record: yes, recordCopies: 2")]);
+    let at = cluster.add_pool_node(Setup::new("viewers-only"));
+    start_ready(&mut cluster, at, &[]);
+    let _publisher = cluster.publish_numbered(0, "cam", 1);
+    let pool = &cluster.nodes[at];
+    cluster.wait("a segment", |_| pool.get("/v3/recordings/get/cam").is_some_and(|it| it["segments"][0].is_object()));
+    let api = format!("--api=http://{}", pool.api_address());
+    let status = pool.command().args(["recordings", "status", &api]).output().unwrap();
+    let status = String::from_utf8_lossy(&status.stdout);
+    assert!(status.contains("cam") && !status.contains("viewers-only"), "{status}");
+    assert!(!pool.data().with_file_name("recordings").exists());
+}
+
+#[test]
 fn token_fits_one_role_until_revoked() {
     let _limit = Deadline::seconds(120);
     let mut cluster = Cluster::form(&["a"]);
