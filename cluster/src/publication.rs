@@ -16,7 +16,7 @@ use crate::path::{
     RelayRequest, SessionInfo, Watchers,
 };
 use crate::stream::{ArrivalEstimator, RelayedUnit, Replaced, Stream};
-use crate::trace::{FirstFrame, Trace, TraceSpan, Waiter, failover};
+use crate::trace::{FirstFrame, Trace, Waiter, failover, publisher_arrived};
 
 /// The handle through which a publisher pushes units.
 #[derive(Debug)]
@@ -39,7 +39,7 @@ impl Publication {
     pub(crate) async fn open(registry: Arc<RegistryHandle>, request: PublishRequest) -> Result<Self, PublishError> {
         let tracks = request.tracks.clone();
         let PublishRequest { path, info, .. } = &request;
-        TraceSpan::record_awaited_start(path, info.kind);
+        publisher_arrived(path, info.kind);
         let span = Trace::Path(path).span("publish").session(info.kind, &info.id).waiting_as(Waiter::Publisher, path);
         let key = span.key();
         let mut absent_audio = (!path.is_transcoded()).then(AbsentAudio::default);

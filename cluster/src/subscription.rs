@@ -295,7 +295,8 @@ impl Subscription {
     /// Measures the first batch, and then one in [`SAMPLE_EVERY`].
     fn sample(&mut self, batch: &[Delivery]) {
         let Some(Delivery { entry, .. }) = batch.first() else { return };
-        if let Some(step) = self.first_keyframe.take_if(|_| batch.iter().any(|it| it.entry.group_start)) {
+        let is_playable = |it: &Delivery| it.entry.group_start || it.entry.tracks.video().next().is_none();
+        if let Some(step) = self.first_keyframe.take_if(|_| batch.iter().any(is_playable)) {
             step.served();
         }
         if self.until_sample == 0 {

@@ -30,7 +30,9 @@ pub(super) fn trace_commit(
     took: Duration,
 ) {
     let commit = |trace: Trace<'_>| trace.span("commit").set("weft.entry", entry).set("weft.result", answer).took(took);
-    if let Some(epoch) = failover_epoch(index, entry, answer, state) {
+    // Pool nodes are expected to go.
+    let is_routine = failed.is_some_and(|(node, _)| node.is_pool()) && state.paths().displaced().is_empty();
+    if !is_routine && let Some(epoch) = failover_epoch(index, entry, answer, state) {
         let root = match failed {
             Some(failed) => failover::root(failed, state.members().with_names(&failed.0.to_string()), took),
             None => Trace::Failover(epoch).root("failover").took(took),

@@ -242,7 +242,10 @@ impl Upstream {
     ) -> Result<(UpstreamSession, SubscribeOk), Option<RelayRefusal>> {
         let ask = |node, wait_max| async move {
             let span = Trace::Path(self.name()).span("open relay").on_behalf_of(Waiter::Reader, self.name());
-            let span = span.set("weft.peer", node).epoch(route.epoch).fail("the node did not respond");
+            let span = span
+                .set("weft.peer", node)
+                .epoch(route.epoch)
+                .fail("no response yet: the node may be waiting for its source");
             let answer = timeout(wait_max, self.subscribe(shard, route, node, span.key())).await.unwrap_or(Err(None));
             match &answer {
                 Ok(_) => self.first_frame.set(span.succeed().key().map(FirstFrame::after)),

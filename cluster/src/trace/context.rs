@@ -1,13 +1,11 @@
-//! Links spans to their causes across the tasks, actors and threads of one node.
+//! Links spans to the HTTP requests that caused them, across the tasks, actors and threads of one node.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::fmt::Display;
-use std::time::Instant;
 
 use parking_lot::Mutex;
-use weft_proto::id::PathName;
 
-use super::{SpanKey, recorder};
+use super::recorder;
 
 /// Maximum sessions whose caller is remembered. The oldest is evicted, and its span then has no link.
 const CALLERS_MAX: usize = 256;
@@ -15,20 +13,10 @@ const CALLERS_MAX: usize = 256;
 /// The length of a `traceparent` (W3C Trace Context section 3.2). Later versions only append to it.
 const TRACEPARENT_BYTES: usize = 55;
 
-/// The first open span of each kind per path, and its start. A claim or relay serves all waiters, and becomes its child.
-pub(super) static WAITING: Mutex<BTreeMap<(Waiter, PathName), (SpanKey, Instant)>> = Mutex::new(BTreeMap::new());
-
 /// Session ids, and the `traceparent` of the requests that opened them.
 static CALLERS: Mutex<VecDeque<(String, Box<str>)>> = Mutex::new(VecDeque::new());
 
 tokio::task_local!(static CALLER: Option<Box<str>>);
-
-/// The kind of session that is waiting for a path.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Waiter {
-    Publisher,
-    Reader,
-}
 
 /// Runs a request handler. Spans started inside it link to the request's `traceparent`.
 pub fn with_caller<F: Future>(traceparent: Option<&str>, answer: F) -> impl Future<Output = F::Output> + use<F> {

@@ -9,6 +9,7 @@ pub(crate) mod failover;
 mod recorder;
 mod span;
 mod viewer;
+mod waiters;
 
 use std::fmt;
 
@@ -16,13 +17,14 @@ use sha2::{Digest as _, Sha256};
 use weft_proto::id::{Epoch, PathName};
 use weft_proto::wire::entry::{ClaimId, NodeId};
 
-pub(crate) use self::context::Waiter;
 pub use self::context::{remember_caller, with_caller};
 pub(crate) use self::recorder::is_installed;
 pub use self::recorder::{count_dropped, dropped, install, set_paused};
 pub(crate) use self::span::FirstFrame;
 pub use self::span::{TraceSpan, fields};
 pub use self::viewer::{ViewerStep, viewer_authenticated};
+pub use self::waiters::SourceTrace;
+pub(crate) use self::waiters::{Waiter, publisher_arrived};
 use crate::raft::SharedState;
 
 /// Records the spans that no event ends: viewers that have left, and paths that stay silent after a failover. Call it

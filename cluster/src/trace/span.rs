@@ -6,9 +6,9 @@ use std::time::{Duration, Instant};
 use tracing::field::{Empty, Value, display};
 use weft_proto::id::{Epoch, PathName};
 
-use super::context::{self, WAITING, Waiter};
 use super::recorder::{self, PATH_SPANS, READERS, SpanLimit};
-use super::{SpanKey, Trace};
+use super::waiters::{self, Waiter};
+use super::{SpanKey, Trace, context};
 
 /// The fields that locate a span in its trace. The exporter consumes them.
 pub mod fields {
@@ -39,7 +39,7 @@ struct OpenSpan {
     parent: SpanKey,
     error: Option<String>,
     caller: Option<Box<str>>,
-    /// Its entry in [`WAITING`].
+    /// Its entry in [`waiters`].
     waits: Option<(Waiter, PathName)>,
 }
 
@@ -111,12 +111,6 @@ impl TraceSpan {
     /// Starts a reader's span, which has a stricter rate limit.
     pub(crate) fn of_reader(name: &'static str, path: &PathName) -> Self {
         Trace::Path(path).begin(name, &[&READERS, &PATH_SPANS]).set("weft.path", path).waiting_as(Waiter::Reader, path)
-    }
-
-    /// Records how long a reader has waited for the publisher that arrives now, if one has.
-    pub(crate) fn record_awaited_start(path: &PathName, kind: &str) {
-        let Some((reader, since)) = WAITING.lock().get(&(Waiter::Reader, path.clone())).copied() else { return };
-        Trace::Path(path).span("start source").set("weft.session.kind", kind).child_of(reader).took(since.elapsed());
     }
 
     /// Appends a subject to the span's name, because trace viewers list names but not attributes.
@@ -196,15 +190,13 @@ impl TraceSpan {
     /// While this span is open, makes it the parent of work done [on behalf of](Self::on_behalf_of) such waiters.
     pub(crate) fn waiting_as(self, waiter: Waiter, path: &PathName) -> Self {
         self.change(|open| {
-            let (first, _) = *WAITING.lock().entry((waiter, path.clone())).or_insert((open.key, Instant::now()));
-            open.waits = (first == open.key).then(|| (waiter, path.clone()));
+            waiters::add(waiter, path, open.key);
+            open.waits = Some((waiter, path.clone()));
         })
     }
 
     pub(crate) fn on_behalf_of(self, waiter: Waiter, path: &PathName) -> Self {
-        self.change(|open| {
-            open.parent = WAITING.lock().get(&(waiter, path.clone())).map_or(SpanKey::ROOT, |(key, _)| *key);
-        })
+        self.change(|open| open.parent = waiters::first(waiter, path).unwrap_or(SpanKey::ROOT))
     }
 
     fn record(self, field: &'static str, value: impl Value) -> Self {
@@ -225,7 +217,7 @@ impl TraceSpan {
 impl Drop for OpenSpan {
     fn drop(&mut self) {
         if let Some(waits) = &self.waits {
-            WAITING.lock().remove(waits);
+            waiters::remove(waits, self.key, self.error.is_some());
         }
         self.span.record(fields::KEY, self.key.0.cast_signed());
         self.span.record(fields::PARENT, self.parent.0.cast_signed());

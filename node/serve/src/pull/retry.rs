@@ -6,7 +6,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 use tracing::{info, warn};
 use weft_cluster::PublishError;
-use weft_cluster::trace::Trace;
+use weft_cluster::trace::{SourceTrace, Trace};
 
 use super::{PullContext, SourceEnd};
 use crate::retry::Backoff;
@@ -22,6 +22,7 @@ pub async fn run_with_retries(pull: PullContext, attempt: impl AsyncFn(&PullCont
     let (path, kind) = (&pull.path, pull.config.kind.name);
     info!(%path, source = kind, "source started");
     let _listed = pull.record.activity.start();
+    let trace = SourceTrace::begin(path);
     let mut pauses = RetryPauses::default();
     loop {
         let begun = Instant::now();
@@ -41,6 +42,7 @@ pub async fn run_with_retries(pull: PullContext, attempt: impl AsyncFn(&PullCont
         }
         let pause = pauses.after(&end, begun.elapsed());
         let reason = pull.record.fail(&end);
+        let summary = end.summary().inspect(|summary| trace.set_error(summary));
         if pull.record.logged.lock().should_log_failure(&reason, Instant::now()) {
             let next = if pause.is_zero() {
                 "still listening".into()
@@ -48,7 +50,7 @@ pub async fn run_with_retries(pull: PullContext, attempt: impl AsyncFn(&PullCont
                 format!("retrying in {} s", pause.as_millis().div_ceil(1000))
             };
             warn!(%path, source = kind, "source failed: {reason}; {next}");
-            if let Some(summary) = end.summary() {
+            if let Some(summary) = summary {
                 Trace::Path(path).span("pull source").set("weft.session.kind", kind).fail(summary);
             }
         }

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use opentelemetry_proto::tonic::trace::v1::Span;
 use weft_tests::auth_server::{AuthBehaviour, AuthServer};
+use weft_tests::camera::Cameras;
 use weft_tests::cluster::Cluster;
 use weft_tests::deadline::Deadline;
 use weft_tests::figures::print_figure;
@@ -14,10 +15,11 @@ use weft_tests::mock::MockServer;
 use weft_tests::rtsp::Player;
 use weft_tests::server::Server;
 use weft_tests::urls::Urls as _;
-use weft_tests::{assert_timing, http, signal};
+use weft_tests::{assert_timing, http, ports, signal};
 
 use super::collector::{Collector, attribute};
 use super::operations::TRACEPARENT;
+use crate::cluster::edges::{play, receive};
 
 const CAMERA_DELAY: Duration = Duration::from_secs(3);
 const LOGIN_DELAY: Duration = Duration::from_secs(2);
@@ -56,6 +58,39 @@ fn spans_add_up_to_the_wait() {
     assert_eq!(get(index.lines().last().unwrap()).status, 200, "{index}");
     let viewer = assert_explained(&collector, "two", ["subscribe", "first playlist"], begun.elapsed());
     assert_eq!(viewer.links[0].trace_id, [0x11; 16]);
+}
+
+#[test]
+fn each_viewer_learns_of_a_dead_camera() {
+    let _limit = Deadline::seconds(90);
+    let collector = Collector::start();
+    let source =
+        format!("source: 'rtsp://127.0.0.1:{}/', sourceOnDemand: yes, sourceOnDemandStartTimeout: 3s", ports::tcp());
+    let cluster = Cluster::with(&[collector.node("a", "grpc").with_all_protocols().with_path("cam", &source)]);
+    let hls = cluster.nodes[0].hls_address();
+    for _ in 0..2 {
+        thread::spawn(move || http::get(hls, "/cam/index.m3u8?cookieCheck=1"));
+    }
+    let line = "path cam > viewer > subscribe > start source";
+    let first = collector.wait(line);
+    let second = collector.wait_where(line, |span| span.parent_span_id != first.parent_span_id);
+    assert_eq!(second.status.unwrap().message, "cannot connect: connection refused");
+    assert_eq!(attribute(&collector.wait("path cam > viewer"), "weft.result"), "refused");
+}
+
+#[test]
+fn audio_needs_no_keyframe() {
+    let _limit = Deadline::seconds(90);
+    let collector = Collector::start();
+    let cameras = Cameras::start();
+    let cluster =
+        Cluster::with(&[collector.node("a", "grpc").with_path("radio", &format!("source: {}", cameras.url("one")))]);
+    cluster.wait_readable("radio");
+    for _ in 0..5 {
+        receive(&mut play(&cluster.nodes[0], "radio"));
+    }
+    let served = || collector.spans().iter().filter(|span| attribute(span, "weft.result") == "served").count();
+    cluster.wait("five listeners", |_| served() == 5);
 }
 
 /// Returns the viewer's span, of which two steps are named.
