@@ -39,6 +39,7 @@ mod watch;
 
 use std::io;
 use std::path::Path;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -51,7 +52,7 @@ use weft_base::sys::{machine, service, signal};
 use weft_cluster::Fabric;
 use weft_cluster::membership::{Cluster, MemberExit};
 use weft_config::policy::ConfigPolicy;
-use weft_config::{EffectiveConfig, LoadSource, LoadedConfig};
+use weft_config::{EffectiveConfig, LoadSource, LoadedConfig, Mode};
 use weft_recording::Recording;
 use weft_recording::playback::PlaybackServer;
 use weft_serve::auth::AuthManager;
@@ -83,8 +84,16 @@ pub fn serve(loaded: LoadedConfig, source: LoadSource, levels: LogLevels) -> Exi
     machine::prepare_process();
     let system = actix_rt::System::new();
     system.block_on(async move {
-        match Node::start(loaded, source, levels).await {
-            Ok(node) => node.run().await,
+        // A pool node may wait long for its cluster, and the first process of a container ignores unhandled signals.
+        let is_pool = loaded.config.mode == Mode::Pool;
+        let mut end = pin!(signal::terminated());
+        let started = tokio::select! {
+            biased;
+            () = &mut end, if is_pool => return Exit::Ok,
+            started = Node::start(loaded, source, levels) => started,
+        };
+        match started {
+            Ok(node) => node.run(end).await,
             Err(failure) => {
                 error!("{failure}");
                 failure.exit()
@@ -158,12 +167,10 @@ struct Node {
 }
 
 impl Node {
-    async fn run(mut self) -> Exit {
+    async fn run(mut self, mut end: impl Future<Output = ()> + Unpin) -> Exit {
         let mut watch = watch::ConfigWatcher::start();
         watch.set(self.files());
         self.report_file();
-        let end = signal::terminated();
-        let mut end = std::pin::pin!(end);
         loop {
             let reload_at = self.delayed_reload.as_ref().map(|delayed| delayed.due);
             tokio::select! {

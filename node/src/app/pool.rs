@@ -1,7 +1,9 @@
 //! The steps in which the start of a pool node differs from that of other nodes.
 
+use std::fs::File;
 use std::io;
 use std::path::Path;
+use std::sync::OnceLock;
 use std::time::Duration;
 
 use tokio::sync::oneshot;
@@ -15,14 +17,18 @@ use super::StartError;
 /// How often a starting node checks that it is still a member.
 const EXIT_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
+/// `weft doctor` recognises a node by a file that it has open in its data folder.
+static OPEN_FILE: OnceLock<File> = OnceLock::new();
+
 /// Returns a new identity. The data folder is only for the files with which local commands reach the API.
 pub(super) fn node_state(folder: &Path) -> Result<NodeState, StartError> {
     if Storage::has_node(folder) {
         let error = io::Error::other("it belongs to a node that is not a pool node: choose another with `--data`");
         return Err(StartError::data(folder, error));
     }
-    if let Err(error) = weft_cluster::sys::create_private_folder(folder) {
-        debug!(%error, "running without a data folder");
+    match weft_cluster::sys::create_private_folder(folder).and_then(|()| File::create(folder.join("pool"))) {
+        Ok(file) => drop(OPEN_FILE.set(file)),
+        Err(error) => debug!(%error, "running without a data folder"),
     }
     let id = NodeId::in_pool(uuid::Uuid::new_v4().as_fields().0);
     Ok(NodeState { id, incarnation: 1, epoch_base: 0, cluster: None, founder: false })

@@ -14,7 +14,7 @@ spec:
   maxReplicas: {{ $scaling.maxReplicas }}
   metrics:
     {{- if eq $scaling.metric "capacity" }}
-    {{- if not (or .Values.config.capacityReaders .Values.config.capacityEgressMbps) }}
+    {{- if not (or .Values.config.capacityReaders .Values.config.capacityEgressMbps .Values.config.capacityCPUPercent) }}
     {{- fail "set config.capacityReaders or config.capacityEgressMbps, or the autoscaler's metric is always 0" }}
     {{- end }}
     - type: Pods

@@ -9,6 +9,7 @@ use weft_tests::deadline::Deadline;
 use weft_tests::figures::print_figure;
 use weft_tests::publisher::Refused;
 use weft_tests::server::Server;
+use weft_tests::sys::Signal;
 use weft_tests::{assert_timing, decoded, http, ports, problems, rtmp, srt, tools, wait};
 
 use super::edges::{administer, edge_token, play, receive};
@@ -105,6 +106,8 @@ fn lists_recordings_but_has_no_disk() {
     let status = pool.command().args(["recordings", "status", &api]).output().unwrap();
     let status = String::from_utf8_lossy(&status.stdout);
     assert!(status.contains("cam") && !status.contains("viewers-only"), "{status}");
+    let report = pool.command().arg("doctor").output().unwrap();
+    assert!(String::from_utf8_lossy(&report.stdout).contains("only the running node"), "{report:?}");
     assert!(!pool.data().with_file_name("recordings").exists());
 }
 
@@ -147,6 +150,12 @@ fn waits_for_its_cluster_and_follows_a_rekey() {
     let at = cluster.add_pool_node(Setup::new("p"));
     let address = cluster.nodes[at].peer();
     let port_only = format!("--set=cluster.advertise={}", address.trim_start_matches("127.0.0.1"));
+    cluster.nodes[at].start_with(&[&port_only]);
+    wait_unready(&cluster, at, "trying to join the pool");
+    cluster.nodes[at].running().signal(Signal::Terminate);
+    let end = wait::until("the node to exit", 30, || cluster.nodes[at].ended());
+    assert!(end.contains("exit status: 0"), "it handles the signal while it waits: {end}");
+    cluster.nodes[at].kill();
     cluster.nodes[at].start_with(&[&port_only]);
     wait_unready(&cluster, at, "trying to join the pool");
     cluster.nodes[0].start();

@@ -9,9 +9,9 @@ use weft_tests::experiment::{Protocol, Reader};
 use weft_tests::figures::print_figure;
 use weft_tests::haproxy::Haproxy;
 use weft_tests::hls::Contents;
-use weft_tests::problems;
+use weft_tests::{http, problems};
 
-use super::pool::{pool_of, pool_token, wait_ready};
+use super::pool::{pool_of, pool_token, start_ready, wait_ready};
 
 const CORES: Range<usize> = 0..3;
 
@@ -102,6 +102,24 @@ fn scale(size: usize, rounds: usize) {
 fn two_nodes_come_and_go() {
     let _limit = Deadline::seconds(120);
     scale(2, 1);
+}
+
+#[test]
+fn hung_node_holds_no_playlist() {
+    let _limit = Deadline::seconds(120);
+    let mut cluster = Cluster::with_real_timers(&[setup("a")]);
+    let at = cluster.add_pool_node(setup("p"));
+    start_ready(&mut cluster, at, &[]);
+    let haproxy = Haproxy::before(&cluster.nodes);
+    let _publisher = cluster.publish_numbered(0, "cam", 1);
+    cluster.wait_owner("cam", Some("a"));
+    let get = |file: &str| http::fetch(haproxy.hls, "GET", &format!("/cam/{file}"), "", 30).unwrap();
+    let index = get("index.m3u8?cookieCheck=1").text();
+    cluster.nodes[at].freeze();
+    for _ in 0..4 {
+        assert_eq!(get(index.lines().last().unwrap()).status, 200);
+    }
+    cluster.nodes[at].kill();
 }
 
 /// That makes 90 identities, more than a cluster has places.
