@@ -75,7 +75,12 @@ impl World {
     }
 
     async fn running_pool_node(&mut self) -> PoolMachine {
-        let machine = self.start_pool_node().await.expect("it is admitted");
+        let mut started = self.start_pool_node().await;
+        // The leader may be raising the level at this moment. A real node asks again too.
+        if matches!(started, Err(JoinRefusal::NotNow)) {
+            started = self.start_pool_node().await;
+        }
+        let machine = started.expect("it is admitted");
         self.wait_until("the pool node is up", |_| machine.is_up()).await;
         machine
     }
