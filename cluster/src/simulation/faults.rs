@@ -364,6 +364,10 @@ pub(super) async fn hand_over(world: &World, n: usize) {
     let to = world.machines[n].id;
     let leader = world.members().find(|member| member.consensus().raft_status().leads);
     if let Some(leader) = leader.filter(|leader| leader.id() != to) {
+        // A real node transfers only to a voter. Here the other voters elect a leader instead, but a sole voter has none.
+        if leader.consensus().raft_status().voters.len() == 1 {
+            return;
+        }
         leader.consensus().transfer(to).await;
         world.checker.count("leadership handed over");
     }
