@@ -14,7 +14,6 @@ use weft_proto::wire::entry::NodeId;
 
 use super::recorder::is_installed;
 use super::{Trace, TraceSpan};
-use crate::ownership::State;
 
 /// A node and its incarnation.
 pub(crate) type NodeProcess = (NodeId, u64);
@@ -158,17 +157,17 @@ pub(crate) fn path_resumed(path: &PathName, since_relayed: Option<Duration>) {
 }
 
 /// Names the paths that have not come back, once. A path's new owner does that, or else the node with the root span.
-pub(super) fn record_silent_paths(state: &State) {
+pub(super) fn record_silent_paths(has_owner: impl Fn(&PathName) -> bool) {
     for (path, outage) in OUTAGES.lock().iter_mut() {
         if outage.is_overdue || outage.committed.elapsed() < RESUME_TIMEOUT {
             continue;
         }
         outage.is_overdue = true;
         // A path of another node has been settled, so an owner is this node.
-        let reason = match state.paths().get(path).and_then(|record| record.owner) {
-            Some(_) => "no media: the path has a new node, but its source delivers nothing",
-            None if outage.has_root => "no media: no publisher has returned",
-            None => continue,
+        let reason = match has_owner(path) {
+            true => "no media: the path has a new node, but its source delivers nothing",
+            false if outage.has_root => "no media: no publisher has returned",
+            false => continue,
         };
         let span = trace_of(outage.failed).path_span("not resumed", path).named("not resumed", path);
         span.link(Trace::Path(path)).fail(reason).took(outage.heard.elapsed());

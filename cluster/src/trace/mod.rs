@@ -25,13 +25,12 @@ pub use self::span::{TraceSpan, fields};
 pub use self::viewer::{ViewerStep, viewer_authenticated};
 pub use self::waiters::SourceTrace;
 pub(crate) use self::waiters::{Waiter, publisher_arrived};
-use crate::raft::SharedState;
 
 /// Records the spans that no event ends: viewers that have left, and paths that stay silent after a failover. Call it
 /// about once a second.
-pub fn record_overdue(state: &SharedState) {
+pub fn record_overdue(has_owner: impl Fn(&PathName) -> bool) {
     viewer::end_idle();
-    failover::record_silent_paths(&state.read());
+    failover::record_silent_paths(has_owner);
 }
 
 /// The subject of a trace. Its `Display` output must be the same in all releases.

@@ -89,7 +89,10 @@ pub fn serve(loaded: LoadedConfig, source: LoadSource, levels: LogLevels) -> Exi
         let mut end = pin!(signal::terminated());
         let started = tokio::select! {
             biased;
-            () = &mut end, if is_pool => return Exit::Ok,
+            () = &mut end, if is_pool => {
+                info!("stopped before it served");
+                return Exit::Ok;
+            }
             started = Node::start(loaded, source, levels) => started,
         };
         match started {

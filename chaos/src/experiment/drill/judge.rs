@@ -139,6 +139,8 @@ impl DrillSite<'_> {
         }
         // Nodes slow down wrong logins, so only the latest and one more are tried.
         attempts.extend(self.ended.iter().rev().take(2).chain(self.ended.iter().cycle().nth(self.turns)).cloned());
+        // Edges accept no saved logins.
+        attempts.retain(|(client, ..)| node != EDGE || !matches!(client, Credential::Saved(_)));
         attempts.retain(|(_, right, path)| match right {
             Right::Read => self.shown(node, path).is_some(),
             Right::Playback => node != EDGE || self.model.edge_has(path),

@@ -9,7 +9,6 @@ use weft_tests::deadline::Deadline;
 use weft_tests::figures::print_figure;
 use weft_tests::publisher::Refused;
 use weft_tests::server::Server;
-use weft_tests::sys::Signal;
 use weft_tests::{assert_timing, decoded, http, ports, problems, rtmp, srt, tools, wait};
 
 use super::edges::{administer, edge_token, play, receive};
@@ -152,10 +151,8 @@ fn waits_for_its_cluster_and_follows_a_rekey() {
     let port_only = format!("--set=cluster.advertise={}", address.trim_start_matches("127.0.0.1"));
     cluster.nodes[at].start_with(&[&port_only]);
     wait_unready(&cluster, at, "trying to join the pool");
-    cluster.nodes[at].running().signal(Signal::Terminate);
-    let end = wait::until("the node to exit", 30, || cluster.nodes[at].ended());
-    assert!(end.contains("exit status: 0"), "it handles the signal while it waits: {end}");
-    cluster.nodes[at].kill();
+    cluster.nodes[at].terminate();
+    assert!(cluster.nodes[at].log().contains("stopped before it served"));
     cluster.nodes[at].start_with(&[&port_only]);
     wait_unready(&cluster, at, "trying to join the pool");
     cluster.nodes[0].start();

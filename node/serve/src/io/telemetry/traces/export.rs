@@ -67,7 +67,9 @@ impl ExportLoop {
         let state = self.state.clone();
         let mut export = pin!(self.export());
         while timeout(OVERDUE_INTERVAL, &mut export).await.is_err() {
-            trace::record_overdue(&state);
+            // Locked first, as it is when an entry is applied.
+            let state = state.read();
+            trace::record_overdue(|path| state.paths().get(path).is_some_and(|record| record.owner.is_some()));
         }
     }
 
