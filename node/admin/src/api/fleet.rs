@@ -177,8 +177,8 @@ impl TokenRequest {
         let is_pool = request.pool == Some(true);
         let kind = match (request.edge.unwrap_or(false), request.paths, request.uses) {
             (false, None, None) if is_pool => InviteKind::Pool,
-_ if is_pool => return Err("`pool` cannot be combined with `edge`, `paths` or `uses`".into()),
-(false, None, None) => InviteKind::Core,
+            _ if is_pool => return Err("`pool` cannot be combined with `edge`, `paths` or `uses`".into()),
+            (false, None, None) => InviteKind::Core,
             (false, ..) => return Err("`paths` and `uses` need `edge`".into()),
             (true, paths, None) => InviteKind::Edge(parse_scope(paths)?),
             (true, None, Some(uses)) if TOKEN_USES.contains(&uses) => InviteKind::Edges(uses),

@@ -74,8 +74,10 @@ impl HangUpJudge {
         self.has_ever_hung_up = true;
         let is_due = now - self.confirmed_at >= CHECK_INTERVAL;
         let is_starting = self.started_at.is_some_and(|at| now - at < FIRST_RESPONSE_TIMEOUT);
+        let has_just_answered = !self.is_new && !is_due;
         // A camera that never reports its state cannot be checked, and is believed after its first event.
-        if is_starting || self.is_habit && (!self.answers_first_request || !self.is_new && !is_due) {
+        let is_believed = self.is_habit && (has_just_answered || !self.answers_first_request);
+        if is_starting || is_believed {
             HangUpVerdict::Quiet
         } else if self.is_new && !is_due {
             HangUpVerdict::Broken

@@ -15,6 +15,7 @@
 
 mod announcer;
 mod file_access;
+mod inputs;
 pub(super) mod links;
 pub(super) mod machine;
 pub(super) mod members;

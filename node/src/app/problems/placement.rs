@@ -1,15 +1,16 @@
 //! Checks that every source has a node.
 
 use std::collections::{BTreeMap, HashMap};
-use std::sync::{Arc, Weak};
 
 use weft_admin::problems::{ProblemCode, ProblemFinding, SubjectKind};
 use weft_cluster::Policy as _;
 use weft_cluster::membership::Cluster;
-use weft_cluster::ownership::{MemberState, NodeId, OwnershipClient as _, State};
+use weft_cluster::ownership::{MemberState, NodeId, State};
 use weft_config::Config;
 use weft_config::policy::{ConfigPolicy, unplaceable};
 use weft_proto::id::PathName;
+
+use super::inputs::CheckInputs;
 
 /// The paths that are looked up under one lock of the state. Commits wait for that lock.
 const PATHS_PER_LOCK: usize = 512;
@@ -17,8 +18,7 @@ const PATHS_PER_LOCK: usize = 512;
 /// Keeps its result until the replicated state or the configuration changes.
 #[derive(Default)]
 pub(super) struct PlacementCheck {
-    applied: Option<u64>,
-    config: Weak<Config>,
+    inputs: CheckInputs,
     result: Placement,
 }
 
@@ -33,11 +33,8 @@ pub(super) struct Placement {
 
 impl PlacementCheck {
     pub(super) fn check(&mut self, cluster: &Cluster, policy: &ConfigPolicy) -> &Placement {
-        let applied = cluster.applied_index();
         let config = policy.config.load_full();
-        if applied != self.applied || self.config.as_ptr() != Arc::as_ptr(&config) {
-            self.applied = applied;
-            self.config = Arc::downgrade(&config);
+        if self.inputs.update(cluster, &config) {
             self.result = Placement::of(cluster, &config, &policy.sources());
         }
         &self.result

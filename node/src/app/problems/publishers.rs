@@ -1,21 +1,20 @@
 //! Checks the paths that have an entry of their own and wait for a publisher, such as a camera that pushes.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Weak};
 use std::time::SystemTime;
 
 use weft_admin::problems::{ProblemCode, ProblemFinding, SubjectKind};
-use weft_cluster::ownership::{OwnershipClient as _, PublisherKind};
+use weft_cluster::ownership::PublisherKind;
 use weft_config::{Config, PathSource};
 use weft_proto::id::PathName;
 
 use super::CheckedParts;
+use super::inputs::CheckInputs;
 
 /// Keeps its result until the replicated state or the configuration changes.
 #[derive(Default)]
 pub(super) struct PublisherCheck {
-    applied: Option<u64>,
-    config: Weak<Config>,
+    inputs: CheckInputs,
     published: BTreeSet<PathName>,
     /// Since when each path lacks a publisher that it has had, or that it should record.
     absent: BTreeMap<PathName, SystemTime>,
@@ -26,11 +25,8 @@ impl PublisherCheck {
         &mut self,
         CheckedParts { board, cluster, services, .. }: &CheckedParts,
     ) -> Vec<ProblemFinding> {
-        let applied = cluster.applied_index();
         let config = services.config.load_full();
-        if applied != self.applied || self.config.as_ptr() != Arc::as_ptr(&config) {
-            self.applied = applied;
-            self.config = Arc::downgrade(&config);
+        if self.inputs.update(cluster, &config) {
             let state = cluster.state().read();
             let owners = state.paths().iter().filter_map(|(path, it)| Some((path.clone(), it.owner?.kind))).collect();
             drop(state);
