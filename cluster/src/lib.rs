@@ -18,7 +18,7 @@
 //! | 3 | `publication`, `raft`, `subscription` |
 //! | 2 | `liveness`, `mesh`, `path`, `placement` |
 //! | 1 | `identity`, `ownership`, `stream`, `topology` |
-//! | 0 | `clock`, `congestion`, `failpoints`, `limits`, `metrics`, `sys`, `trace` |
+//! | 0 | `clock`, `congestion`, `failpoints`, `limits`, `metrics`, `sys`, `task`, `trace` |
 #![deny(unsafe_code)]
 #![cfg_attr(not(windows), forbid(unsafe_code))]
 
@@ -49,6 +49,8 @@ mod subscription;
 // Shared with `weft-node`, and not a stable interface.
 #[doc(hidden)]
 pub mod sys;
+#[doc(hidden)]
+pub mod task;
 pub mod topology;
 pub mod trace;
 mod track_watch;

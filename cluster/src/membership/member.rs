@@ -8,7 +8,6 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use tokio::sync::{Notify, mpsc};
-use tokio::task::spawn_local;
 use tokio::time::MissedTickBehavior;
 use tracing::{debug, info};
 use weft_proto::id::PathName;
@@ -37,6 +36,7 @@ use crate::liveness::PeerHealth;
 use crate::mesh::{Incoming, PeerAddress, Transport};
 use crate::ownership::{Entry, MemberInfo, NodeId};
 use crate::raft::{Consensus, ConsensusConfig, DiskImage, RaftStatus, StartError};
+use crate::task::spawn_local;
 use crate::topology::Topology;
 use crate::trace::failover;
 

@@ -1,7 +1,6 @@
 //! Responds to the requests of other nodes, or passes them to Raft.
 
 use tokio::sync::oneshot;
-use tokio::task::spawn_local;
 use weft_proto::wire::control::{ControlRequest, ControlResponse};
 
 use super::fleet::guard;
@@ -9,6 +8,7 @@ use super::member::Member;
 use super::pool;
 use crate::mesh::Transport;
 use crate::ownership::NodeId;
+use crate::task::spawn_local;
 
 impl<T: Transport> Member<T> {
     /// Responds to a request. The caller may be gone by then.

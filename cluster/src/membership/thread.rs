@@ -11,7 +11,7 @@ use std::thread;
 use std::time::Duration;
 
 use tokio::sync::{mpsc, oneshot};
-use tokio::task::{LocalSet, spawn_local};
+use tokio::task::LocalSet;
 use tracing::error;
 use weft_proto::id::{Epoch, PathName};
 use weft_proto::time::WallClock;
@@ -36,6 +36,7 @@ use crate::ownership::{
 };
 use crate::query::QueryClient;
 use crate::raft::{ProposeError, SharedState, StartError};
+use crate::task::spawn_local;
 use crate::topology::Topology;
 
 /// How a node enters a cluster.

@@ -22,6 +22,7 @@ use crate::limits::{
     ANSWER_DEADLINE, CALL_BYTES_MAX, INCOMING_FOR_SIGNALS, LINK_BYTES_MIN, QUERY_RESPONSE_BYTES_MAX, REQUEST_DEADLINE,
     SMALL_CALL_BYTES_MAX,
 };
+use crate::task::spawn_on;
 
 /// Granularity of memory accounting for requests, in bytes.
 pub(super) const MEMORY_UNIT: usize = 1 << 10;
@@ -132,7 +133,7 @@ pub(super) async fn serve(shared: &Arc<Shared>, node: NodeId, connection: &Conne
             },
             stream = connection.accept_bi() => match stream {
                 Ok((answer, question)) => {
-                    shared.runtime.spawn(handle_call(shared.clone(), node, connection.clone(), answer, question));
+                    spawn_on(&shared.runtime, handle_call(shared.clone(), node, connection.clone(), answer, question));
                 }
                 Err(error) => return error,
             },

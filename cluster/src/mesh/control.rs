@@ -29,6 +29,7 @@ use super::{MeshAlert, Shared, calls, check_in, join};
 use crate::congestion::LiveControllerFactory;
 use crate::identity::{TlsIdentity, server_name};
 use crate::limits::{CALLS_PER_PEER_MAX, HANDSHAKE_DEADLINE, HANDSHAKES_UNPROVEN_MAX};
+use crate::task::spawn_on;
 
 /// Builds the QUIC configuration for dialing other nodes.
 pub(super) fn client(identity: &TlsIdentity, servers: ServerAuth) -> io::Result<ClientConfig> {
@@ -100,7 +101,7 @@ pub(super) async fn listen(shared: Arc<Shared>) {
             incoming.refuse();
             continue;
         };
-        shared.runtime.spawn(handle_incoming(shared.clone(), incoming, from, permit));
+        spawn_on(&shared.runtime, handle_incoming(shared.clone(), incoming, from, permit));
     }
     if !shared.has_left.load(Ordering::Relaxed) {
         shared.port_failure.raise("control");
@@ -243,7 +244,7 @@ pub(super) async fn keep(shared: Arc<Shared>, node: NodeId) {
         match dialed {
             Ok(Some(link)) => {
                 backoff.reset();
-                shared.runtime.spawn(run(shared.clone(), node, link));
+                spawn_on(&shared.runtime, run(shared.clone(), node, link));
             }
             // The peer's own attempt won, or this node refuses the peer.
             Ok(None) => {}

@@ -29,6 +29,7 @@ use super::tls::{self, ClientAuth, LIFELINE_PROTOCOL, ServerAuth};
 use super::{Incoming, Shared};
 use crate::identity::{TlsIdentity, node_of, server_name};
 use crate::limits::HANDSHAKE_DEADLINE;
+use crate::task::spawn_on;
 
 pub(super) fn connector(identity: &TlsIdentity) -> io::Result<TlsConnector> {
     let config = tls::client(identity, ServerAuth::Dialed, &[LIFELINE_PROTOCOL]).map_err(io::Error::other)?;
@@ -75,7 +76,10 @@ pub(super) async fn listen(shared: Arc<Shared>, listener: TcpListener, acceptor:
         };
         match handshakes.enter(from.ip(), trust) {
             Some(permit) => {
-                drop(shared.runtime.spawn(handle_incoming(shared.clone(), acceptor.clone(), stream, from, permit)));
+                drop(spawn_on(
+                    &shared.runtime,
+                    handle_incoming(shared.clone(), acceptor.clone(), stream, from, permit),
+                ));
             }
             None => shared.refusal_log.note(ConnectionRefusal::TooMany, from, "lifeline"),
         }

@@ -62,6 +62,7 @@ pub(crate) use self::table::PeerTable;
 use self::table::{Displaced, PeerLink};
 use crate::identity::TlsIdentity;
 use crate::limits::{ANSWERS_BYTES_MAX, CALLS_BYTES_MAX, INCOMING_MAX, JOINS_WAITING_MAX};
+use crate::task::spawn_on;
 use crate::topology::Topology;
 
 pub(crate) use self::control::Backoff;
@@ -250,8 +251,8 @@ impl Mesh {
             answer_memory: Semaphore::new(ANSWERS_BYTES_MAX / calls::MEMORY_UNIT),
         });
         let listener = tokio::net::TcpListener::from_std(sockets.tcp)?;
-        shared.runtime.spawn(control::listen(shared.clone()));
-        shared.runtime.spawn(lifeline::listen(shared.clone(), listener, acceptor));
+        spawn_on(&shared.runtime, control::listen(shared.clone()));
+        spawn_on(&shared.runtime, lifeline::listen(shared.clone(), listener, acceptor));
         Ok((Self(shared), MeshOutput { incoming: incoming_out, notices: notices_out, joins: joins_out }))
     }
 
@@ -270,7 +271,7 @@ impl Mesh {
     pub fn discover_from(&self, seeds: Vec<String>) {
         self.0.seeds.lock().clone_from(&seeds);
         if !seeds.is_empty() {
-            self.0.runtime.spawn(discovery::follow(self.0.clone(), seeds));
+            spawn_on(&self.0.runtime, discovery::follow(self.0.clone(), seeds));
         }
     }
 
@@ -366,10 +367,10 @@ impl Transport for Mesh {
         self.0.address_book.keep(&members);
         self.0.end(left, CloseReason::Done);
         for node in added {
-            self.0.runtime.spawn(control::keep(self.0.clone(), node));
+            spawn_on(&self.0.runtime, control::keep(self.0.clone(), node));
             // Its keep-alive probes would cost more than all other traffic.
             if !self.0.is_metered() {
-                self.0.runtime.spawn(lifeline::keep(self.0.clone(), node));
+                spawn_on(&self.0.runtime, lifeline::keep(self.0.clone(), node));
             }
         }
         self.0.changed.send_replace(());

@@ -14,6 +14,7 @@ use super::video_demand::VideoNeed;
 use super::viewer_count::ViewerCount;
 use crate::ownership::NodeId;
 use crate::stream::Stream;
+use crate::task::spawn;
 
 /// A running registry. Usable on any thread.
 pub(crate) struct RegistryHandle {
@@ -45,7 +46,7 @@ impl RegistryHandle {
     {
         let answer = self.address.send(request);
         let opening = async move { Some(answer.await.ok()?.map(|granted| into_handle(self, granted))) };
-        tokio::spawn(opening).await.ok()?
+        spawn(opening).await.ok()?
     }
 
     /// Sends a message that has no response.

@@ -23,6 +23,7 @@ use super::log::weight;
 use super::types::{self, Snapshot, TypeConfig, Vote};
 use crate::limits::SNAPSHOT_PART_BYTES;
 use crate::mesh::{CallError, Transport};
+use crate::task::spawn_local;
 use crate::topology::Topology;
 
 /// Creates a [`RaftClient`] for each Raft peer.
@@ -125,9 +126,7 @@ impl<T: Transport> RaftClient<T> {
         if self.heartbeat_sent.is_none_or(|sent| sent.elapsed() >= EDGE_HEARTBEAT) {
             self.heartbeat_sent = Some(Instant::now());
             let (transport, peer, request) = (self.transport.clone(), self.peer, append_to_wire(rpc));
-            tokio::task::spawn_local(async move {
-                transport.call(peer, ControlRequest::Append(request), EDGE_HEARTBEAT).await
-            });
+            spawn_local(async move { transport.call(peer, ControlRequest::Append(request), EDGE_HEARTBEAT).await });
         }
     }
 

@@ -19,6 +19,7 @@ use tokio::time::{Sleep, Timeout};
 
 use super::clock::{RaftInstant, stretch};
 use super::watch::OrderedWatch;
+use crate::task::spawn_local;
 
 /// Seeds the random timeouts of all Raft instances on this thread.
 pub fn seed(seed: u64) {
@@ -54,7 +55,7 @@ impl AsyncRuntime for ControlRuntime {
         T: Future + OptionalSend + 'static,
         T::Output: OptionalSend + 'static,
     {
-        tokio::task::spawn_local(future)
+        spawn_local(future)
     }
 
     fn sleep(duration: Duration) -> Self::Sleep {

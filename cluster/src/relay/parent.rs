@@ -7,7 +7,6 @@ use std::time::{Duration, Instant};
 
 use quinn::{Connection, RecvStream, SendStream};
 use tokio::sync::mpsc;
-use tokio::task::spawn_local;
 use tracing::{debug, info};
 use weft_proto::id::{Epoch, PathName};
 use weft_proto::media::VideoSet;
@@ -20,6 +19,7 @@ use super::{framing, request, tree};
 use crate::limits::{RELAY_DEADLINE, RELAY_HANDED_ON_MAX};
 use crate::ownership::LOCAL_EPOCH;
 use crate::subscription::ReaderHandle;
+use crate::task::spawn_local;
 use crate::trace::{SpanKey, Trace, Waiter};
 
 /// Maximum queued control messages per subscription. Each reports a dropped group.

@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use quinn::{Connection, RecvStream, VarInt};
 use tokio::sync::Notify;
-use tokio::task::spawn_local;
 use tokio::time::{Instant, timeout};
 use tracing::{debug, info, warn};
 use weft_proto::wire::entry::NodeId;
@@ -17,6 +16,7 @@ use super::connect;
 use super::receiver::RelayReceiver;
 use super::reorder::GroupStreamKey;
 use super::shard::Shard;
+use crate::task::spawn_local;
 
 use crate::limits::RELAY_DEADLINE;
 use crate::mesh::faults::with_resets;

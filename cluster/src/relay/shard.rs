@@ -13,7 +13,6 @@ use quinn::{
     TokioRuntime, TransportConfig, VarInt,
 };
 use tokio::sync::{Notify, Semaphore, oneshot};
-use tokio::task::spawn_local;
 use tracing::{debug, info, warn};
 use weft_proto::id::PathName;
 use weft_proto::wire::entry::NodeId;
@@ -38,6 +37,7 @@ use crate::mesh::faults::{self, Faults};
 use crate::mesh::tls::{self, ClientAuth, ServerAuth};
 use crate::path::PathShared;
 use crate::stream::{StreamKey, WorkerWaker};
+use crate::task::spawn_local;
 
 /// ALPN names (RFC 7301) of the supported relay protocol versions, in order of preference.
 const RELAY_PROTOCOLS: &[&str] = &["weft-relay/1"];

@@ -11,7 +11,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::Notify;
-use tokio::task::spawn_local;
 use tokio::time::{sleep, timeout};
 use tracing::{debug, info};
 use weft_proto::id::{PathName, Position};
@@ -31,6 +30,7 @@ use crate::limits::RELAY_DEADLINE;
 use crate::path::{Identity, PathShared, PublisherEvent, SessionInfo};
 use crate::publication::RelayPublication;
 use crate::stream::RelayedUnit;
+use crate::task::spawn_local;
 use crate::trace::{FirstFrame, SpanKey, Trace, Waiter};
 
 /// Maximum time that readers wait for the parent's backlog, if the parent has not reported its live edge.

@@ -15,6 +15,7 @@ use tokio_rustls::TlsAcceptor;
 use tracing::debug;
 use weft_cluster::membership::Cluster;
 use weft_cluster::ownership::NodeId;
+use weft_cluster::task::spawn_local;
 use weft_config::Config;
 use weft_config::protocols::hls::SECTION;
 use weft_config::section::ProtocolSection;
@@ -120,8 +121,8 @@ impl ProtocolServer for HlsServer {
 
     fn spawn_tasks(self: Arc<Self>, cluster: &Cluster, _: &WorkerPool) {
         self.node.get_or_init(|| cluster.id());
-        actix_rt::spawn(duplicates::mark(self.clone(), cluster.clone()));
-        actix_rt::spawn(async move {
+        spawn_local(duplicates::mark(self.clone(), cluster.clone()));
+        spawn_local(async move {
             loop {
                 tokio::time::sleep(SWEEP_INTERVAL).await;
                 self.sessions.sweep();

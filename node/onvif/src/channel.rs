@@ -7,6 +7,7 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, sleep, timeout};
 use tracing::debug;
 use url::Url;
+use weft_cluster::task::spawn_local;
 use weft_proto::id::{PathKind, PathName};
 use weft_proto::onvif::ReportedAddress;
 use weft_proto::onvif::media::MediaProfile;
@@ -123,7 +124,7 @@ impl DeviceChannel {
         let filter = EventFilter { kinds, foreign_tokens: self.choice.foreign_tokens.clone() };
         let membership = hub.join(EventFollower::new(services.clone(), pull, &self.device.source, filter));
         if let Some(stop) = membership.starts_subscriber.clone() {
-            actix_rt::spawn(subscriber::run(self.device.clone(), self.receiver.clone(), stop));
+            spawn_local(subscriber::run(self.device.clone(), self.receiver.clone(), stop));
         }
         pull.stop.cancelled().await;
         drop(membership);

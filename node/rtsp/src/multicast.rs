@@ -11,6 +11,7 @@ use tokio::sync::watch;
 use tracing::info;
 use weft_cluster::path::{Identity, SessionInfo};
 use weft_cluster::stream::{Join, Start, Times};
+use weft_cluster::task::spawn_local;
 use weft_cluster::{SubscribeError, Subscription};
 use weft_media::egress::rtp::{RtpEgress, RtpStream};
 use weft_media::egress::rtp_reader::{ReaderTrack, RtpReader};
@@ -114,7 +115,7 @@ impl MulticastGroups {
         groups.insert(path.clone(), Arc::downgrade(&group));
         drop(groups);
         let sender = sender(local, &group, subscription, (egress, rtp_streams));
-        actix_rt::spawn(send(sender, path.clone(), address, joins_rx));
+        spawn_local(send(sender, path.clone(), address, joins_rx));
         Ok(group)
     }
 

@@ -10,6 +10,7 @@ use socket2::{Domain, Socket, Type};
 use tokio::net::UdpSocket;
 use tokio::time::sleep_until;
 use url::Url;
+use weft_cluster::task::spawn_blocking;
 use weft_cluster::{Subscription, TrackTolerance};
 use weft_config::protocols::socket_source::UdpDestination;
 use weft_media::egress::ts::{TsEgresses, TsReader};
@@ -61,7 +62,7 @@ async fn run(forward: &ForwardContext, mut reading: Reading, mut muxed: TsReader
     let host = format!("{}:{}", destination.host, destination.port);
     let opened = async {
         // Resolving a name and listing the interfaces may block.
-        let opened = tokio::task::spawn_blocking(move || open(&destination)).await.map_err(io::Error::from)?;
+        let opened = spawn_blocking(move || open(&destination)).await.map_err(io::Error::from)?;
         opened.map_err(|error| ForwardEnd::Connect { host, error })
     };
     let (socket, target) = forward.dialer().step("resolving the host", opened).await?;

@@ -8,6 +8,7 @@ use tokio::io::AsyncReadExt;
 use tokio::net::UdpSocket;
 use weft_base::sys::local_socket::{LocalListener, LocalStream};
 use weft_base::sys::socket::{multicast_bind_address, receive_own_groups_only};
+use weft_cluster::task::spawn_blocking;
 use weft_serve::io::worker::bind::UDP_BUFFER_BYTES;
 use weft_serve::pull::SourceEnd;
 
@@ -58,7 +59,7 @@ impl SourceSocket {
             ListenAddress::Udp(udp) => {
                 let (name, sender) = (format!("{}:{}", udp.host, udp.port), udp.sender);
                 // Resolving a name and listing the interfaces may block.
-                let bound = tokio::task::spawn_blocking(move || bind(&udp, buffer_bytes.unwrap_or(UDP_BUFFER_BYTES)));
+                let bound = spawn_blocking(move || bind(&udp, buffer_bytes.unwrap_or(UDP_BUFFER_BYTES)));
                 let socket = bound.await.map_err(io::Error::from)?.and_then(UdpSocket::from_std);
                 let socket = socket.map_err(|error| SourceEnd::Server(format!("cannot listen on {name}: {error}")))?;
                 Ok(Self { endpoint: SourceEndpoint::Udp { socket, sender }, buffer: vec![0; DATAGRAM_BYTES] })

@@ -9,11 +9,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use tokio::task::spawn_blocking;
 use tokio::time::{Instant, interval, sleep};
 use tracing::warn;
 use weft_cluster::membership::Cluster;
 use weft_cluster::ownership::NodeId;
+use weft_cluster::task::{spawn_blocking, spawn_local};
 use weft_proto::id::PathName;
 use weft_serve::camera::WorkingEvents;
 use weft_serve::logins::{LoginLedger, LoginReport};
@@ -52,9 +52,9 @@ pub(super) fn start(services: &Arc<Services>, cluster: &Cluster) {
             warn!("cannot read {}: {error}: paths are not recorded for events that are down already", file.display());
         }
     }
-    actix_rt::spawn(keep_history(services.clone(), cluster.clone(), file));
+    spawn_local(keep_history(services.clone(), cluster.clone(), file));
     if cluster.identity().is_some() {
-        actix_rt::spawn(share_logins(cluster.clone()));
+        spawn_local(share_logins(cluster.clone()));
     }
 }
 
@@ -146,7 +146,7 @@ fn send<T: Clone>(cluster: &Cluster, items: Vec<T>, path_of: fn(&T) -> &str, wra
         let queries: Vec<_> =
             items.chunks(ITEMS_MAX).flat_map(|items| serde_json::to_vec(&wrap(items.to_vec()))).collect();
         let client = cluster.query_client().clone();
-        actix_rt::spawn(async move {
+        spawn_local(async move {
             for query in queries {
                 if client.query_slowly(vec![(node, query)], SEND_TIMEOUT).await.parts.is_empty() {
                     break;

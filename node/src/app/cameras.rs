@@ -11,6 +11,7 @@ use tracing::warn;
 use weft_admin::api::{ApiError, CameraSearch};
 use weft_base::text::sanitize;
 use weft_cluster::membership::Cluster;
+use weft_cluster::task::spawn_local;
 use weft_proto::id::PathName;
 use weft_recording::archive::Archive;
 use weft_serve::camera::{Cameras, ClipCause, DiscoveredCamera};
@@ -42,7 +43,7 @@ pub(super) fn start(cameras: &Cameras, cluster: &Cluster, archive: Archive) {
     let control_thread = actix_rt::Arbiter::current();
     cameras.start(cluster.clone(), move |path, cause, length| {
         let archive = archive.clone();
-        control_thread.spawn_fn(move || drop(actix_rt::spawn(record_clip(archive, path, cause, length))));
+        control_thread.spawn_fn(move || drop(spawn_local(record_clip(archive, path, cause, length))));
     });
 }
 

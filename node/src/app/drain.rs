@@ -10,6 +10,7 @@ use tracing::{info, warn};
 use weft_admin::api::{DrainCommand, DrainView, take_source};
 use weft_cluster::membership::Cluster;
 use weft_cluster::ownership::{MemberState, OwnedBy, OwnershipClient as _};
+use weft_cluster::task::spawn_local;
 use weft_cluster::trace::{SpanKey, Trace};
 use weft_cluster::{Fabric, Occupants};
 
@@ -55,7 +56,7 @@ impl Drain {
     pub(super) fn new(fabric: Fabric, cluster: Cluster) -> Self {
         let shared = Arc::new(DrainContext { fabric, cluster, commit_lock: Arc::default() });
         let (wanted, requests) = watch::channel(DrainTarget::Nothing);
-        actix_rt::spawn(shared.clone().run(requests));
+        spawn_local(shared.clone().run(requests));
         Self { shared, wanted: Arc::new(wanted) }
     }
 
@@ -158,7 +159,7 @@ impl DrainContext {
         loop {
             let (cluster, commit_lock) = (self.cluster.clone(), self.commit_lock.clone());
             // Spawned and serialized, because a cancelled attempt could otherwise commit after the next request.
-            let attempt = actix_rt::spawn(async move {
+            let attempt = spawn_local(async move {
                 let _turn = commit_lock.lock().await;
                 cluster.set_drained(drained, COMMIT_TIMEOUT).await
             });

@@ -7,6 +7,7 @@ use futures_util::FutureExt as _;
 use tokio::time::{Instant, sleep};
 use weft_cluster::membership::{Cluster, has_authority};
 use weft_cluster::ownership::NodeId;
+use weft_cluster::task::spawn_blocking;
 use weft_serve::server::PeerResponder;
 
 const QUERY: &[u8] = br#""holdsCaKey""#;
@@ -42,5 +43,5 @@ pub(super) async fn is_last_holder(cluster: &Cluster, data_dir: &Path, node: Nod
 }
 
 async fn holds_key(data_dir: PathBuf) -> bool {
-    tokio::task::spawn_blocking(move || has_authority(&data_dir)).await.unwrap_or(false)
+    spawn_blocking(move || has_authority(&data_dir)).await.unwrap_or(false)
 }

@@ -6,6 +6,7 @@ use std::time::Instant;
 
 use weft_base::sys::usage::ProcessUsage;
 use weft_cluster::membership::{Cluster, LOAD_INTERVAL};
+use weft_cluster::task::spawn_local;
 use weft_config::Config;
 use weft_config::section::viewer_urls;
 use weft_proto::wire::load::{LoadReport, PathFilter, ViewerPort};
@@ -48,7 +49,7 @@ pub(super) fn start(services: Arc<Services>, cluster: Cluster, api: Arc<NodeApi>
     services.capacity.set_cluster(&cluster);
     let cores = std::thread::available_parallelism().map_or(1, usize::from) as f64;
     let count = |count: usize| u32::try_from(count).unwrap_or(u32::MAX);
-    actix_rt::spawn(async move {
+    spawn_local(async move {
         let mut window = LoadWindow::default();
         loop {
             let traffic = services.fabric.take_traffic();

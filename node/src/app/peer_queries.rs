@@ -16,6 +16,7 @@ use weft_cluster::mesh::IncomingQuery;
 use weft_cluster::ownership::{MemberState, NodeId, OwnershipClient as _, PathScope};
 use weft_cluster::query::{MeteredResponses, QueryResponses};
 use weft_cluster::relay::CallingEdge;
+use weft_cluster::task::spawn_local;
 use weft_media::snapshot::SnapshotQuery;
 use weft_proto::id::PathName;
 use weft_serve::auth::AuthDelegation;
@@ -149,7 +150,7 @@ pub(super) fn answer(
     let (cameras, finder) = (backends.node.services.cameras.clone(), backends.finder.clone());
     let configuration = backends.config.clone();
     let (mut queries, cluster) = (cluster.queries(), cluster.clone());
-    actix_rt::spawn(async move {
+    spawn_local(async move {
         while let Some(inquiry) = queries.recv().await {
             // Skip queries whose sender has given up.
             if !inquiry.is_wanted() {
@@ -224,7 +225,7 @@ pub(super) fn answer(
                 None => {
                     // Otherwise it is a query from a newer node, or one that an edge may not make.
                     if let Some(answer) = servers.iter().find_map(|server| server(inquiry.from, &inquiry.question)) {
-                        actix_rt::spawn(answer.map(|answer| inquiry.answer(answer)));
+                        spawn_local(answer.map(|answer| inquiry.answer(answer)));
                     }
                     continue;
                 }
@@ -238,5 +239,5 @@ pub(super) fn answer(
 
 /// Responds from a new task, once `answer` is ready.
 fn reply_later(answer: impl Future<Output = Option<Vec<u8>>> + 'static, inquiry: IncomingQuery) {
-    actix_rt::spawn(answer.map(|answer| answer.map(|answer| inquiry.answer(answer))));
+    spawn_local(answer.map(|answer| answer.map(|answer| inquiry.answer(answer))));
 }

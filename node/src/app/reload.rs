@@ -11,6 +11,7 @@ use tracing::{error, info, warn};
 use weft_base::sys;
 use weft_base::text::count;
 use weft_cluster::ownership::OwnershipClient as _;
+use weft_cluster::task::spawn_blocking;
 use weft_cluster::trace::{SpanKey, Trace};
 use weft_config::{ChangedKey, Config, EffectiveConfig, SharedConfig, keys::Reload};
 use weft_serve::audit::{AuditAct, AuditEvent, AuditResult};
@@ -53,8 +54,7 @@ impl Node {
         let span = Trace::Local(SpanKey::random()).root("reload configuration").fail("not reloaded: see the log");
         let (source, delayed) = (self.source.clone(), self.delayed_reload.take());
         let file = self.effective.local.file.clone();
-        let loading =
-            tokio::task::spawn_blocking(move || (Config::load(&source), file.is_some_and(|it| is_stale(&it))));
+        let loading = spawn_blocking(move || (Config::load(&source), file.is_some_and(|it| is_stale(&it))));
         let (loaded, is_stale) = match loading.await {
             Ok((Ok(loaded), is_stale)) => (loaded, is_stale),
             Ok((Err(errors), _)) => {

@@ -9,6 +9,7 @@ use actix_rt::ArbiterHandle;
 use tokio::sync::{oneshot, watch};
 use tokio_util::sync::{CancellationToken, DropGuard};
 use tracing::{debug, error};
+use weft_cluster::task::spawn_local;
 use weft_cluster::{Assignment, Fabric};
 use weft_config::{Config, PathSource, SourceConfig};
 use weft_media::filler::Fillers;
@@ -52,7 +53,7 @@ impl SourceManager {
         let (fabric, hooks) = (services.fabric.clone(), services.hooks.clone());
         let fillers = Fillers::new(fabric.clone(), pool.handles());
         let pulling = SourceTasks { fillers, fabric, hooks, workers, clients, registry, running: BTreeMap::new() };
-        actix_rt::spawn(pulling.run(changes, stopped));
+        spawn_local(pulling.run(changes, stopped));
         Self { config, stop }
     }
 
@@ -176,7 +177,7 @@ impl SourceTasks {
         let (handle, sources) = &mut self.workers[worker];
         *sources += 1;
         handle.spawn_fn(move || {
-            actix_rt::spawn(async move {
+            spawn_local(async move {
                 if let Some(before) = before {
                     // Some cameras allow only one connection at a time.
                     let _ = tokio::time::timeout(PREDECESSOR_TIMEOUT, before).await;

@@ -14,6 +14,7 @@ use weft_base::sys::machine;
 use weft_cluster::membership::{BootstrapProgress, Cluster, OwnershipHistory};
 use weft_cluster::mesh::faults::Faults;
 use weft_cluster::ownership::{NodeId, OwnershipClient as _};
+use weft_cluster::task::spawn_local;
 use weft_cluster::{Clock, Fabric, FabricConfig, NodeState, Storage};
 use weft_config::policy::ConfigPolicy;
 use weft_config::{Config, LoadSource, LoadedConfig, Mode};
@@ -107,7 +108,7 @@ impl Node {
         cameras::start(&services.cameras, &cluster, recording.archive().clone());
         super::camera_news::start(&services, &cluster);
         services.playback.connect(PageServer::of(&playback));
-        actix_rt::spawn(token_key::share(services.clone(), cluster.clone()));
+        spawn_local(token_key::share(services.clone(), cluster.clone()));
         let servers = PROTOCOLS
             .iter()
             .zip(sockets)
@@ -211,7 +212,7 @@ impl Node {
         access::offer_setup(config, &api_sockets, &answers.setup).await;
         let control = control::ApiServer::start(config, answers, console, api_sockets);
         cluster.sources_changed();
-        actix_rt::spawn(configuration::import(configuration.clone()));
+        spawn_local(configuration::import(configuration.clone()));
         Ok(Self {
             effective,
             configuration,

@@ -18,6 +18,7 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tracing::warn;
 use weft_base::sys;
 use weft_base::sys::signal::ReloadSignal;
+use weft_cluster::task::spawn_blocking;
 
 /// Debounce time, because editors write a file in several steps.
 const DEBOUNCE: Duration = Duration::from_millis(200);
@@ -143,7 +144,7 @@ impl ConfigWatcher {
     /// Takes the fingerprints on the blocking pool, because a network file system can block.
     async fn poll_files(&self) -> Vec<Option<FileFingerprint>> {
         let files = self.files.clone();
-        let polled = tokio::task::spawn_blocking(move || files.iter().map(|file| stamp(file)).collect());
+        let polled = spawn_blocking(move || files.iter().map(|file| stamp(file)).collect());
         polled.await.unwrap_or_else(|_| self.stamps.clone())
     }
 

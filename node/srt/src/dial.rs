@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use tokio::net::lookup_host;
 use weft_cluster::Clock;
+use weft_cluster::task::spawn_blocking;
 use weft_proto::srt::{Caller, CallerOptions, LinkOptions, SrtConnection, SrtUrlOptions};
 use weft_serve::io::worker::bind::{self, PortSharing};
 use weft_serve::io::worker::udp::{UdpInbox, UdpPort, canonical};
@@ -124,8 +125,7 @@ pub(super) async fn open(
     read_buffer_bytes: Option<usize>,
 ) -> Result<Rc<UdpPort>, bind::BindError> {
     // Naming the holder of a taken port reads many files.
-    let bound =
-        tokio::task::spawn_blocking(move || bind::udp(what, address, 1, read_buffer_bytes, PortSharing::Exclusive));
+    let bound = spawn_blocking(move || bind::udp(what, address, 1, read_buffer_bytes, PortSharing::Exclusive));
     let socket = bound.await.map_err(|error| bind::BindError::Other { what, address, error: error.into() })??.pop();
     let port = socket.ok_or_else(|| io::ErrorKind::NotFound.into()).and_then(UdpPort::new);
     port.map(Rc::new).map_err(|error| bind::BindError::Other { what, address, error })

@@ -8,6 +8,7 @@ use std::sync::atomic::AtomicUsize;
 
 use arc_swap::ArcSwap;
 use futures_util::future::LocalBoxFuture;
+use weft_cluster::task::spawn_local;
 use weft_config::Config;
 use weft_config::protocols::srt::{ADDRESS, DEFAULT_ACTION, PATH_PORTS, SECTION, path_ports};
 use weft_config::section::ProtocolSection;
@@ -159,6 +160,6 @@ impl SrtServer {
         };
         let mut session = Session::new(self.clone(), worker.clone(), call, route, outlet, admitted);
         session.authorize(stream_id);
-        actix_rt::spawn(DatagramLoop::new(session).run());
+        spawn_local(DatagramLoop::new(session).run());
     }
 }

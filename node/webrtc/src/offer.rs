@@ -8,6 +8,7 @@ use uuid::Uuid;
 use weft_cluster::ownership::NoTranscoder;
 use weft_cluster::path::{PublishError, SessionInfo};
 use weft_cluster::stream::{Join, Start, Times};
+use weft_cluster::task::spawn_local;
 use weft_cluster::{Fabric, Publication, SubscribeError, Subscription};
 use weft_config::audio::AudioTarget;
 use weft_media::convert::audio_tracks;
@@ -354,7 +355,7 @@ fn open(
         ice: LiteAgent::new(local, Some(remote)),
         dtls: DtlsTransport::new(server.certificate.clone(), offer.transport.fingerprint, is_client),
     });
-    actix_rt::spawn(DatagramLoop::new(session).run());
+    spawn_local(DatagramLoop::new(session).run());
     Ok(OpenedSession { record, answer, entity_tag, left_out: String::new() })
 }
 

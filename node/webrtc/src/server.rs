@@ -13,6 +13,7 @@ use hyper::header::UPGRADE;
 use hyper::{Request, Response};
 use weft_cluster::membership::Cluster;
 use weft_cluster::ownership::NodeId;
+use weft_cluster::task::{spawn_blocking, spawn_local};
 use weft_config::Config;
 use weft_config::protocols::webrtc::SECTION;
 use weft_config::section::ProtocolSection;
@@ -140,10 +141,10 @@ impl ProtocolServer for WebrtcServer {
 
     fn spawn_tasks(self: Arc<Self>, cluster: &Cluster, pool: &WorkerPool) {
         self.cluster.get_or_init(|| cluster.clone());
-        actix_rt::spawn(self.clone().follow_addresses());
+        spawn_local(self.clone().follow_addresses());
         // Avoid the first worker, which runs the STUN queries and the first sessions.
         if let Some(worker) = pool.handles().last() {
-            worker.spawn_fn(move || drop(actix_rt::spawn(turn::serve(self))));
+            worker.spawn_fn(move || drop(spawn_local(turn::serve(self))));
         }
     }
 
@@ -199,7 +200,7 @@ impl WebrtcServer {
             tokio::time::sleep(GATHER_INTERVAL).await;
             let before = self.settings.load_full();
             let hosts = before.hosts.clone();
-            if let Ok(candidates) = actix_rt::task::spawn_blocking(move || hosts.gather(false)).await {
+            if let Ok(candidates) = spawn_blocking(move || hosts.gather(false)).await {
                 // A reload that came meanwhile wins.
                 self.settings.compare_and_swap(&before, Arc::new(Settings { candidates, ..(*before).clone() }));
             }

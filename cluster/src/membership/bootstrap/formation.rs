@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use sha2::{Digest as _, Sha256};
 use tokio::sync::OnceCell;
-use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 use tracing::info;
 use weft_proto::time::WallClock;
@@ -21,6 +20,7 @@ use crate::identity::{Authority, AuthoritySeed, LeafKey};
 use crate::membership::thread::JoinMode;
 use crate::mesh::{ConnectionRefusal, JoinError, JoinedCluster, Mesh, TCP_ONLY, join, responds_on_tcp};
 use crate::storage::Storage;
+use crate::task::spawn_blocking;
 
 /// The interval between peer discovery rounds.
 pub(super) const DISCOVERY_INTERVAL: Duration = Duration::from_millis(200);

@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use sha2::{Digest as _, Sha256};
-use tokio::task::spawn_local;
 use tracing::{info, warn};
 use weft_proto::wire::FLEET_LEVEL;
 use weft_proto::wire::control::{ControlRequest, ControlResponse};
@@ -19,6 +18,7 @@ use crate::membership::member::Member;
 use crate::membership::transport::NodeTransport;
 use crate::mesh::{Incoming, IncomingJoin, MeshAlert, MeshOutput};
 use crate::ownership::OpenToken;
+use crate::task::spawn_local;
 
 /// The timeout for committing a join request. The joining node waits five seconds.
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(4);

@@ -14,6 +14,7 @@ use crate::membership::member::Member;
 use crate::membership::role::CoreMember;
 use crate::mesh::Transport;
 use crate::ownership::{MemberState, NodeId};
+use crate::task::spawn_local;
 
 /// A refused box tries again within a minute, so this outlasts one lost attempt.
 const REFUSAL_KEPT: Duration = Duration::from_secs(150);
@@ -56,7 +57,7 @@ impl<T: Transport> CoreMember<T> {
         for (node, _) in cores {
             let (transport, request) = (self.transport().clone(), ControlRequest::BoxRefused(refused.clone().into()));
             // The box tries again, and so does this.
-            tokio::task::spawn_local(async move { transport.call(node, request, ANNOUNCE_TIMEOUT).await });
+            spawn_local(async move { transport.call(node, request, ANNOUNCE_TIMEOUT).await });
         }
     }
 }

@@ -16,6 +16,7 @@ use tokio::time::{Sleep, sleep_until};
 
 use super::queue::{DelayQueue, Packet};
 use super::{FaultDirection, Faults};
+use crate::task::spawn;
 
 /// Inserts fault injection between a socket and its endpoint. Must be called on the endpoint's runtime: it spawns a
 /// task that sends delayed packets until the socket is dropped.
@@ -27,7 +28,7 @@ pub fn wrap(inner: Arc<dyn AsyncUdpSocket>, faults: Faults) -> Arc<dyn AsyncUdpS
         wake: Notify::new(),
         is_over: AtomicBool::new(false),
     });
-    tokio::spawn(send_late(late.clone()));
+    spawn(send_late(late.clone()));
     let received = Mutex::new(DelayedReceives { queue: DelayQueue::default(), timer: None });
     Arc::new(FaultySocket { inner, faults, late, received })
 }

@@ -23,6 +23,7 @@ use rustls::pki_types::CertificateDer;
 use tokio::task::JoinHandle;
 use tracing::error;
 use weft_cluster::membership::Cluster;
+use weft_cluster::task::spawn_local;
 use weft_config::Config;
 use weft_config::acme::AcmeConfig;
 use weft_serve::server::{Generation, ManagedCertificate, ServerError, Sockets};
@@ -100,7 +101,7 @@ impl AcmeService {
         if let Some(acme) = &config.acme {
             self.sockets.announce();
             self.state.restore(acme);
-            let task = actix_rt::spawn(renewal::run(self.state(), acme.clone(), cluster.clone()));
+            let task = spawn_local(renewal::run(self.state(), acme.clone(), cluster.clone()));
             self.renewal = Some((acme.clone(), task));
         }
     }

@@ -8,6 +8,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tracing::warn;
 use weft_base::sys;
+use weft_cluster::task::spawn_blocking;
 
 pub(super) const ACCOUNT: &str = "acme-account.json";
 
@@ -40,7 +41,7 @@ impl AcmeStore {
 
     pub(super) async fn write(&self, name: &'static str, value: &impl Serialize) {
         let (folder, bytes) = (self.folder.clone(), serde_json::to_vec_pretty(value));
-        let written = tokio::task::spawn_blocking(move || replace(&folder, name, &bytes?)).await;
+        let written = spawn_blocking(move || replace(&folder, name, &bytes?)).await;
         if let Err(error) = written.unwrap_or_else(|error| Err(error.into())) {
             warn!(
                 "cannot save {name} in {}: {error}; make the data folder writable, or each start orders again until \

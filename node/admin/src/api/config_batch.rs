@@ -9,6 +9,7 @@ use serde::de::{MapAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use utoipa::ToSchema;
 use weft_base::text::sanitize;
+use weft_cluster::task::spawn_blocking;
 use weft_config::{Edit, EditError, EditFields, keys, without_nulls};
 
 use super::config::{
@@ -74,7 +75,7 @@ impl<'de> Visitor<'de> for NamedFields {
 
 async fn batch(source: ConfigState, caller: Caller, head: ChangeHead, body: Bytes) -> ConfigResult {
     let ignores_null = source.in_force().config.patch_ignores_null;
-    let parsed = tokio::task::spawn_blocking(move || parse(&body, ignores_null)).await;
+    let parsed = spawn_blocking(move || parse(&body, ignores_null)).await;
     change(source, parsed.map_err(|error| ConfigError::Internal(error.to_string()))??, caller, &head).await
 }
 

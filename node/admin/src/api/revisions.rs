@@ -10,6 +10,7 @@ use axum::response::IntoResponse;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use utoipa::ToSchema;
+use weft_cluster::task::spawn_blocking;
 use weft_config::{
     ChangeEffect, Difference, Edit, EditError, EffectiveConfig, KeyValues, RevisionNote, SharedConfig, import,
 };
@@ -213,7 +214,7 @@ struct ChangeResponse {
 
 async fn import_file(State(source): ConfigState, caller: Caller, head: ChangeHead, body: Bytes) -> ConfigResult {
     let ImportRequest { name, text, merge, dry_run } = request(&body, "{\"name\": …, \"text\": …}")?;
-    let read = tokio::task::spawn_blocking(move || (import(&name, &text), name)).await;
+    let read = spawn_blocking(move || (import(&name, &text), name)).await;
     let (imported, name) = read.map_err(|error| ConfigError::Internal(error.to_string()))?;
     let imported = imported.map_err(|errors| EditError::Invalid(errors.to_string()))?;
     let warnings = imported.warnings.iter().map(ToString::to_string).collect();

@@ -8,6 +8,7 @@ use serde::Serialize;
 use serde_json::Value;
 use utoipa::ToSchema;
 use uuid::Uuid;
+use weft_cluster::task::spawn_blocking;
 use weft_config::auth::StoredSecret;
 use weft_config::users::{self, UserEdit};
 use weft_config::{ChangeEffect, Edit, EditError, EditFields, EffectiveConfig};
@@ -165,7 +166,7 @@ pub(super) async fn hash_password(
     let has_digest = keys["rtspAuthMethods"].as_array().is_some_and(|methods| methods.contains(&"digest".into()));
     let password = fields.get("pass").and_then(Value::as_str).filter(|pass| !["", "<redacted>"].contains(pass));
     if let Some(password) = password.map(str::to_owned).filter(|_| !has_digest && keys["rtmpAuthChallenge"] != true) {
-        let hash = tokio::task::spawn_blocking(move || StoredSecret::hashed(&password)).await.ok().flatten();
+        let hash = spawn_blocking(move || StoredSecret::hashed(&password)).await.ok().flatten();
         fields.insert(
             "pass".into(),
             hash.ok_or_else(|| ConfigError::Internal("cannot hash the password".into()))?.into(),

@@ -8,6 +8,7 @@ use serde::Serialize;
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 use utoipa::ToSchema;
+use weft_cluster::task::spawn_blocking;
 use weft_config::Config;
 use weft_proto::id::PathName;
 use weft_recording::Recording;
@@ -82,7 +83,7 @@ impl PathCatalog {
             let console = self.console.clone();
             let recorded = self.recorded.get(RECORDED_LIFETIME, 0, recorded).await;
             let collect = move || CatalogPaths::new(console.path_names().collect(), &recorded, &in_force.config);
-            tokio::task::spawn_blocking(collect).await.unwrap_or_default()
+            spawn_blocking(collect).await.unwrap_or_default()
         };
         self.known.get(NAMES_LIFETIME, revision, all).await
     }

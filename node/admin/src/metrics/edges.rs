@@ -8,9 +8,9 @@ use std::time::Duration;
 use futures_util::FutureExt as _;
 use prometheus::proto::{MetricFamily, MetricType};
 use serde::{Deserialize, Serialize};
-use tokio::task::spawn_blocking;
 use weft_cluster::membership::Cluster;
 use weft_cluster::ownership::NodeId;
+use weft_cluster::task::spawn_blocking;
 use weft_serve::io::telemetry::panics;
 use weft_serve::server::PeerResponder;
 

@@ -12,6 +12,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use tracing::warn;
 use weft_base::sys::{self, file_names};
+use weft_cluster::task::spawn_blocking;
 use weft_proto::hls::{FileLookup, MediaFile, MediaPlaylist, Variant, media_playlist, multivariant_playlist};
 
 use super::muxer::State;
@@ -65,7 +66,7 @@ pub(super) async fn mirror(muxers: Arc<Muxers>, muxer: Arc<Muxer>, root: PathBuf
         if !muxers.is_primary(&muxer) && muxers.find(&muxer.key().other()).is_some() {
             continue;
         }
-        let job = tokio::task::spawn_blocking(move || (mirror.write(&listing), mirror));
+        let job = spawn_blocking(move || (mirror.write(&listing), mirror));
         // A panic has been logged.
         let Ok((result, returned)) = job.await else { return };
         mirror = returned;
@@ -76,7 +77,7 @@ pub(super) async fn mirror(muxers: Arc<Muxers>, muxer: Arc<Muxer>, root: PathBuf
     }
     // A successor takes the folder over.
     if muxers.find(&muxer.key()).or_else(|| muxers.find(&muxer.key().other())).is_none() {
-        drop(tokio::task::spawn_blocking(move || mirror.clear()));
+        drop(spawn_blocking(move || mirror.clear()));
     }
 }
 

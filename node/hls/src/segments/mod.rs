@@ -34,6 +34,7 @@ use parking_lot::Mutex;
 use weft_cluster::SubscribeError;
 use weft_cluster::path::{Identity, ReaderRole, SessionInfo};
 use weft_cluster::stream::{Join, Start, Stream, Times};
+use weft_cluster::task::spawn_local;
 use weft_config::audio::AudioTarget;
 use weft_media::convert;
 use weft_media::convert::converted_tracks;
@@ -227,9 +228,9 @@ impl Muxers {
         };
         log_start(key, config.variant, &tracks);
         if let Some(root) = config.directory.clone().filter(|_| key.member().is_none()) {
-            actix_rt::spawn(directory::mirror(self.clone(), muxer.clone(), root, config.window.listed));
+            spawn_local(directory::mirror(self.clone(), muxer.clone(), root, config.window.listed));
         }
-        actix_rt::spawn(task::run(self.clone(), config, muxer.clone(), subscription, aligned, worker.clone()));
+        spawn_local(task::run(self.clone(), config, muxer.clone(), subscription, aligned, worker.clone()));
         Ok(muxer)
     }
 

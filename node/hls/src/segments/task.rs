@@ -11,6 +11,7 @@ use tracing::{info, warn};
 use weft_cluster::Subscription;
 use weft_cluster::path::EndReason;
 use weft_cluster::stream::Entry;
+use weft_cluster::task::spawn_local;
 use weft_proto::hls::{Segmenter, SegmenterEvent, SegmenterInput};
 use weft_proto::media::Marks;
 use weft_proto::media::marks::Zero;
@@ -113,7 +114,7 @@ fn once<F: Future<Output = ()> + 'static>(
 ) {
     if !running.replace(true) {
         let (work, running) = (work(muxer.clone()), running.clone());
-        actix_rt::spawn(async move {
+        spawn_local(async move {
             work.await;
             running.set(false);
         });

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep, sleep_until};
 use tracing::{debug, error, info};
+use weft_cluster::task::spawn_blocking;
 use weft_cluster::{Fabric, Publication};
 use weft_config::filler::FillerConfig;
 use weft_proto::id::PathName;
@@ -43,7 +44,7 @@ async fn load(path: &PathName, config: &FillerConfig, clips: &Arc<ClipCache>) ->
     let mut logged = String::new();
     loop {
         let (config, clips) = (config.clone(), clips.clone());
-        let loaded = tokio::task::spawn_blocking(move || clips.load(&config)).await;
+        let loaded = spawn_blocking(move || clips.load(&config)).await;
         match loaded.unwrap_or_else(|error| Err(error.to_string())) {
             Ok(clip) => return clip,
             Err(why) if why == logged => {}

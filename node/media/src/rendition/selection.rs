@@ -5,6 +5,7 @@ use std::sync::Arc;
 use tokio::task::AbortHandle;
 use weft_cluster::Clock;
 use weft_cluster::stream::{Derivation, Entry, Stream, Transform};
+use weft_cluster::task::spawn;
 use weft_proto::media::{Kind, TrackId, Tracks, Unit, VideoSet};
 
 /// A running selection. Dropping it stops its task.
@@ -29,7 +30,7 @@ impl Selection {
             (Derivation::new(source), TrackSelector { track, lists: None, started: None });
         while derivation.step(clock.now(), &mut selector) {}
         let output = derivation.output().clone();
-        let task = tokio::spawn(async move {
+        let task = spawn(async move {
             loop {
                 if derivation.step(clock.now(), &mut selector) {
                     tokio::task::yield_now().await;

@@ -28,6 +28,7 @@ use tokio::sync::{OwnedMutexGuard, Semaphore};
 use weft_cluster::Fabric;
 use weft_cluster::membership::Cluster;
 use weft_cluster::stream::Stream;
+use weft_cluster::task::{spawn_blocking, spawn_local};
 use weft_proto::id::PathName;
 use weft_proto::time::WallClock;
 
@@ -101,7 +102,7 @@ impl Snapshots {
     pub fn start(self: Arc<Self>, cluster: &Cluster, transcoders: Arc<Transcoders>) {
         self.cluster.get_or_init(|| cluster.clone());
         self.transcoders.get_or_init(|| transcoders);
-        actix_rt::spawn(async move {
+        spawn_local(async move {
             loop {
                 tokio::time::sleep(SWEEP_INTERVAL).await;
                 self.cache.lock().expire(Instant::now());
@@ -212,7 +213,7 @@ impl Snapshots {
         };
         let SnapshotFormat::Jpeg { width, height } = format else {
             // Nothing is decoded, so it waits for no decoder.
-            return tokio::task::spawn_blocking(move || render(&keyframe)).await.unwrap_or(Err(SnapshotError::Busy));
+            return spawn_blocking(move || render(&keyframe)).await.unwrap_or(Err(SnapshotError::Busy));
         };
         let turn = self.turn(path).await;
         if let Some(result) = self.cached(path, &keyframe, format) {

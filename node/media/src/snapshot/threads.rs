@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 use tracing::warn;
+use weft_cluster::task::spawn;
 use weft_proto::id::PathName;
 
 use super::SnapshotError;
@@ -52,7 +53,7 @@ impl ThreadSlot {
             drop(ended_tx);
         };
         std::thread::Builder::new().name("snapshot".into()).spawn(thread).map_err(|_| SnapshotError::Busy)?;
-        tokio::spawn(self.hold(path, ended_rx));
+        spawn(self.hold(path, ended_rx));
         result_rx.await.map_err(|_| SnapshotError::panicked())
     }
 

@@ -26,6 +26,7 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 use tracing::{info, warn};
 use weft_cluster::Fabric;
+use weft_cluster::task::spawn_local;
 use weft_config::Config;
 use weft_config::transcode::TranscoderConfig;
 use weft_proto::id::PathName;
@@ -67,7 +68,7 @@ impl Transcoders {
 
     /// Follows the assignments. Starting a process blocks, so this needs a thread without other work.
     pub async fn run(self: Arc<Self>) {
-        actix_rt::spawn(self.clone().keep_encoder_chosen());
+        spawn_local(self.clone().keep_encoder_chosen());
         let (mut assignments, mut originals) = (self.fabric.assignments(), BTreeMap::new());
         loop {
             let is_output = |assignment: &&weft_cluster::Assignment| assignment.path.is_transcoded();
@@ -155,7 +156,7 @@ impl Transcoders {
         for (path, plan) in plans {
             let sender = originals.entry(path.clone()).or_insert_with(|| {
                 let (sender, plans) = watch::channel(plan.clone());
-                actix_rt::spawn(original::supervise(self.clone(), path, plans));
+                spawn_local(original::supervise(self.clone(), path, plans));
                 sender
             });
             sender.send_if_modified(|known| std::mem::replace(known, plan.clone()) != plan);

@@ -15,6 +15,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 use tracing::{info, warn};
 use weft_cluster::path::{Identity, ReaderRole, SessionInfo};
 use weft_cluster::stream::{Join, Start, Stream, Times, WorkerWaker};
+use weft_cluster::task::spawn_local;
 use weft_cluster::trace::Trace;
 use weft_cluster::{Fabric, Publication, Subscription};
 use weft_config::transcode::{TRANSCODER, TranscodeProfile, TranscoderConfig};
@@ -212,7 +213,7 @@ impl OriginalTask {
         Trace::Path(&self.path).span("transcode").set("weft.outputs", names).set("weft.encoder", encoder.name());
         self.next_serial += 1;
         let (serial, counters) = (self.next_serial, Rc::<RunCounters>::default());
-        let task = actix_rt::spawn(run::run(serial, plan, reader, counters.clone(), self.frames.clone()));
+        let task = spawn_local(run::run(serial, plan, reader, counters.clone(), self.frames.clone()));
         self.runs.push(ActiveRun {
             serial,
             encoder,

@@ -11,6 +11,7 @@ use tokio::task::JoinHandle;
 use tokio::time::timeout;
 use weft_base::sys::process::ProcessGroup;
 use weft_base::text::sanitize;
+use weft_cluster::task::spawn;
 
 /// The beginnings of the variables that ffmpeg needs to find its libraries and a GPU. Others may hold secrets.
 const VARIABLES: [&str; 8] = ["PATH", "LD_LIBRARY_PATH", "SYSTEMROOT", "LIBVA_", "CUDA_", "NVIDIA_", "ONEVPL_", "MFX_"];
@@ -47,7 +48,7 @@ impl Ffmpeg {
         // This fails only if it has exited already, which its pipes show.
         let _ = group.lower_priority();
         let (input, output, errors) = group.take_pipes().ok_or("ffmpeg has no pipes")?;
-        Ok((Self { group, errors: tokio::spawn(error_summary(errors)) }, input, output))
+        Ok((Self { group, errors: spawn(error_summary(errors)) }, input, output))
     }
 
     /// Explains why the process has closed a pipe.

@@ -5,6 +5,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use tracing::warn;
+use weft_cluster::task::spawn_blocking;
 use weft_proto::id::PathName;
 use weft_proto::wire::recording::{EventCommand, EventStart, EventStatus};
 
@@ -88,7 +89,7 @@ impl Archive {
             None => record.delete_after,
         });
         let (log, now) = (self.events.clone(), self.fabric.clock().wall().unix_micros());
-        let note = tokio::task::spawn_blocking(move || {
+        let note = spawn_blocking(move || {
             if let Err(error) = log.note(&path, &dates, now, retention) {
                 warn!(%path, "an event is recorded, but will not be marked on the timeline: {error}");
             }

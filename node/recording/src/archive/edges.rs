@@ -8,6 +8,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 use weft_cluster::ownership::{NodeId, State};
+use weft_cluster::task::spawn_local;
 use weft_config::PathSource;
 use weft_proto::id::PathName;
 
@@ -41,7 +42,7 @@ impl Archive {
             sleep(OBSERVE_EVERY).await;
             for edge in self.note_owned_paths() {
                 let archive = self.clone();
-                actix_rt::spawn(async move {
+                spawn_local(async move {
                     if let Ok(paths) = RemoteNode::new(&archive.fabric, edge).paths().await
                         && let Some(known) = archive.edge_paths.0.lock().get_mut(&edge)
                     {

@@ -15,6 +15,7 @@ use futures_util::future::{BoxFuture, Shared, try_join};
 use parking_lot::Mutex;
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::Instant;
+use weft_cluster::task::spawn;
 use weft_proto::wire::recording::{BLOCK_BYTES, SegmentFile, StoredFragment};
 
 use crate::holder::Holder;
@@ -103,7 +104,9 @@ impl ReadAhead {
             window.outlines.retain(|(index, _)| (segment..end).contains(index));
             for next in segment + 1..end {
                 if !window.outlines.iter().any(|(index, _)| *index == next) {
-                    window.outlines.push_back((next, spawn(outline(self.holder.clone(), self.files[next].clone()))));
+                    window
+                        .outlines
+                        .push_back((next, start_fetch(outline(self.holder.clone(), self.files[next].clone()))));
                 }
             }
         }
@@ -177,7 +180,7 @@ impl ReadAhead {
         let holder = self.holder.clone();
         let file = self.files[id.0].clone();
         let transit = self.transit.clone();
-        let block = spawn(async move {
+        let block = start_fetch(async move {
             let place = transit.places.acquire().await.ok()?;
             let begun = Instant::now();
             let (bytes, file_length) = holder.block(file, id.1 * BLOCK_BYTES).await.ok()?;
@@ -230,8 +233,8 @@ async fn outline(holder: SharedHolder, file: SegmentFile) -> Option<SegmentOutli
     Some(SegmentOutline { header, fragments })
 }
 
-fn spawn<T: Send + Sync + 'static>(fetch: impl Future<Output = Option<T>> + Send + 'static) -> Fetch<T> {
-    tokio::spawn(fetch).map(|fetched| fetched.ok().flatten().map(Arc::new)).boxed().shared()
+fn start_fetch<T: Send + Sync + 'static>(fetch: impl Future<Output = Option<T>> + Send + 'static) -> Fetch<T> {
+    spawn(fetch).map(|fetched| fetched.ok().flatten().map(Arc::new)).boxed().shared()
 }
 
 #[cfg(test)]

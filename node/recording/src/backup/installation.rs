@@ -8,11 +8,11 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use futures_util::future::join_all;
-use tokio::task::spawn_blocking;
 use uuid::Uuid;
 use weft_cluster::Fabric;
 use weft_cluster::membership::Cluster;
 use weft_cluster::ownership::NodeId;
+use weft_cluster::task::spawn_blocking;
 use weft_config::upload::UploadTarget;
 
 use crate::bucket::{CoreAccess, Installation, StorageMarker};

@@ -7,10 +7,10 @@ use std::io::{self, Write as _};
 use std::path::Path;
 use std::sync::Arc;
 
-use tokio::task::spawn_blocking;
 use tracing::{debug, info};
 use uuid::Uuid;
 use weft_base::sys;
+use weft_cluster::task::spawn_blocking;
 use weft_proto::id::PathName;
 use weft_proto::recording::{Coverage, RecordingFormat, SegmentSummary};
 use weft_proto::wire::recording::{RepairTarget, SegmentHealth, VerifyProgress};

@@ -6,8 +6,8 @@ use std::io;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use tokio::task::spawn_blocking;
 use tracing::{debug, warn};
+use weft_cluster::task::spawn_blocking;
 use weft_proto::id::PathName;
 use weft_proto::recording::{Coverage, is_copy};
 

@@ -11,10 +11,10 @@ use futures_util::StreamExt as _;
 use futures_util::future::join_all;
 use futures_util::stream::FuturesUnordered;
 use tokio::sync::{mpsc, watch};
-use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tracing::warn;
 use weft_base::text::count;
+use weft_cluster::task::{spawn_blocking, spawn_local};
 use weft_config::upload::UploadTarget;
 
 use super::backlog::BacklogWatch;
@@ -79,9 +79,9 @@ impl Uploader {
     pub(crate) async fn run(mut self, reconfigured: watch::Receiver<()>) {
         let archive = self.worker.archive.clone();
         let (found, mut surveys) = mpsc::channel(1);
-        actix_rt::spawn(keep_surveying(self.worker.retention.clone(), reconfigured, found));
+        spawn_local(keep_surveying(self.worker.retention.clone(), reconfigured, found));
         if !archive.cluster.is_edge() {
-            actix_rt::spawn(keep_probing(self.worker.retention.clone()));
+            spawn_local(keep_probing(self.worker.retention.clone()));
         }
         let mut running = FuturesUnordered::new();
         loop {
@@ -207,7 +207,7 @@ async fn keep_surveying(
         }
         // This finds the problems and the clock of a storage that is not used otherwise.
         for bucket in retention.buckets.searched() {
-            actix_rt::spawn(async move { bucket.claim().await });
+            spawn_local(async move { bucket.claim().await });
         }
         sleep(SURVEY_MIN).await;
         let _ = timeout(SURVEY_MAX, reconfigured.changed()).await;

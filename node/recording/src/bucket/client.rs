@@ -14,6 +14,7 @@ use parking_lot::Mutex;
 use tokio::runtime::{Builder, Handle};
 use tokio::time::{sleep, timeout};
 use tracing::{error, info};
+use weft_cluster::task::spawn_blocking;
 use weft_config::upload::UploadTarget;
 use weft_proto::wire::storage::RawListing;
 
@@ -193,7 +194,7 @@ impl Bucket {
             self.shared.registry.load().get(&target.identity()).and_then(|known| known.core_marker.clone());
         let direct =
             move || if is_edge { connect_edge(&target, facts, core_marker) } else { connect(&target, facts, true) };
-        let direct = tokio::task::spawn_blocking(direct).await?;
+        let direct = spawn_blocking(direct).await?;
         // An edge that has been given credentials, or has the folder, saves the detour.
         let client: Arc<dyn Store> = match (direct, cores) {
             (Err(_), Some(cores)) => Arc::new(RelayedStore::new(cores, self.target.identity())),

@@ -7,11 +7,11 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use serde::{Deserialize, Serialize};
-use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep};
 use weft_cluster::membership::Cluster;
 use weft_cluster::ownership::NodeId;
 use weft_cluster::relay::CallingEdge;
+use weft_cluster::task::spawn_blocking;
 
 use super::{Bucket, Buckets, Claim, StorageRegistry};
 use crate::peers::{self, PendingResponse};

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
 use tokio::time::timeout;
+use weft_cluster::task::{spawn, spawn_blocking};
 use weft_config::Config;
 use weft_proto::id::PathName;
 use weft_proto::recording::{RecordingFormat, SegmentSummary, is_copy};
@@ -55,7 +56,7 @@ impl StorageHolder {
                     .get(&bucket.target.identity())
                     .is_some_and(|known| known.former_entries.contains_key(entry));
                 let freshness = if has_used_it { Freshness::RECENT } else { LAYOUT_FRESHNESS };
-                let search = tokio::spawn(async move { has_stray(&bucket, &path, freshness).await });
+                let search = spawn(async move { has_stray(&bucket, &path, freshness).await });
                 Ok(matches!(timeout(STRAY_TIMEOUT, search).await, Ok(Ok(Ok(true)))))
             }
             None => has_stray(&bucket, &path, Freshness::RECENT).await,
@@ -177,7 +178,7 @@ impl Holder for StorageHolder {
         let bucket = self.bucket.clone();
         let check =
             move || verify::check_with(&|| bucket.open(entry.key()), format, offset, Instant::now() + PAGE_TIME);
-        Ok(tokio::task::spawn_blocking(check).await.map_err(io::Error::other)?)
+        Ok(spawn_blocking(check).await.map_err(io::Error::other)?)
     }
 
     async fn header(&self, file: SegmentFile) -> HolderResult<Vec<u8>> {

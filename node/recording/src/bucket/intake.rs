@@ -11,6 +11,7 @@ use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, timeout};
 use weft_base::sys::machine;
 use weft_cluster::ownership::NodeId;
+use weft_cluster::task::spawn;
 use weft_proto::wire::storage::{StorageResponse, UploadChunk};
 
 use super::Bucket;
@@ -74,7 +75,7 @@ impl UploadIntake {
         }
         let ((chunks, received), (done, outcome)) = (mpsc::channel(1), watch::channel(None));
         let (bucket, head) = (bucket.clone(), UploadChunk { bytes: Vec::new(), key: id.1.clone(), ..*chunk });
-        tokio::spawn(async move {
+        spawn(async move {
             let store = async {
                 bucket.check_addition(&head).await?;
                 bucket.put(&head.key, head.length, ObjectContent::Chunks(received, Bytes::new())).await

@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use object_store::aws::AmazonS3;
 use object_store::list::{PaginatedListOptions, PaginatedListStore as _};
-use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 use weft_base::clock::unix_micros;
+use weft_cluster::task::spawn_blocking;
 use weft_proto::wire::storage::{ListedObject, RawListing};
 
 use crate::limits::RECORDING_LISTING_ENTRIES_MAX;

@@ -11,6 +11,7 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tracing::{debug, info};
 use weft_base::text::sanitize;
+use weft_cluster::task::spawn_blocking;
 use weft_config::upload::UploadTarget;
 
 use super::{Bucket, BucketContext, Claim, CoreAccess};
@@ -112,8 +113,7 @@ impl Bucket {
         let files = self.shared.files.clone();
         let identity = self.target.identity();
         if self.claim().await? != Claim::Unmarked && !files.memory.read(|known| known.uploaded_to.contains(&identity)) {
-            tokio::task::spawn_blocking(move || files.memory.change(|known| known.uploaded_to.insert(identity)))
-                .await?;
+            spawn_blocking(move || files.memory.change(|known| known.uploaded_to.insert(identity))).await?;
         }
         Ok(())
     }

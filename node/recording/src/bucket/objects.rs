@@ -6,9 +6,9 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
-use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 use weft_base::clock::unix_micros;
+use weft_cluster::task::spawn_blocking;
 use weft_proto::recording::{RecordingFormat, StoredSegment, is_copy};
 
 use super::cache::{CatalogEntry, Freshness, misdated_key};

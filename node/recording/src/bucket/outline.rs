@@ -9,7 +9,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures_util::future::join;
 use parking_lot::Mutex;
-use tokio::task::spawn_blocking;
+use weft_cluster::task::spawn_blocking;
 use weft_proto::wire::outline::StoredOutline;
 
 use super::Bucket;

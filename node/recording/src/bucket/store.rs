@@ -12,8 +12,8 @@ use futures_util::stream::FuturesUnordered;
 use object_store::path::Path;
 use object_store::{GetOptions, MultipartUpload, ObjectStore, ObjectStoreExt as _};
 use tokio::sync::mpsc;
-use tokio::task::spawn_blocking;
 use tokio::time::timeout;
+use weft_cluster::task::spawn_blocking;
 use weft_proto::wire::storage::{Claim, RawListing};
 
 use super::client::SHORT_TIMEOUT;

@@ -24,6 +24,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use utoipa::ToSchema;
 use weft_cluster::ownership::NodeId;
+use weft_cluster::task::spawn;
 use weft_proto::id::PathName;
 
 use self::job::EvacuationJob;
@@ -94,7 +95,7 @@ impl Evacuations {
         }
         let job = Arc::new(EvacuationJob::new(id, source, only));
         jobs.insert(id, job.clone());
-        tokio::spawn(job.run(self.clone()));
+        spawn(job.run(self.clone()));
         Ok(EvacuationProgress::default())
     }
 

@@ -4,6 +4,7 @@ use std::io::{self, ErrorKind};
 use std::ops::Range;
 use std::time::{Duration, Instant};
 
+use weft_cluster::task::spawn_blocking;
 use weft_proto::limits::MP4_HEADERS_BYTES_MAX;
 use weft_proto::mp4::{BoxHeader, Movie};
 use weft_proto::recording::RecordingFormat;
@@ -38,7 +39,7 @@ pub(crate) fn check_whole(file: &str, format: RecordingFormat) -> VerifyProgress
 /// Checks a whole segment on the blocking pool.
 pub(crate) async fn is_damaged(file: &str) -> io::Result<bool> {
     let file = file.to_owned();
-    let health = tokio::task::spawn_blocking(move || check_whole(&file, RecordingFormat::of_name(&file))).await?;
+    let health = spawn_blocking(move || check_whole(&file, RecordingFormat::of_name(&file))).await?;
     Ok(matches!(health, VerifyProgress::Done(SegmentHealth::Damaged(_))))
 }
 

@@ -7,6 +7,7 @@ use std::time::Instant;
 
 use async_trait::async_trait;
 use tokio::sync::Semaphore;
+use weft_cluster::task::spawn_blocking;
 use weft_proto::id::PathName;
 use weft_proto::recording::SegmentSummary;
 use weft_proto::wire::recording::{
@@ -40,7 +41,7 @@ impl LocalHolder {
     ) -> HolderResult<T> {
         let slot = self.readers.clone().acquire_owned().await;
         let files = self.files.clone();
-        let job = tokio::task::spawn_blocking(move || {
+        let job = spawn_blocking(move || {
             let _slot = slot;
             job(&files, &files.places(&files.config.load_full()))
         });

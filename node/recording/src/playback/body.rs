@@ -13,6 +13,7 @@ use bytes::Bytes;
 use futures_util::{Stream, StreamExt as _, TryStreamExt as _, stream};
 use tokio::sync::{OwnedSemaphorePermit, mpsc};
 use tracing::warn;
+use weft_cluster::task::spawn_local;
 use weft_proto::mp4::Sample;
 use weft_proto::recording::{ClipSample, FileRange, file_ranges};
 use weft_serve::session::permit::Permit;
@@ -79,7 +80,7 @@ impl DownloadSlot {
         content: impl Stream<Item = Result<Bytes, ArchiveError>> + 'static,
     ) -> Body {
         let (body, mut received) = mpsc::channel(1);
-        actix_rt::spawn(async move {
+        spawn_local(async move {
             let path = permit.path.clone();
             // Sending fails only if the client has gone, and that ends the task.
             let sender = &body;

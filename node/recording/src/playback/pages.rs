@@ -19,6 +19,7 @@ use hyper::header::{CACHE_CONTROL, HeaderValue};
 use hyper::{Method, StatusCode};
 use serde_json::json;
 use tokio::sync::{oneshot, watch};
+use weft_cluster::task::{spawn_blocking, spawn_local};
 use weft_proto::query::parameter;
 use weft_serve::auth::AuthError;
 use weft_serve::auth::web::LoginPrompt;
@@ -60,7 +61,7 @@ impl PagePlayback for PageServer {
         };
         let (mut sender, response) = oneshot::channel();
         thread.spawn_fn(move || {
-            actix_rt::spawn(async move {
+            spawn_local(async move {
                 let outcome = tokio::select! {
                     biased;
                     () = sender.closed() => return,
@@ -109,7 +110,7 @@ async fn list(handler: &PlaybackHandler, request: &PlaybackRequest) -> Result<Re
 async fn events(handler: &PlaybackHandler, request: &PlaybackRequest) -> Result<Response, PlaybackError> {
     let (path, interval) = (handler.permit(request).await?.path, query::list_interval(request.query())?);
     let log = handler.state.archive.events.clone();
-    let events = tokio::task::spawn_blocking(move || log.within(&path, &interval)).await.unwrap_or_default();
+    let events = spawn_blocking(move || log.within(&path, &interval)).await.unwrap_or_default();
     let events: Vec<_> = events.iter().map(|dates| [dates.start / 1000, dates.end / 1000]).collect();
     Ok(([(CACHE_CONTROL, "no-store")], Json(events)).into_response())
 }

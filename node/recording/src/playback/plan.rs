@@ -13,6 +13,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
+use weft_cluster::task::spawn_local;
 use weft_proto::mp4;
 use weft_proto::recording::{Clip, Span};
 
@@ -98,7 +99,7 @@ impl PlanCache {
         }
         let key = plan.key.clone();
         let cache = self.clone();
-        actix_rt::spawn(async move {
+        spawn_local(async move {
             tokio::time::sleep(KEEP).await;
             cache.kept.lock().retain(|kept| kept.key != key);
         });

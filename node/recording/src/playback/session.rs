@@ -14,6 +14,7 @@ use parking_lot::Mutex;
 use tokio::time::{sleep, timeout};
 use url::form_urlencoded;
 use uuid::Uuid;
+use weft_cluster::task::spawn_local;
 use weft_proto::id::PathName;
 use weft_proto::query::{parameter, query_value};
 use weft_proto::recording::Chunk;
@@ -120,7 +121,7 @@ fn rechecked(shared: &RecheckedPermits, id: Uuid, fresh: Permit) -> Result<Permi
     permits.insert(id, fresh.clone());
     let revoked = fresh.clone().revoked();
     let shared = shared.clone();
-    actix_rt::spawn(async move {
+    spawn_local(async move {
         if timeout(RECHECK_FOR, revoked).await.is_ok() {
             sleep(TOKEN_LIFETIME).await;
         }

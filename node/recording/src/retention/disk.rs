@@ -10,10 +10,10 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use futures_util::{StreamExt as _, stream};
-use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 use tracing::{debug, info};
 use weft_base::sys;
+use weft_cluster::task::{spawn, spawn_blocking};
 use weft_config::Config;
 
 use super::clock::ClockView;
@@ -87,7 +87,7 @@ impl Retention {
         loop {
             for request in requests.take().await {
                 let retention = self.clone();
-                tokio::spawn(async move { request.conclude(retention.evict(&request).await.unwrap_or(false)) });
+                spawn(async move { request.conclude(retention.evict(&request).await.unwrap_or(false)) });
             }
         }
     }

@@ -6,11 +6,11 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use tokio::task::{JoinHandle, spawn_blocking};
 use tokio::time::{Instant, sleep};
 use tracing::debug;
 use weft_cluster::membership::Cluster;
 use weft_cluster::ownership::MemberState;
+use weft_cluster::task::{BlockingTask, spawn_blocking};
 use weft_config::Config;
 use weft_config::record::RecordConfig;
 
@@ -64,7 +64,7 @@ impl Retention {
     /// Runs until the node stops.
     pub(crate) async fn keep_disks(self: Arc<Self>, cluster: Cluster) {
         let mut schedule = Schedule::new();
-        let mut stray_search: Option<(Instant, JoinHandle<()>)> = None;
+        let mut stray_search: Option<(Instant, BlockingTask<()>)> = None;
         loop {
             let config = self.files.config.load_full();
             let is_changed = schedule.follow(&config, |record| record.delete_after, DISK_ROUND_MAX, DISK_ROUND_MAX);
@@ -76,7 +76,7 @@ impl Retention {
                 let begun = Instant::now();
                 // A panic has been logged.
                 let is_settled = self.clean_disks(self.timekeeper.read(), deletes, release).await.unwrap_or(true);
-                let is_wanted = |(at, search): &(Instant, JoinHandle<()>)| {
+                let is_wanted = |(at, search): &(Instant, BlockingTask<()>)| {
                     search.is_finished() && (!deletes || at.elapsed() > STRAY_SEARCH_EVERY)
                 };
                 if stray_search.as_ref().is_none_or(is_wanted) {

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use serde::{Deserialize, Serialize};
-use tokio::task::spawn_blocking;
 use tracing::info;
+use weft_cluster::task::spawn_blocking;
 
 use super::Recording;
 use crate::archive::ArchiveScope;

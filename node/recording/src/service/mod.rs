@@ -12,6 +12,7 @@ use actix_rt::Arbiter;
 use prometheus::proto::MetricFamily;
 use tokio::sync::watch;
 use weft_cluster::membership::Cluster;
+use weft_cluster::task::{spawn_blocking, spawn_local};
 use weft_config::{ChangeEffect, Paths};
 use weft_proto::id::PathName;
 use weft_serve::server::PeerResponder;
@@ -83,20 +84,20 @@ impl Recording {
         fabric.set_answers(Arc::new(Responder(recording.clone())));
         let cluster = cluster.clone();
         thread.spawn_fn(move || {
-            actix_rt::spawn(archive.buckets.clone().keep_registry(cluster.clone()));
-            actix_rt::spawn(archive.clone().observe_edges());
+            spawn_local(archive.buckets.clone().keep_registry(cluster.clone()));
+            spawn_local(archive.clone().observe_edges());
             // A pool node only plays back. Any footage that it finds is another node's, and must not be deleted or uploaded.
             if cluster.is_pool() {
                 return;
             }
-            actix_rt::spawn(retention.clone().keep_time(cluster.clone()));
-            actix_rt::spawn(retention.clone().keep_disks(cluster.clone()));
-            actix_rt::spawn(retention.clone().keep_storages(cluster));
-            actix_rt::spawn(retention.clone().free_space(context.space_requests.clone()));
-            actix_rt::spawn(CopyPlacer::new(archive.clone()).run());
-            actix_rt::spawn(Uploader::new(archive, retention).run(changes));
-            actix_rt::spawn(repeat(files.clone(), AUDIT_EVERY, |files| files.index.audit()));
-            actix_rt::spawn(repeat(files, CHECK_DISKS_EVERY, LocalFiles::check_disks));
+            spawn_local(retention.clone().keep_time(cluster.clone()));
+            spawn_local(retention.clone().keep_disks(cluster.clone()));
+            spawn_local(retention.clone().keep_storages(cluster));
+            spawn_local(retention.clone().free_space(context.space_requests.clone()));
+            spawn_local(CopyPlacer::new(archive.clone()).run());
+            spawn_local(Uploader::new(archive, retention).run(changes));
+            spawn_local(repeat(files.clone(), AUDIT_EVERY, |files| files.index.audit()));
+            spawn_local(repeat(files, CHECK_DISKS_EVERY, LocalFiles::check_disks));
         });
         recording
     }
@@ -209,6 +210,6 @@ async fn repeat(files: Arc<LocalFiles>, pause: Duration, job: fn(&LocalFiles)) {
         tokio::time::sleep(pause).await;
         let files = files.clone();
         // A panic has been logged.
-        let _ = tokio::task::spawn_blocking(move || job(&files)).await;
+        let _ = spawn_blocking(move || job(&files)).await;
     }
 }

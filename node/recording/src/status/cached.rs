@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
+use weft_cluster::task::spawn;
 
 /// A request waits this long for a new value, and then takes the previous one. Other nodes wait 5 s for an answer.
 const WAIT: Duration = Duration::from_secs(3);
@@ -29,9 +30,9 @@ impl<T: Send + Sync + 'static> Cached<T> {
         });
         if begins {
             let sender = self.0.clone();
-            tokio::spawn(async move {
+            spawn(async move {
                 // A panic has been logged.
-                let (value, lifetime) = tokio::spawn(compute).await.unwrap_or((None, WAIT));
+                let (value, lifetime) = spawn(compute).await.unwrap_or((None, WAIT));
                 sender.send_modify(|state| {
                     let value = value.map(Arc::new).or(state.value.take());
                     *state = CachedState { value, valid_until: Instant::now() + lifetime, is_running: false };

@@ -9,9 +9,9 @@ use std::time::{Duration, Instant};
 use futures_util::future::{join, join_all};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
-use tokio::task::spawn_blocking;
 use weft_base::clock::{from_unix_micros, rfc3339};
 use weft_cluster::ownership::PathScope;
+use weft_cluster::task::spawn_blocking;
 use weft_config::Config;
 use weft_proto::id::PathName;
 

@@ -14,6 +14,7 @@ use tokio::time::{Instant, sleep, timeout};
 use tracing::{debug, error, info, warn};
 use uuid::Uuid;
 use weft_cluster::stream::{Entry, Start, WorkerWaker};
+use weft_cluster::task::spawn_blocking;
 use weft_cluster::{Fabric, Subscription};
 use weft_config::audio::AudioChoice;
 use weft_config::record::RecordConfig;
@@ -353,7 +354,7 @@ impl Recorder {
         let Some(mut writer) = self.writer.take_if(|_| !events.is_empty()) else { return };
         writer.set_fallback(self.is_fallback, self.config.pre_roll + self.config.options.part_duration);
         let (config, path, protected) = (self.config.clone(), self.path.clone(), self.protected.due(&events));
-        let mut job = tokio::task::spawn_blocking(move || {
+        let mut job = spawn_blocking(move || {
             let Ok(template) = &config.template else { return (writer, Ok(())) };
             let written = writer.write(template, events);
             let protect = |start| writer.context.files.protect_new(template, writer.names(template, start)).err();

@@ -11,6 +11,7 @@ use std::sync::Arc;
 use tracing::{debug, info, warn};
 use uuid::Uuid;
 use weft_base::sys;
+use weft_cluster::task::spawn_blocking;
 use weft_proto::id::PathName;
 use weft_proto::mp4::{FragmentIndex, Movie};
 
@@ -49,7 +50,7 @@ pub(super) fn start(context: Arc<WriteContext>) {
     let entries = fs::read_dir(context.files.config.load().data_dir.join(MARKERS)).into_iter().flatten().flatten();
     let markers: Vec<PathBuf> = entries.map(|entry| entry.path()).collect();
     if !markers.is_empty() {
-        tokio::task::spawn_blocking(move || markers.into_iter().for_each(|name| recover(&OpenMarker(name), &context)));
+        spawn_blocking(move || markers.into_iter().for_each(|name| recover(&OpenMarker(name), &context)));
     }
 }
 

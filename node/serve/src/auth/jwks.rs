@@ -11,6 +11,7 @@ use serde_json::Value as Json;
 use tokio::sync::{Mutex, OwnedMutexGuard};
 use tokio::time::Instant;
 use tracing::warn;
+use weft_cluster::task::spawn;
 use weft_config::auth::IssuerConfig;
 
 use super::client::AuthServerClient;
@@ -64,14 +65,14 @@ impl JwksCache {
         let _waiting = wait().ok_or(AuthError::Busy)?;
         let last_fetch = self.last_fetch.clone().lock_owned().await;
         // Spawned, because other clients wait for this fetch even if this one disconnects.
-        let _ = tokio::spawn(self.clone().update(last_fetch)).await;
+        let _ = spawn(self.clone().update(last_fetch)).await;
         self.keys.load_full().ok_or(AuthError::Unavailable)
     }
 
     /// Starts a fetch, unless one is running or has just ended.
     pub(super) fn fetch_in_background(self: &Arc<Self>) {
         if let Ok(last_fetch) = self.last_fetch.clone().try_lock_owned() {
-            tokio::spawn(self.clone().update(last_fetch));
+            spawn(self.clone().update(last_fetch));
         }
     }
 

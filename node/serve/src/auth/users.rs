@@ -5,6 +5,7 @@ use std::sync::Arc;
 use argon2::{Argon2, PasswordVerifier as _};
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
+use weft_cluster::task::spawn_blocking;
 use weft_config::auth::{Access, StoredSecret, UserConfig};
 
 use super::throttle::LoginAttempt;
@@ -127,7 +128,7 @@ impl UserLookup<'_> {
         self.attempt.check()?;
         // The task holds the permit, because it keeps running if the client leaves.
         let verify = move || (Argon2::default().verify_password(&guess, &*hash).is_ok(), core);
-        let (matches, _core) = tokio::task::spawn_blocking(verify).await.map_err(|_| AuthError::Busy)?;
+        let (matches, _core) = spawn_blocking(verify).await.map_err(|_| AuthError::Busy)?;
         self.manager.argon2.results.lock().insert(key, matches);
         Ok(matches)
     }

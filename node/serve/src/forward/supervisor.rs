@@ -13,6 +13,7 @@ use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 use tokio_util::sync::{CancellationToken, DropGuard};
 use weft_cluster::path::PublisherObserver;
+use weft_cluster::task::spawn_local;
 use weft_config::forward::Destination;
 use weft_proto::id::PathName;
 
@@ -103,7 +104,7 @@ impl Forwarder {
             workers: pool.handles(),
             running: this.running.clone(),
         };
-        actix_rt::spawn(this.stop.clone().run_until_cancelled_owned(supervisor.run(isolation)));
+        spawn_local(this.stop.clone().run_until_cancelled_owned(supervisor.run(isolation)));
         this
     }
 
@@ -233,7 +234,7 @@ impl ForwardSupervisor {
         self.workers.rotate_left(1);
         self.workers.first()?.spawn_fn(move || {
             let Some(worker) = Worker::current() else { return };
-            actix_rt::spawn(async move {
+            spawn_local(async move {
                 task.run(worker).await;
                 drop(guard);
             });

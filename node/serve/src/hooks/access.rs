@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use tokio::sync::Semaphore;
+use weft_cluster::task::spawn_blocking;
 
 use super::Hooks;
 use crate::auth::{Access, Action, AuthDecision, AuthRequest, Authenticator, Grant, Lease};
@@ -35,7 +36,7 @@ impl HookAuthenticator {
             return false;
         }
         let (slot, config) = (self.lookups.clone().acquire_owned().await, self.hooks.config.load_full());
-        let lookup = tokio::task::spawn_blocking(move || {
+        let lookup = spawn_blocking(move || {
             let _slot = slot;
             let ports: Vec<u16> = config.listeners().iter().map(|listener| listener.address.port).collect();
             commands.iter().filter_map(|group| group.lock().clone()).any(|group| group.has_connection(peer, &ports))

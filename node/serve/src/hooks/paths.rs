@@ -10,6 +10,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 use weft_cluster::Fabric;
 use weft_cluster::path::{PublisherObserver, SessionInfo};
+use weft_cluster::task::spawn_local;
 use weft_config::Config;
 use weft_config::hooks::HookKind;
 use weft_proto::id::PathName;
@@ -43,7 +44,7 @@ impl Hooks {
     pub fn follow(self: &Arc<Self>, fabric: &Fabric) {
         fabric.add_publisher_observer(Arc::new(PublisherHooks(self.clone())));
         let (hooks, mut assignments) = (self.clone(), fabric.assignments());
-        actix_rt::spawn(async move {
+        spawn_local(async move {
             let mut unplaced = Vec::new();
             loop {
                 let is_reconfigured = tokio::select! {
@@ -103,7 +104,7 @@ impl Hooks {
         assigned.retain(|key, _| wanted.remove(key));
         for (path, kind) in wanted {
             let hook = if kind == HookKind::Demand {
-                actix_rt::spawn(self.clone().begin_demand(path.clone()));
+                spawn_local(self.clone().begin_demand(path.clone()));
                 None
             } else {
                 Some(self.begin(HookSubject::new(kind, Some(path.clone()), HookClient::default())))
@@ -174,7 +175,7 @@ impl PublisherObserver for PublisherHooks {
         if let Some(due) = paths.exited_demand(path).map(|hook| hook.started_at + DEMAND_RETRY_PAUSE)
             && paths.retrying.insert(path.clone())
         {
-            actix_rt::spawn(hooks.clone().retry_demand(path.clone(), due));
+            spawn_local(hooks.clone().retry_demand(path.clone(), due));
         }
     }
 }

@@ -20,6 +20,7 @@ use tokio::time::timeout;
 use tokio_rustls::TlsAcceptor;
 use tokio_util::sync::{CancellationToken, DropGuard};
 use tracing::debug;
+use weft_cluster::task::spawn_local;
 use weft_cluster::trace;
 
 use super::arrival::LocalAddress;
@@ -161,7 +162,7 @@ fn answer<S: HttpHandler>(
             connection.admitted.borrow_mut().establish();
         }
         if let Some(UpgradedConnection(ended)) = response.extensions().get::<UpgradedConnection>().cloned() {
-            actix_rt::spawn(async move {
+            spawn_local(async move {
                 ended.cancelled().await;
                 drop(connection);
             });
@@ -186,6 +187,6 @@ where
     F::Output: 'static,
 {
     fn execute(&self, future: F) {
-        actix_rt::spawn(future);
+        spawn_local(future);
     }
 }

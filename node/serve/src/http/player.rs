@@ -10,6 +10,7 @@ use axum::body::Body;
 use axum::http::{Request, Response};
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot};
+use weft_cluster::task::spawn_local;
 
 use super::{Arrival, Exposure};
 
@@ -70,7 +71,7 @@ impl PlayerLink {
         async move {
             while let Some((request, client, mut reply)) = received.recv().await {
                 let response = answer(request, client);
-                actix_rt::spawn(async move {
+                spawn_local(async move {
                     tokio::select! {
                         () = reply.closed() => {}
                         response = response => drop(reply.send(response)),

@@ -16,6 +16,7 @@ use hyper_util::rt::TokioIo;
 use tokio::task::JoinHandle;
 use url::{Origin, Position, Url};
 use uuid::Uuid;
+use weft_cluster::task::spawn_local;
 use weft_proto::challenge::HttpChallenge;
 
 use super::{Dialer, SourceEnd, login};
@@ -101,11 +102,11 @@ impl SourceHttpClient {
         let (sender, driver) = match socket {
             MaybeTlsStream::Plain(stream) => {
                 let (sender, connection) = builder.handshake(TokioIo::new(stream)).await.map_err(broken)?;
-                (sender, actix_rt::spawn(async move { drop(connection.await) }))
+                (sender, spawn_local(async move { drop(connection.await) }))
             }
             MaybeTlsStream::Tls(stream) => {
                 let (sender, connection) = builder.handshake(TokioIo::new(*stream)).await.map_err(broken)?;
-                (sender, actix_rt::spawn(async move { drop(connection.await) }))
+                (sender, spawn_local(async move { drop(connection.await) }))
             }
         };
         Ok(HttpClientConnection { origin: url.origin(), addresses, sender, driver })

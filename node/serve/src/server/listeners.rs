@@ -13,6 +13,7 @@ use tokio::net::TcpStream;
 use tokio::sync::watch;
 use tokio_rustls::TlsAcceptor;
 use tracing::{debug, error};
+use weft_cluster::task::spawn_local;
 use weft_config::Listener;
 
 use crate::http::{PlayerLink, PlayerProtocol};
@@ -82,7 +83,7 @@ impl Listeners {
 
     /// Runs a task until the next reload.
     pub fn spawn(&self, task: impl Future<Output = ()> + 'static) {
-        actix_rt::spawn(until_reload(self.generation.clone(), task));
+        spawn_local(until_reload(self.generation.clone(), task));
     }
 
     /// Answers the player's requests that other ports pass on, while the listener of `key` is open. Call it before
@@ -105,7 +106,7 @@ impl Listeners {
         F: Future<Output = io::Result<()>> + 'static,
     {
         if let Some((declared, socket)) = self.take_tcp(key) {
-            actix_rt::spawn(logging_failure(declared.name, accept(socket)));
+            spawn_local(logging_failure(declared.name, accept(socket)));
         }
     }
 
@@ -121,7 +122,7 @@ impl Listeners {
         let acceptor = Rc::new(SessionAcceptor { tls, trusted_proxies: self.trusted_proxies.clone(), open });
         let serve = move |stream, peer, admitted| acceptor.clone().serve(stream, peer, admitted);
         let accepting = accept::connections(declared.name, socket, services.admission.clone(), serve);
-        actix_rt::spawn(logging_failure(declared.name, accepting));
+        spawn_local(logging_failure(declared.name, accepting));
     }
 
     /// Opens a UDP port and runs `receive` on it until the next reload, and beyond that while sessions hold the port,
@@ -139,7 +140,7 @@ impl Listeners {
         let WorkerSocket { declared, socket, .. } = self.take(key)?;
         let port = Rc::new(open(socket.into()).inspect_err(|error| error!("{}: {error}", declared.name)).ok()?);
         let (own, generation) = (port.clone(), self.generation.clone());
-        actix_rt::spawn(async move {
+        spawn_local(async move {
             let released = async {
                 until_reload(generation, std::future::pending()).await;
                 while Rc::strong_count(&own) > 1 {

@@ -9,6 +9,7 @@ use rustls::crypto::aws_lc_rs::default_provider;
 use rustls::sign::CertifiedKey;
 use tokio_rustls::TlsAcceptor;
 use tracing::warn;
+use weft_cluster::task::spawn_local;
 use weft_config::section::CertificateFiles;
 use weft_config::{Config, Listener, pem};
 use x509_parser::prelude::{FromDer, X509Certificate};
@@ -32,7 +33,7 @@ impl Certificate {
         if let Some(CertificateFiles { files: [certificate, key], .. }) = files {
             let loaded = Arc::new(load(certificate, key).map_err(|error| ServerError::Tls { what, error })?);
             if let Some(ends) = loaded.cert.first().and_then(|first| expiry_of(first)) {
-                actix_rt::spawn(remind(what, certificate.clone(), ends, Arc::downgrade(&loaded)));
+                spawn_local(remind(what, certificate.clone(), ends, Arc::downgrade(&loaded)));
             }
             own = Some(loaded);
         }

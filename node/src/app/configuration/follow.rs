@@ -6,6 +6,7 @@ use std::sync::Arc;
 use tokio::sync::watch;
 use tracing::{error, info, warn};
 use weft_cluster::membership::Cluster;
+use weft_cluster::task::spawn_blocking;
 use weft_cluster::trace::Trace;
 use weft_config::{Document, EffectiveConfig, LoadedConfig, LocalConfig, Problem};
 
@@ -56,7 +57,7 @@ impl Node {
         let Some(newer) = newer else { return };
         let (revision, known) = (newer.number, self.effective.clone());
         let span = Trace::Configuration(revision).span("apply configuration");
-        let made = tokio::task::spawn_blocking(move || newer.following(&known));
+        let made = spawn_blocking(move || newer.following(&known));
         match made.await {
             Ok(Some(effective)) => self.apply_committed(effective),
             Ok(None) => error!(revision, "cannot read the configuration revision: keeping the previous one"),

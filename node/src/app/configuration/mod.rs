@@ -28,6 +28,7 @@ use tracing::{info, warn};
 use weft_admin::api::{
     ConfigError, ConfigFuture, ConfigSource, DryRunResponse, Revision, SourceTrial, WriteRequest, WriteResponse,
 };
+use weft_cluster::task::{spawn_blocking, spawn_local};
 use weft_config::policy::unplaceable;
 use weft_config::{
     AcceptedEdit, ChangeEffect, Config, Difference, Document, Draft, Edit, EffectKind, EffectiveConfig, KeyValues,
@@ -118,9 +119,9 @@ impl ConfigManager {
             guesses: Default::default(),
             recording,
         });
-        actix_rt::spawn(writer::run(manager.clone(), change_rx));
-        actix_rt::spawn(writer::run(manager.clone(), import_rx));
-        actix_rt::spawn(reconcile::run(manager.clone()));
+        spawn_local(writer::run(manager.clone(), change_rx));
+        spawn_local(writer::run(manager.clone(), import_rx));
+        spawn_local(reconcile::run(manager.clone()));
         (manager, edit_rx)
     }
 
@@ -169,7 +170,7 @@ impl ConfigManager {
         log_plan(&after.plan_since(before));
         let paths = before.config.paths.clone();
         let config = after.config.clone();
-        actix_rt::spawn(async move { log_plan(&self.gathered_effects(None, &paths, &config).await) });
+        spawn_local(async move { log_plan(&self.gathered_effects(None, &paths, &config).await) });
     }
 
     fn revision_zero(&self) -> Document {
@@ -191,7 +192,7 @@ fn log_plan(plan: &[ChangeEffect]) {
 
 /// Runs work that can take long, off the control thread.
 async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, ConfigError> {
-    tokio::task::spawn_blocking(work).await.map_err(|error| ConfigError::Internal(error.to_string()))
+    spawn_blocking(work).await.map_err(|error| ConfigError::Internal(error.to_string()))
 }
 
 fn stopping() -> ConfigError {

@@ -8,6 +8,7 @@ use std::path::PathBuf;
 
 use tracing::warn;
 use weft_cluster::membership::{BootstrapMode, BootstrapOptions};
+use weft_cluster::task::spawn_blocking;
 use weft_config::auth::{Action, JoinPrecaution};
 use weft_config::{EffectiveConfig, LoadedConfig, LocalConfig};
 use weft_recording::has_footage;
@@ -67,7 +68,7 @@ impl NewcomerGuard {
             && config.withheld.is_empty()
             && let Some(marker) = self.marker.take()
         {
-            tokio::task::spawn_blocking(move || {
+            spawn_blocking(move || {
                 std::fs::remove_file(&marker).inspect_err(|error| warn!("cannot remove {}: {error}", marker.display()))
             });
         }

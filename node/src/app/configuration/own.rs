@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use tracing::{error, warn};
 use weft_admin::api::ConfigError;
 use weft_base::sys;
+use weft_cluster::task::spawn_blocking;
 use weft_config::{Config, ConfigErrors, EditError, KeyValues, LoadSource, LoadedConfig};
 
 use super::LocalEditRequest;
@@ -102,7 +103,7 @@ impl Node {
         let internal = |error: tokio::task::JoinError| ConfigError::Internal(error.to_string());
         let source = LoadSource { edits, ..self.source.clone() };
         let with = source.clone();
-        let loaded = tokio::task::spawn_blocking(move || Config::load(&with)).await.map_err(internal)?;
+        let loaded = spawn_blocking(move || Config::load(&with)).await.map_err(internal)?;
         let loaded = loaded.map_err(|errors| invalid(&errors))?;
         let effective = self.over(&loaded);
         // The file was read again, and may be half written.
@@ -116,7 +117,7 @@ impl Node {
             .prepare(&effective.config)
             .map_err(|failure| ConfigError::Edit(EditError::Invalid(failure.to_string())))?;
         let (store, edits) = (LocalEditStore::in_folder(&self.effective.config.data_dir), source.edits.clone());
-        match tokio::task::spawn_blocking(move || store.save(&edits)).await.map_err(internal)? {
+        match spawn_blocking(move || store.save(&edits)).await.map_err(internal)? {
             Ok(()) => {}
             Err(error) if super::super::start::is_read_only(&error) || error.kind() == io::ErrorKind::NotFound => {
                 warn!("the data folder cannot be written ({error}): the change is lost when the node stops");

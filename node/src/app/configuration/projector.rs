@@ -8,6 +8,7 @@ use tokio::sync::Mutex;
 use weft_cluster::membership::{SettingsFuture, SettingsProjector};
 use weft_cluster::ownership::{EdgeSettings, NodeId};
 use weft_cluster::raft::SharedState;
+use weft_cluster::task::spawn_blocking;
 use weft_config::Document;
 use weft_config::edge::{EdgeProjection, EdgeSite, PasswordHashes};
 use weft_proto::id::PathName;
@@ -34,7 +35,7 @@ impl SettingsProjector for EdgeProjector {
         let shared = self.0.clone();
         Box::pin(async move {
             let mut projector = shared.lock_owned().await;
-            tokio::task::spawn_blocking(move || projector.project(&state, edge).map(Arc::new)).await.ok()?
+            spawn_blocking(move || projector.project(&state, edge).map(Arc::new)).await.ok()?
         })
     }
 }

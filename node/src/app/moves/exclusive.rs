@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use tokio::time::{sleep, timeout};
 use tracing::warn;
 use weft_cluster::ownership::NodeId;
+use weft_cluster::task::spawn_local;
 use weft_proto::id::PathName;
 use weft_proto::wire::SCALE_LEVEL;
 
@@ -33,7 +34,7 @@ impl SourceMoves {
             return false;
         };
         let (moves, path) = (self.clone(), path.clone());
-        self.control.spawn_fn(move || drop(actix_rt::spawn(moves.take_from(owner, path))))
+        self.control.spawn_fn(move || drop(spawn_local(moves.take_from(owner, path))))
     }
 
     async fn take_from(self: Arc<Self>, owner: NodeId, path: PathName) {
@@ -59,7 +60,7 @@ impl SourceMoves {
         self.grants.lock().insert(path.clone(), grant);
         self.sources.suspended.send_modify(|paths| _ = paths.insert(path.clone()));
         let (moves, watched) = (self.clone(), path.clone());
-        actix_rt::spawn(async move {
+        spawn_local(async move {
             // The assignment ends a moment after the ownership, and would start the source again.
             let is_assigned = || moves.fabric.assignments().borrow().iter().any(|it| it.path == watched);
             while grant.1.elapsed() < SUSPENSION_MAX && (moves.owns(&watched) || is_assigned()) {

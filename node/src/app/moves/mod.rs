@@ -21,6 +21,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use weft_cluster::membership::Cluster;
 use weft_cluster::ownership::NodeId;
+use weft_cluster::task::spawn_local;
 use weft_cluster::{Assignment, Fabric, Policy as _};
 use weft_config::policy::ConfigPolicy;
 use weft_proto::id::PathName;
@@ -89,7 +90,7 @@ impl SourceMoves {
         let (pins, grants, control) = (Mutex::default(), Mutex::default(), actix_rt::Arbiter::current());
         let moves = Arc::new(Self { cluster, fabric, sources, policy, offers, pins, grants, control });
         if moves.cluster.identity().is_some() {
-            actix_rt::spawn(moves.clone().gather_devices());
+            spawn_local(moves.clone().gather_devices());
         }
         moves
     }

@@ -16,6 +16,7 @@ use tracing::{info, warn};
 use weft_admin::api::{ClusterError, PlannedMove, PlannedNode, RebalanceView};
 use weft_cluster::ownership::NodeId;
 use weft_cluster::placement::{SourceGroup, SourceMove, Tolerance, is_busy, rebalance_weighted};
+use weft_cluster::task::spawn_local;
 use weft_proto::id::PathName;
 
 use super::schedule::RebalanceSchedule;
@@ -71,7 +72,7 @@ impl Rebalancer {
         let (schedule, is_requested, is_running) = Default::default();
         let rebalancer = Arc::new(Self { moves, schedule, is_requested, is_running });
         if rebalancer.moves.cluster.identity().is_some() {
-            actix_rt::spawn(rebalancer.clone().run());
+            spawn_local(rebalancer.clone().run());
         }
         rebalancer
     }

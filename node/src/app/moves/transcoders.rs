@@ -6,6 +6,7 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 use tracing::{debug, info};
 use weft_cluster::membership::LOAD_INTERVAL;
+use weft_cluster::task::spawn_local;
 use weft_media::transcode::Transcoders;
 
 use super::{MoveQuery, SourceMoves};
@@ -23,12 +24,12 @@ const MOVE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Starts the tasks on this thread. The transcoders get a thread of their own, once a path has `transcode`.
 pub(in crate::app) fn start(transcoders: Arc<Transcoders>, moves: Arc<SourceMoves>) {
-    actix_rt::spawn(async move {
+    spawn_local(async move {
         while transcoders.report().is_none() {
             sleep(REPORT_POLL * 2).await;
         }
         let own = transcoders.clone();
-        actix_rt::Arbiter::new().spawn_fn(move || drop(actix_rt::spawn(own.run())));
+        actix_rt::Arbiter::new().spawn_fn(move || drop(spawn_local(own.run())));
         tokio::join!(report(&transcoders, &moves), hand_over(&transcoders, &moves));
     });
 }

@@ -11,6 +11,7 @@ use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 use tokio::time::{sleep, timeout};
 use weft_cluster::ownership::NodeId;
+use weft_cluster::task::spawn_local;
 use weft_proto::id::PathName;
 
 use super::{OFFER_TIMEOUT, OfferRequest, SCAN_INTERVAL, SourceOffers};
@@ -67,7 +68,7 @@ impl SourceOffers {
         for (node, paths) in requests {
             let paths = paths.chunks(PATHS_MAX).cycle().nth(search.turn % paths.len()).unwrap_or_default().to_vec();
             search.asked.insert(node);
-            actix_rt::spawn(self.clone().ask_to_listen(node, paths));
+            spawn_local(self.clone().ask_to_listen(node, paths));
         }
     }
 
@@ -108,7 +109,7 @@ impl SourceOffers {
         search.asked.remove(&node);
         for path in heard {
             if search.silent_since.contains_key(&path) && self.is_silent(&path) && search.offered.insert(path.clone()) {
-                actix_rt::spawn(self.clone().offer_to_receiver(path, node));
+                spawn_local(self.clone().offer_to_receiver(path, node));
             }
         }
     }

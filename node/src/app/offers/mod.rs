@@ -16,6 +16,7 @@ use tokio::time::sleep;
 use tracing::info;
 use weft_cluster::membership::Cluster;
 use weft_cluster::ownership::{Entry, NodeId};
+use weft_cluster::task::spawn_local;
 use weft_cluster::{Assignment, Fabric};
 use weft_proto::id::PathName;
 use weft_proto::wire::SITES_LEVEL;
@@ -78,7 +79,7 @@ impl SourceOffers {
         let offers = Arc::new(Self { cluster, fabric, sources, plans, clients, search });
         if offers.cluster.identity().is_some() {
             let offers = offers.clone();
-            actix_rt::spawn(async move {
+            spawn_local(async move {
                 loop {
                     sleep(SCAN_INTERVAL).await;
                     offers.scan();
@@ -118,12 +119,7 @@ impl SourceOffers {
                 pending += 1;
                 let failures = [(self.cluster.id(), unreachable.reason.clone())].into_iter().chain(plan.failures());
                 let failures = failures.map(|(node, error)| (node.0, error)).collect();
-                actix_rt::spawn(self.clone().offer_unreachable(
-                    path,
-                    nodes,
-                    failures,
-                    is_exclusive.then_some(unreachable),
-                ));
+                spawn_local(self.clone().offer_unreachable(path, nodes, failures, is_exclusive.then_some(unreachable)));
             }
         }
     }
@@ -183,7 +179,7 @@ impl SourceOffers {
             }
             OfferRequest::ListenForSources { paths } => {
                 // The sockets belong to the control thread, and their futures cannot leave it.
-                let listening = actix_rt::spawn(async move { self.listen(from, &paths).await });
+                let listening = spawn_local(async move { self.listen(from, &paths).await });
                 serde_json::to_vec(&listening.await.ok()?).ok()
             }
             OfferRequest::SourceAttempts { path } => {

@@ -5,12 +5,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
-use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 use weft_admin::problems::{ProblemCode, ProblemFinding, SubjectKind};
 use weft_base::sys::resources;
 use weft_base::text::{length, size};
 use weft_cluster::limits::DISK_HUNG_AFTER;
+use weft_cluster::task::{spawn_blocking, spawn_local};
 use weft_cluster::{DiskCondition, Storage};
 use weft_config::{Config, Mode};
 
@@ -44,11 +44,11 @@ pub(super) fn disk(node: &str, condition: &DiskCondition) -> Option<ProblemFindi
 /// Spawns the work that touches the disk on this thread. It is apart from the other checks, because it can hang.
 pub(super) fn start(node: String, config: Arc<ArcSwap<Config>>, storage: Option<Storage>) -> SharedFindings {
     if let Some(storage) = storage {
-        actix_rt::spawn(probe_disk(storage));
+        spawn_local(probe_disk(storage));
     }
     let findings = SharedFindings::default();
     let shared = findings.clone();
-    actix_rt::spawn(async move {
+    spawn_local(async move {
         loop {
             let node = node.clone();
             let config = config.load_full();

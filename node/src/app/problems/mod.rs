@@ -35,13 +35,13 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant, SystemTime};
 
 use parking_lot::Mutex;
-use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 use tracing::{error, info, warn};
 use weft_admin::api::ConfigSource as _;
 use weft_admin::problems::{ProblemBoard, ProblemChanges, ProblemFinding, ProblemSeverity, ProblemTracker};
 use weft_cluster::Storage;
 use weft_cluster::membership::{BootstrapProgress, Cluster, MemberStatus};
+use weft_cluster::task::{spawn_blocking, spawn_local};
 use weft_config::policy::ConfigPolicy;
 use weft_recording::Recording;
 use weft_serve::forward::ForwardRegistry;
@@ -124,9 +124,9 @@ pub(super) fn start(parts: CheckedParts) {
         parts,
     };
     if checker.parts.cluster.mesh().is_some() && !checker.parts.cluster.is_edge() {
-        actix_rt::spawn(poll_peers(checker.parts.board.clone(), checker.is_reporter.clone()));
+        spawn_local(poll_peers(checker.parts.board.clone(), checker.is_reporter.clone()));
     }
-    actix_rt::spawn(run(checker));
+    spawn_local(run(checker));
 }
 
 async fn poll_peers(board: Arc<ProblemBoard>, is_reporter: Arc<AtomicBool>) {

@@ -12,6 +12,7 @@ use weft_base::text::sanitize;
 use weft_cluster::membership::{BootstrapNotice, Cluster};
 use weft_cluster::mesh::{ConnectionRefusal, Mesh};
 use weft_cluster::ownership::NodeId;
+use weft_cluster::task::spawn_local;
 use weft_config::Config;
 use weft_proto::wire::hello::ClusterId;
 
@@ -26,7 +27,7 @@ pub(super) fn start(cluster: &Cluster, config: Arc<ArcSwap<Config>>) -> SharedFi
     if let Some(mesh) = cluster.mesh()
         && cluster.is_core()
     {
-        actix_rt::spawn(run(mesh, cluster.id(), config, findings.clone()));
+        spawn_local(run(mesh, cluster.id(), config, findings.clone()));
     }
     findings
 }

@@ -9,6 +9,7 @@ use parking_lot::Mutex;
 use weft_cluster::membership::Cluster;
 use weft_cluster::mesh::{ConnectionRefusal, Mesh, TCP_ONLY, responds_on_tcp};
 use weft_cluster::ownership::NodeId;
+use weft_cluster::task::spawn_local;
 
 const PROBE_INTERVAL: Duration = Duration::from_secs(4);
 
@@ -21,7 +22,7 @@ pub(super) fn start(cluster: &Cluster) -> Arc<Mutex<Symptoms>> {
     if let Some(mesh) = cluster.mesh()
         && cluster.is_core()
     {
-        actix_rt::spawn(run(mesh, cluster.clone(), symptoms.clone()));
+        spawn_local(run(mesh, cluster.clone(), symptoms.clone()));
     }
     symptoms
 }

@@ -20,6 +20,7 @@ use futures_util::StreamExt as _;
 use serde_json::{Value, json};
 use tokio::sync::mpsc;
 use weft_base::clock::rfc3339;
+use weft_cluster::task::spawn_local;
 use weft_media::egress::reader_start::ClientLibrary;
 use weft_proto::id::PathName;
 use weft_serve::session::permit::Role;
@@ -101,7 +102,7 @@ async fn open(
         let record = services.http_streams.add(record);
         record.set_role(Some(Role::Reader));
         record.attach_hooks(&services.hooks);
-        actix_rt::spawn(StreamReader::new(port.clone(), record, subscription, format, writer).run(sender));
+        spawn_local(StreamReader::new(port.clone(), record, subscription, format, writer).run(sender));
     }
     Ok(OpenStream { batches, left_out })
 }

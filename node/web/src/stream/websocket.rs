@@ -17,6 +17,7 @@ use hyper_util::rt::TokioIo;
 use serde_json::{Value, json};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::sync::mpsc;
+use weft_cluster::task::spawn_local;
 use weft_proto::websocket::{
     FrameKind, PROTOCOL_ERROR, VERSION, WebSocketControl, WebSocketDecoder, WebSocketOffer, accept_fields, close_frame,
     frame_header,
@@ -93,7 +94,7 @@ impl WebSocketRequest {
         for (name, value) in self.fields {
             response.headers_mut().extend(HeaderName::try_from(name).ok().zip(HeaderValue::try_from(value).ok()));
         }
-        actix_rt::spawn(async move {
+        spawn_local(async move {
             if let Ok(socket) = self.upgrade.await {
                 // The refusal or the reader logs the end.
                 let _ = begin(TokioIo::new(socket), opening.await, self.has_subprotocol).await;

@@ -15,6 +15,7 @@ use tokio::task::JoinHandle;
 use tokio::time::{sleep, sleep_until, timeout};
 use tracing::{debug, info, warn};
 use weft_cluster::Clock;
+use weft_cluster::task::spawn_local;
 use weft_proto::webrtc::answer::Candidate;
 use weft_proto::webrtc::server_url::{ServerKind, ServerTransport};
 use weft_proto::webrtc::turn::{self, AllocationError, Event, TurnClient, TurnMessage};
@@ -57,7 +58,7 @@ pub(crate) async fn serve(webrtc: Arc<WebrtcServer>) {
         running.retain(|(server, _)| now.contains(server));
         for server in now.iter().filter(|server| server.url.kind == ServerKind::Turn) {
             if !running.iter().any(|(known, _)| known == server) {
-                let task = actix_rt::spawn(maintain(webrtc.clone(), server.clone()));
+                let task = spawn_local(maintain(webrtc.clone(), server.clone()));
                 running.push((server.clone(), AbortOnDrop(task)));
             }
         }

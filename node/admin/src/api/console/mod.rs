@@ -22,9 +22,9 @@ use std::time::{Duration, Instant, SystemTime};
 
 use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
-use tokio::task::spawn_blocking;
 use tokio::time::{sleep, timeout, timeout_at};
 use weft_cluster::ownership::PathScope;
+use weft_cluster::task::{spawn, spawn_blocking, spawn_local};
 use weft_proto::id::PathName;
 use weft_recording::Recording;
 
@@ -132,9 +132,9 @@ impl Console {
             viewer_joined: Notify::new(),
             reporting: tokio::sync::Mutex::default(),
         });
-        actix_rt::spawn(console.clone().keep_journal());
-        actix_rt::spawn(console.clone().keep_history());
-        actix_rt::spawn(console.clone().keep_inventory());
+        spawn_local(console.clone().keep_journal());
+        spawn_local(console.clone().keep_history());
+        spawn_local(console.clone().keep_inventory());
         console
     }
 
@@ -151,7 +151,7 @@ impl Console {
     /// The list of problems. A silent node must not delay the caller, so the request continues in its own task.
     pub(super) async fn problems(&self) -> Vec<ProblemEntry> {
         let board = self.backends.problems.clone();
-        let _ = timeout(REPORT_PAUSE, tokio::spawn(async move { board.list().await })).await;
+        let _ = timeout(REPORT_PAUSE, spawn(async move { board.list().await })).await;
         self.backends.problems.known().items
     }
 
@@ -250,7 +250,7 @@ impl Console {
         let (question, has_sessions) = (serde_json::to_vec(&request).unwrap_or_default(), request.wants_sessions());
         // A silent node must not delay the frame, so the request continues in its own task.
         let board = self.backends.problems.clone();
-        let fetching = actix_rt::spawn(async move { board.list().await });
+        let fetching = spawn_local(async move { board.list().await });
         let (own, others, _) = tokio::join!(
             self.report(PathScope::all().clone(), request),
             self.backends.others.poll_all(question, REPORT_INTERVAL),

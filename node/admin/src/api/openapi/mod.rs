@@ -10,7 +10,7 @@ use axum::Router;
 use axum::handler::Handler;
 use axum::http::Method;
 use axum::middleware::from_fn;
-use axum::routing::{MethodFilter, on};
+use axum::routing::{MethodFilter, MethodRouter, on};
 use serde_json::{Map, Value, json};
 use weft_serve::audit::AuditAct;
 
@@ -52,12 +52,15 @@ impl<S: Clone + Send + Sync + 'static> Default for Routes<S> {
 }
 
 impl<S: Clone + Send + Sync + 'static> Routes<S> {
-    pub(super) fn route<T: 'static>(mut self, mut operation: Operation, handler: impl Handler<T, S>) -> Self {
-        if let Some(path) = operation.alias.take() {
-            self = self.route(Operation { path, ..operation.clone() }, handler.clone());
-        }
+    pub(super) fn route<T: 'static>(self, operation: Operation, handler: impl Handler<T, S>) -> Self {
         let method = MethodFilter::try_from(operation.method.clone()).expect("a standard method");
-        let mut route = on(method, handler);
+        self.add(operation, on(method, handler))
+    }
+
+    fn add(mut self, mut operation: Operation, mut route: MethodRouter<S>) -> Self {
+        if let Some(path) = operation.alias.take() {
+            self = self.add(Operation { path, ..operation.clone() }, route.clone());
+        }
         if operation.method != Method::GET && operation.parameters.iter().all(|known| known["name"] != "dryRun") {
             route = route.route_layer(from_fn(refuse_dry_run));
         }

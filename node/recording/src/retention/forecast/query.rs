@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use tokio::task::spawn_blocking;
+use weft_cluster::task::spawn_blocking;
 use weft_proto::id::PathName;
 
 use super::Forecast;

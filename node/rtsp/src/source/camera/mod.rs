@@ -13,6 +13,7 @@ use futures_util::future::OptionFuture;
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
+use weft_cluster::task::spawn_local;
 use weft_onvif::{DeviceChannel, OnvifDevices};
 use weft_serve::camera::{CameraCommand, CameraError, CameraInbox};
 use weft_serve::pull::{PullContext, SourceEnd, without_secrets};
@@ -56,7 +57,7 @@ async fn pull_controlled(
     let stopper = stop.clone().drop_guard();
     let context = PullContext { stop, ..pull.clone() };
     // In a task of its own, it is not polled for every packet.
-    let task = actix_rt::spawn(control(services.clone(), context, services.cameras.register(&pull.path), camera));
+    let task = spawn_local(control(services.clone(), context, services.cameras.register(&pull.path), camera));
     let end = super::pull(pull).await;
     drop(stopper);
     let _ = timeout(RELEASE_TIMEOUT, task).await;
@@ -87,7 +88,7 @@ async fn control(
                 (CameraCommand::OpenTalk, _) if camera.is_some_and(DeviceChannel::refuses_login) => {
                     drop(reply.send(Err(CameraError::Failed("the camera no longer accepts the password".into()))));
                 }
-                (CameraCommand::OpenTalk, _) => drop(actix_rt::spawn(speaker.clone().serve(reply))),
+                (CameraCommand::OpenTalk, _) => drop(spawn_local(speaker.clone().serve(reply))),
                 (CameraCommand::CheckTalk, _) => drop(reply.send(speaker.check())),
                 (CameraCommand::Ptz(command), Some(moves)) => {
                     if let Err(refused) = moves.try_send((command, reply)) {

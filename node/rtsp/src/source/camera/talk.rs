@@ -16,6 +16,7 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tracing::{info, warn};
 use url::Url;
 use weft_cluster::stream::{Delivery, Join, Start, Times};
+use weft_cluster::task::spawn_blocking;
 use weft_media::convert::SpeechConverter;
 use weft_proto::media::{Codec, Kind, Payload, Track, TrackId, Unit};
 use weft_proto::rtp::pack::{PacketSink, pack};
@@ -205,7 +206,7 @@ async fn convert(
     batch: Vec<Delivery>,
     track: TrackId,
 ) -> Result<(SpeechConverter, Vec<(Bytes, u32)>), SourceEnd> {
-    let converting = tokio::task::spawn_blocking(move || {
+    let converting = spawn_blocking(move || {
         let units = batch.iter().map(|it| &it.entry.unit).filter(|unit| unit.track == track);
         let mut frames = Vec::new();
         for frame in units.flat_map(|unit| unit.payload.frames()) {

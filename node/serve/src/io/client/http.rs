@@ -15,6 +15,7 @@ use parking_lot::Mutex;
 use percent_encoding::percent_decode_str;
 use tokio::io::{AsyncRead, AsyncWrite};
 use url::{Origin, Position, Url};
+use weft_cluster::task::spawn;
 
 use super::tls::{self, TlsClientError, Trust};
 use crate::limits::HTTP_HEAD_BYTES_MAX;
@@ -159,7 +160,7 @@ async fn handshake(
     builder.max_buf_size(HTTP_HEAD_BYTES_MAX * 4).title_case_headers(true);
     let (sender, connection) = builder.handshake(TokioIo::new(stream)).await?;
     // Ends when the sender is dropped.
-    tokio::spawn(connection);
+    spawn(connection);
     Ok(sender)
 }
 

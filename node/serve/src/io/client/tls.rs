@@ -10,6 +10,7 @@ use tokio::net::TcpStream;
 use tokio::sync::OnceCell;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
+use weft_cluster::task::spawn_blocking;
 
 use super::fingerprint::{self, PinningError};
 
@@ -115,7 +116,7 @@ fn pinned_config(hash: [u8; 32], is_legacy: bool) -> Result<Arc<ClientConfig>, T
 async fn system_config() -> Arc<ClientConfig> {
     static CONFIG: OnceCell<Arc<ClientConfig>> = OnceCell::const_new();
     let read = || async {
-        let loaded = tokio::task::spawn_blocking(rustls_native_certs::load_native_certs).await;
+        let loaded = spawn_blocking(rustls_native_certs::load_native_certs).await;
         let mut roots = RootCertStore::empty();
         let (count, _) = roots.add_parsable_certificates(loaded.unwrap_or_default().certs);
         let config = config_with(Arc::new(roots));

@@ -13,6 +13,7 @@ use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 use tracing::{debug, warn};
 use weft_base::sys::ports::IpProtocol;
+use weft_cluster::task::spawn_local;
 
 use super::admission::{Admission, AdmissionGuard};
 use super::bind::BACKLOG;
@@ -59,7 +60,7 @@ where
             return debug!(%peer, "connection refused: too many unauthenticated connections");
         };
         match MaybeTlsStream::tune(&stream) {
-            Ok(()) => drop(actix_rt::spawn(serve(stream, peer, admitted))),
+            Ok(()) => drop(spawn_local(serve(stream, peer, admitted))),
             Err(error) => debug!(%peer, "connection closed at once: {error}"),
         }
     };

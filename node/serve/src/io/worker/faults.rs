@@ -11,6 +11,7 @@ use tokio::sync::Mutex;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use weft_cluster::Clock;
 use weft_cluster::mesh::faults::{Arrival, FaultDirection, Faults};
+use weft_cluster::task::spawn_local;
 
 /// A datagram with its sender and its local destination address.
 pub(super) type ReceivedDatagram = (SocketAddr, Option<IpAddr>, Bytes);
@@ -42,7 +43,7 @@ impl UdpFaults {
             let (bytes, send) = (corrupted(packet, arrival), send.clone());
             match self.wait(arrival) {
                 None => send(&bytes),
-                Some(wait) => drop(actix_rt::spawn(async move {
+                Some(wait) => drop(spawn_local(async move {
                     tokio::time::sleep(wait).await;
                     send(&bytes);
                 })),
@@ -62,7 +63,7 @@ impl UdpFaults {
                 None => take(from, to, bytes),
                 Some(wait) => {
                     let late = self.late.clone();
-                    drop(actix_rt::spawn(async move {
+                    drop(spawn_local(async move {
                         tokio::time::sleep(wait).await;
                         let _ = late.send((from, to, bytes));
                     }));

@@ -12,6 +12,7 @@ use tokio::runtime::{Builder, Runtime};
 use tokio::time::{Instant, sleep};
 use weft_base::rate::has_busy_input;
 use weft_cluster::stream::{Stream, StreamKey, WorkerWaker};
+use weft_cluster::task::spawn_local;
 
 use super::ReaderWaker;
 use super::audience::WorkerReaders;
@@ -114,7 +115,7 @@ impl Worker {
     /// A worker on the current thread.
     pub(crate) fn start(index: usize) -> Rc<Self> {
         let worker = Rc::new(Self { index, gate: WorkerWaker::new(), audience: RefCell::default() });
-        actix_rt::spawn(worker.clone().pump());
+        spawn_local(worker.clone().pump());
         worker
     }
 

@@ -20,6 +20,7 @@ use tokio::task::AbortHandle;
 use tracing::{debug, info};
 use uuid::Uuid;
 use weft_cluster::path::{EndReason, Identity, SessionInfo};
+use weft_cluster::task::spawn;
 use weft_cluster::trace;
 
 pub use self::collection::{Collection, CollectionKind, CollectionRow, FieldType, KickScope, RowFields};
@@ -160,7 +161,7 @@ impl<D: ?Sized> SessionRecord<D> {
         let (lease, bitrate_max) = (permit.lease.clone(), permit.bitrate_max);
         self.replace_revocation((lease.is_some() || bitrate_max.is_some()).then(|| {
             let (stop, counters) = (self.stop.clone(), self.counters.clone());
-            let task = tokio::spawn(async move {
+            let task = spawn(async move {
                 stop.raise(tokio::select! {
                     Some(()) = OptionFuture::from(lease.map(Lease::revoked)) => StopReason::Revoked,
                     Some(()) = OptionFuture::from(bitrate_max.map(|max| bitrate::exceeded(&counters, max))) => StopReason::OverBitrate,
