@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 use parking_lot::RwLock;
 use weft_proto::id::PathName;
@@ -84,6 +85,12 @@ pub trait Policy: Send + Sync + 'static {
     /// What a path's log keeps for readers that may join.
     fn history(&self, _: &PathName) -> History {
         History::Everything
+    }
+
+    /// How much of that history remains besides the newest group, if the node's budget for history does not reach the path.
+    /// With `None`, all of it does.
+    fn history_min(&self, _: &PathName) -> Option<Duration> {
+        None
     }
 
     /// Whether a path's video tracks are renditions, so that another one leads while the first is silent.

@@ -28,9 +28,9 @@ use super::refusal::{PublishError, SubscribeError};
 use super::shared::{EndReason, PathShared, ReaderSlot, SessionInfo};
 use crate::limits::PATHS_MAX;
 use crate::ownership::ClaimError;
-use crate::stream::{PriorProgress, Stream, StreamKey, TimeOrigin};
+use crate::stream::{PriorProgress, Stream, StreamKey, TimeOrigin, share_history_budget};
 
-/// How often the registry checks for lost actors.
+/// How often the registry checks for lost actors, and shares the budget for history.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A path younger than this cannot have had a previous owner.
@@ -160,11 +160,24 @@ impl Registry {
         let origin = self.origin(path).unwrap_or_else(|| TimeOrigin::new(clock.now(), clock.wall()));
         let stream =
             Stream::new(path.clone(), epoch.unwrap_or_default(), origin, &policy.stream, &self.directory.budget);
-        stream.set_history(self.directory.policy.history(path));
-        stream.set_lead_changes(self.directory.policy.has_renditions(path));
+        self.configure(&stream);
         let shared = Arc::new(PathShared::new(stream, policy, self.directory.video_demands.of(path)));
         paths.insert(path.clone(), shared.clone());
         Some(shared)
+    }
+
+    fn configure(&self, stream: &Stream) {
+        let policy = &self.directory.policy;
+        let path = stream.path();
+        stream.set_history(policy.history(path));
+        stream.set_history_min(policy.history_min(path));
+        stream.set_lead_changes(policy.has_renditions(path));
+    }
+
+    fn review_history(&self) {
+        let paths = self.directory.list();
+        let has_viewer = |path: &PathShared| path.readers.lock().values().any(|slot| slot.role == ReaderRole::Viewer);
+        share_history_budget(paths.iter().map(|path| (&*path.stream, has_viewer(path))), self.directory.clock.now());
     }
 
     /// Handles the result of a claim: forwards the publisher to the path's actor, or refuses it.
@@ -336,6 +349,7 @@ impl Actor for Registry {
         }
         ctx.set_mailbox_capacity(PATHS_MAX);
         ctx.run_interval(SWEEP_INTERVAL, |this, ctx| {
+            this.review_history();
             let lost: Vec<PathName> =
                 this.actors.iter().filter(|(_, addr)| !addr.connected()).map(|(path, _)| path.clone()).collect();
             for path in lost {
@@ -447,8 +461,7 @@ impl Handler<Reconfigured> for Registry {
                     if shared.policy().conf_name == name && policy.conf_name != name {
                         shared.end_all(EndReason::NotConfigured);
                     }
-                    shared.stream.set_history(self.directory.policy.history(shared.stream.path()));
-                    shared.stream.set_lead_changes(self.directory.policy.has_renditions(shared.stream.path()));
+                    self.configure(&shared.stream);
                     if shared.set_policy(policy) {
                         self.tell(&shared, SettingsChanged, ctx);
                         self.host_if_owned(shared.stream.path(), ctx);

@@ -99,6 +99,7 @@ async fn subscription(
         framing::write(&mut send, message).await.ok()?;
     }
     let stream = handle.stream().clone();
+    let _history = stream.hold_history();
     if let Some(live) = stream.live(shard.relays.0.clock.now()) {
         framing::write(&mut send, ToChild::Live(live).encode()).await.ok()?;
     }

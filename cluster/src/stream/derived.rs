@@ -131,6 +131,7 @@ impl Derivation {
         self.bookmark.set(self.next);
         let (is_blocked, limits, live_micros) =
             (is_awaited(self.next), log.limits(), log.live_micros(now).unwrap_or(i64::MIN));
+        let short_history = log.short_history();
         let has_more = self.next < log.head() && !is_blocked;
         // New readers wait for the payloads as they do for a relay's backlog.
         let blocked_edge = log.last_position().filter(|_| is_blocked);
@@ -146,6 +147,7 @@ impl Derivation {
         let mut log = self.output.log.write();
         let before = log.bytes();
         log.set_limits(limits);
+        log.shorten_history(short_history);
         if let Some(expected) = expected {
             log.expect(ExpectedLiveEdge { newest: derived_position(expected.newest), ..expected });
         }

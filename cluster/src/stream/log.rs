@@ -69,6 +69,12 @@ struct NewestFrame {
 pub struct Log {
     limits: LogLimits,
     history: History,
+    /// If set, only the newest group and entries up to this age are kept for joining readers.
+    short_history: Option<Duration>,
+    /// The estimated size of the log with its whole history, from the last complete group.
+    history_cost: usize,
+    /// When the present publisher's first entry arrived.
+    publisher_since: Now,
     bookmarks: Bookmarks,
     /// The readers whose unread entries are kept for `hold`.
     holders: Bookmarks,
@@ -113,12 +119,24 @@ struct Group {
     overgrown: bool,
 }
 
+impl Group {
+    /// The size of `span` at the bitrate of this group, which ended at `end_micros`. It is at least that of the group.
+    fn bytes_within(self, span: Duration, end_micros: i64) -> usize {
+        // A keyframe that soon follows another would suggest a far higher bitrate.
+        let length = Duration::from_micros(end_micros.abs_diff(self.dts_micros)).max(HISTORY_MIN);
+        (self.bytes as f64 * span.div_duration_f64(length).max(1.0)) as usize
+    }
+}
+
 impl Log {
     /// An empty log.
     pub const fn new(limits: LogLimits) -> Self {
         Self {
             limits,
             history: History::Everything,
+            short_history: None,
+            history_cost: 0,
+            publisher_since: Now::from_micros(0),
             bookmarks: Bookmarks::new(),
             holders: Bookmarks::new(),
             hold: Duration::ZERO,
@@ -144,6 +162,20 @@ impl Log {
         self.history = history;
     }
 
+    /// Limits the history to the newest group and entries up to this age, or lifts that limit.
+    pub(super) const fn shorten_history(&mut self, age_max: Option<Duration>) {
+        self.short_history = age_max;
+    }
+
+    pub(super) const fn short_history(&self) -> Option<Duration> {
+        self.short_history
+    }
+
+    /// The estimated size of the log with its whole history, even while that is shortened.
+    pub(super) const fn history_cost(&self) -> usize {
+        self.history_cost
+    }
+
     /// Registers a reader.
     pub(super) fn bookmark(&mut self) -> Bookmark {
         self.bookmarks.add()
@@ -163,9 +195,13 @@ impl Log {
     /// Appends an entry and trims what the limits no longer allow.
     pub fn push(&mut self, entry: Arc<Entry>) {
         let weight = entry.weight();
+        if self.entries.back().is_none_or(|last| last.generation != entry.generation) {
+            self.publisher_since = entry.arrived;
+        }
         if entry.group_start {
             let before = self.newest_group.filter(|group| !group.overgrown && !self.limits.keep.is_zero());
             self.complete_group = before.map(|group| group.index);
+            self.history_cost = before.map_or(0, |group| group.bytes_within(self.limits.keep, entry.dts_micros));
             self.newest_group_start = Some(entry.clone());
             self.newest_group = Some(Group {
                 index: self.head(),
@@ -317,19 +353,33 @@ impl Log {
         // Without video that the log understands, it cannot tell where a reader could start.
         let is_keyframe = |point: &EntryPoint| self.get(point.index).is_some_and(|entry| entry.is_dependent());
         let Some(newest) = self.entry_point().filter(is_keyframe) else { return };
+        let cut_age = self.cut_age(now);
         let is_unneeded = |(index, entry): &(u64, &Arc<Entry>)| {
             let is_before_start = match self.history {
                 History::Everything => false,
                 History::WholeGroups => !entry.group_start,
                 History::NewestGroup => *index < newest.index,
             };
-            is_before_start && now.since(entry.arrived) > HISTORY_MIN
+            let age = now.since(entry.arrived);
+            let is_cut = *index < newest.index && cut_age.is_some_and(|age_max| age > age_max);
+            (is_before_start || is_cut) && age > HISTORY_MIN
         };
         let unread = LazyCell::new(|| self.bookmarks.oldest().min(self.holders.oldest()));
         let unneeded = (self.first..).zip(&self.entries).take_while(is_unneeded);
         for _ in 0..unneeded.take_while(|(index, _)| *index < *unread).count() {
             self.drop_first();
         }
+    }
+
+    /// The age from which older groups are dropped now, if any.
+    ///
+    /// Recorders and relays catch up after a change of publisher. A second video track has keyframes of its own, which may
+    /// be older than the newest group.
+    fn cut_age(&self, now: Now) -> Option<Duration> {
+        let age_max = self.short_history?;
+        let is_catching_up = self.history == History::Everything && now.since(self.publisher_since) <= self.limits.keep;
+        let has_second_video = self.entries.back()?.tracks.video().nth(1).is_some();
+        (!is_catching_up && !has_second_video).then_some(age_max)
     }
 
     /// Allows two groups of maximum size: the current one and the previous one, which a reader may still need.
@@ -406,6 +456,22 @@ mod tests {
         assert_eq!(all.map(|history| first(history, video, 280)), [179, 200, 250]);
         assert_eq!(first(History::NewestGroup, video, 251), 238, "half a second is always kept");
         assert_eq!(first(History::NewestGroup, |n| entry(n, n == 0, 10), 600), 499, "no group to start with");
+    }
+
+    #[test]
+    fn short_history_spares_a_new_publisher_and_present_readers() {
+        let (mut log, mut frames) = (Log::new(limits(4)), 0..);
+        log.shorten_history(Some(Duration::from_secs(1)));
+        let mut push = |log: &mut Log, count, generation| {
+            for n in frames.by_ref().take(count) {
+                log.push(Arc::new(Entry { generation, ..Arc::into_inner(entry(n, n % 50 == 0, 10)).unwrap() }));
+            }
+            log.first()
+        };
+        assert_eq!([100, 10, 30].map(|count| push(&mut log, count, 1)), [0, 84, 100]);
+        assert_eq!([60, 90].map(|count| push(&mut log, count, 2)), [100, 250]);
+        let _recorder = log.bookmark();
+        assert_eq!(push(&mut log, 60, 2), 250);
     }
 
     #[test]

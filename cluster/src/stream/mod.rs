@@ -6,6 +6,7 @@ mod cursor;
 mod derived;
 mod entry;
 mod history;
+mod history_budget;
 mod lead;
 mod log;
 mod omitted;
@@ -40,6 +41,7 @@ pub use cursor::{Cursor, Delivery, ReadState};
 pub use derived::{Derivation, DerivedUnits, Transform};
 pub use entry::Entry;
 pub use history::History;
+pub use history_budget::HistoryHold;
 pub use log::{EntryPoint, FrameForecast, Log, LogLimits};
 pub use start::{Join, ReplayOptions, Start, StartLimits, StartMode, TimeCompression, Times};
 pub use time_origin::TimeOrigin;
@@ -48,6 +50,7 @@ pub use writer::Writer;
 
 pub(crate) use arrival::ArrivalEstimator;
 pub(crate) use history::Bookmark;
+pub(crate) use history_budget::share_history_budget;
 pub(crate) use relayed::RelayedUnit;
 pub(crate) use wake::StreamWakers;
 
@@ -94,6 +97,8 @@ pub struct Stream {
     relayed_micros: AtomicU64,
     /// Readers on different workers share the lock, and wait only for an append.
     log: RwLock<Log>,
+    /// Locked before `log`.
+    history_demand: Mutex<history_budget::HistoryDemand>,
     writer: Mutex<Writer>,
     tracks: RwLock<Option<Tracks>>,
     wakers: StreamWakers,
@@ -149,6 +154,7 @@ impl Stream {
             relayed_micros: AtomicU64::new(0),
             log: RwLock::new(Log::new(settings.log)),
             writer: Mutex::new(Writer::new(epoch, origin, settings.cadence)),
+            history_demand: Mutex::default(),
             tracks: RwLock::new(None),
             wakers: StreamWakers::new(key),
             keyframe_wanted: AtomicBool::new(false),

@@ -16,6 +16,9 @@ use crate::{Config, Mode, PathConfig, PathSet, PathSource, SourceConfig};
 /// Minimum `readerHold` for an always-available path, whose readers must wait until some node plays the filler.
 const FILLER_HOLD: Duration = Duration::from_secs(10);
 
+/// A relay whose parent has died subscribes to another within this time, and resumes at its position.
+const FAILOVER_HISTORY: Duration = Duration::from_secs(1);
+
 /// Derives path policies from the current configuration.
 pub struct ConfigPolicy {
     /// Shared with the sessions.
@@ -55,13 +58,15 @@ fn hosted(path: &PathConfig) -> Option<PulledSource> {
     if has_command { Some(PulledSource::COMMAND) } else { path.filler.is_some().then_some(PulledSource::FILLER) }
 }
 
+fn is_rendition(config: &Config, path: &PathName) -> bool {
+    path.is_transcoded() || config.paths.rendition_paths().values().any(|targets| targets.contains(path))
+}
+
 /// HLS cuts a rendition at the segments of its main stream, and its first playlist needs a complete one.
 fn log_keep(config: &Config, path: &PathName, found: &PathConfig) -> Duration {
     /// Two segments, with keyframes up to 10 s apart.
     const RENDITION_KEEP: Duration = Duration::from_secs(22);
-    let is_rendition =
-        || path.is_transcoded() || config.paths.rendition_paths().values().any(|targets| targets.contains(path));
-    if !found.is_log_keep_explicit && is_rendition() && config.protocol_keys.bool("hls") {
+    if !found.is_log_keep_explicit && is_rendition(config, path) && config.protocol_keys.bool("hls") {
         RENDITION_KEEP
     } else {
         found.log_keep
@@ -133,6 +138,22 @@ impl Policy for ConfigPolicy {
         }
     }
 
+    fn history_min(&self, path: &PathName) -> Option<Duration> {
+        let config = self.config.load();
+        let (_, found) = config.path(path)?;
+        // A transcoder starts with the history of its original, and costs far more memory than that.
+        if found.is_log_keep_explicit || found.transcoded.is_some() || path.is_transcoded() {
+            None
+        } else if !found.renditions.is_empty() || is_rendition(&config, path) {
+            // The bitrates and offsets of renditions are measured in their logs.
+            Some(found.log_keep)
+        } else if config.mode == Mode::Standalone {
+            Some(Duration::ZERO)
+        } else {
+            Some(FAILOVER_HISTORY)
+        }
+    }
+
     fn has_renditions(&self, path: &PathName) -> bool {
         self.config.load().path(path).is_some_and(|(_, found)| !found.renditions.is_empty())
     }
@@ -179,12 +200,26 @@ mod tests {
     use super::*;
     use crate::LoadSource;
 
-    #[test]
-    fn renditions_keep_two_long_segments() {
+    fn policy_of(yaml: &str) -> ConfigPolicy {
         let folder = tempfile::tempdir().unwrap();
         let file = folder.path().join("weft.yml");
-        std::fs::write(&file, "paths: {cam: {renditions: [sub, low]}, sub: {}, low: {logKeep: 1s}}").unwrap();
-        let policy = ConfigPolicy::new(Config::load(&LoadSource::file(&file)).unwrap().config);
+        std::fs::write(&file, yaml).unwrap();
+        ConfigPolicy::new(Config::load(&LoadSource::file(&file)).unwrap().config)
+    }
+
+    #[test]
+    fn history_is_optional_unless_configured() {
+        for (mode, least) in [("standalone", 0), ("cluster", 1)] {
+            let paths = "{plain: {}, cam: {renditions: [sub]}, sub: {}, kept: {logKeep: 4s}}";
+            let policy = policy_of(&format!("mode: {mode}\npaths: {paths}"));
+            let seconds = |name| policy.history_min(&PathName::new(name).unwrap()).map(|min| min.as_secs());
+            assert_eq!(["plain", "cam", "sub", "kept"].map(seconds), [Some(least), Some(4), Some(4), None]);
+        }
+    }
+
+    #[test]
+    fn renditions_keep_two_long_segments() {
+        let policy = policy_of("paths: {cam: {renditions: [sub, low]}, sub: {}, low: {logKeep: 1s}}");
         let seconds = |name| policy.path(&PathName::new(name).unwrap()).unwrap().stream.log.keep.as_secs();
         assert_eq!(["cam", "sub", "low"].map(seconds), [4, 22, 1]);
     }
@@ -198,10 +233,7 @@ mod tests {
             ("hls: no\npathDefaults: {record: yes}", History::Everything),
             ("hls: no\nmode: cluster", History::Everything),
         ] {
-            let folder = tempfile::tempdir().unwrap();
-            let file = folder.path().join("weft.yml");
-            std::fs::write(&file, format!("{yaml}\npaths: {{cam: {{}}}}")).unwrap();
-            let policy = ConfigPolicy::new(Config::load(&LoadSource::file(&file)).unwrap().config);
+            let policy = policy_of(&format!("{yaml}\npaths: {{cam: {{}}}}"));
             assert_eq!(policy.history(&PathName::new("cam").unwrap()), history, "{yaml}");
         }
     }

@@ -183,7 +183,11 @@ impl Muxers {
         };
         let videos = self.videos(key);
         let handle = fabric.register(path.clone(), session_info(), ReaderRole::Internal, videos).await?;
-        let subscription = fabric.subscribe_to(Arc::new(handle), videos, JOIN, worker.gate())?;
+        // A viewer may switch to another rendition, whose muxer starts with the history of both paths.
+        let related = self.services.renditions_of(path);
+        let streams = related.iter().filter_map(|rendition| fabric.stream(&rendition.path));
+        let holds: Vec<_> = streams.chain([handle.stream().clone()]).map(|stream| stream.hold_history()).collect();
+        let subscription = fabric.subscribe_to(Arc::new(handle), videos, JOIN, worker.gate())?.keeping(holds);
         let tracks = subscription.stream().tracks().unwrap_or_else(|| subscription.tracks().clone());
         let tracks = match key.is_converted() {
             true => self.converted_tracks(path, &tracks).ok_or(OpenError::NotConverted)?,
