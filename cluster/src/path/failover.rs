@@ -37,6 +37,7 @@ pub(super) struct StandbyPaths {
     returning: BTreeMap<PathName, (u8, Now)>,
     /// The time of the last check, and whether it was skipped.
     last_check: Option<(Now, bool)>,
+    is_check_scheduled: bool,
 }
 
 impl StandbyPaths {
@@ -78,18 +79,27 @@ pub(crate) struct TakenOver {
 }
 
 impl Registry {
-    /// Starts the periodic check of standbys.
-    pub(super) fn watch_standbys(ctx: &mut Context<Self>) {
-        ctx.run_interval(CHECK_INTERVAL, Self::check_standbys);
+    /// Schedules a check of the standbys. The checks repeat for as long as any path needs them.
+    pub(super) fn watch_standbys(&mut self, ctx: &mut Context<Self>) {
+        if !std::mem::replace(&mut self.standby_paths.is_check_scheduled, true) {
+            self.standby_paths.last_check.get_or_insert((self.directory.clock.now(), false));
+            ctx.run_later(CHECK_INTERVAL, Self::check_standbys);
+        }
     }
 
     fn check_standbys(&mut self, ctx: &mut Context<Self>) {
+        self.standby_paths.is_check_scheduled = false;
         if !self.standby_paths.should_check(self.directory.clock.now()) {
-            return;
+            return self.watch_standbys(ctx);
         }
         let awaited = self.directory.ownership.awaited();
         let paths: BTreeSet<PathName> = self.standby_paths.paths.iter().chain(&awaited).cloned().collect();
         self.standby_paths.returning.retain(|path, _| paths.contains(path));
+        if paths.is_empty() {
+            self.standby_paths.last_check = None;
+            return;
+        }
+        self.watch_standbys(ctx);
         for path in paths {
             self.check_path(&path, ctx);
         }
@@ -281,6 +291,7 @@ impl Handler<TakenOver> for Registry {
     fn handle(&mut self, TakenOver { path }: TakenOver, ctx: &mut Self::Context) {
         let Some(shared) = self.directory.find(&path) else { return };
         self.standby_paths.add(&path);
+        self.watch_standbys(ctx);
         self.tell(&shared, Demoted, ctx);
     }
 }

@@ -12,6 +12,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use actix::prelude::*;
+use futures_util::future::join;
+use tokio::time::sleep;
 use tracing::error;
 use weft_proto::id::{Epoch, PathName};
 use weft_proto::media::{Codec, Kind, Tracks};
@@ -36,8 +38,8 @@ const SWEEP_INTERVAL: Duration = Duration::from_secs(1);
 /// A path younger than this cannot have had a previous owner.
 const NEW_PATH_MAX_AGE: Duration = Duration::from_millis(100);
 
-/// How often the registry polls for ownership changes.
-const OWNERSHIP_POLL_INTERVAL: Duration = Duration::from_millis(20);
+/// The registry follows ownership changes at most this often, because it looks at all paths each time.
+const FOLLOW_INTERVAL_MIN: Duration = Duration::from_millis(20);
 
 /// Holds the actor of every live path.
 pub(crate) struct Registry {
@@ -46,8 +48,6 @@ pub(crate) struct Registry {
     next_session: AtomicU64,
     /// Decides when paths are claimed and released.
     pub(super) claim_tracker: ClaimTracker,
-    /// The applied log index at the last poll for ownership changes.
-    followed: Option<u64>,
     /// The paths that have standbys.
     pub(super) standby_paths: StandbyPaths,
     /// Paths of other nodes whose sources this one is about to take over, each with the number of its attempt.
@@ -133,7 +133,6 @@ impl Registry {
             actors: HashMap::new(),
             next_session: AtomicU64::new(1),
             claim_tracker: ClaimTracker::default(),
-            followed: None,
             standby_paths: StandbyPaths::default(),
             taking_over: HashMap::new(),
             takeovers: 0,
@@ -322,10 +321,12 @@ fn unspliceable(tracks: &Tracks) -> Option<&'static str> {
 type Forward<M> = ResponseActFuture<Registry, Option<<M as Message>::Result>>;
 
 impl Registry {
-    /// Notifies paths without a publisher that another node now owns them.
+    /// Notifies paths without a publisher that another node now owns them, and repeats that after each change.
     fn follow(&mut self, ctx: &mut Context<Self>) {
-        let applied = self.directory.ownership.applied_index();
-        if !self.directory.is_clustered() || std::mem::replace(&mut self.followed, applied) == applied {
+        let next = join(self.directory.ownership.changed(), sleep(FOLLOW_INTERVAL_MIN));
+        ctx.spawn(next.into_actor(self).map(|_, this, ctx| this.follow(ctx)));
+        self.watch_standbys(ctx);
+        if !self.directory.is_clustered() {
             return;
         }
         let unpublished = |shared: &&Arc<PathShared>| shared.publisher.lock().is_none();
@@ -350,6 +351,8 @@ impl Actor for Registry {
         ctx.set_mailbox_capacity(PATHS_MAX);
         ctx.run_interval(SWEEP_INTERVAL, |this, ctx| {
             this.review_history();
+            // An edge's view can change while the applied index stays the same.
+            this.watch_standbys(ctx);
             let lost: Vec<PathName> =
                 this.actors.iter().filter(|(_, addr)| !addr.connected()).map(|(path, _)| path.clone()).collect();
             for path in lost {
@@ -359,8 +362,7 @@ impl Actor for Registry {
                 }
             }
         });
-        ctx.run_interval(OWNERSHIP_POLL_INTERVAL, Self::follow);
-        Self::watch_standbys(ctx);
+        self.follow(ctx);
     }
 }
 
@@ -399,6 +401,7 @@ impl Handler<PublishRequest> for Registry {
             if claimed.is_ok() && !pulled {
                 this.host_if_owned(&path, ctx);
             }
+            this.watch_standbys(ctx);
             this.claimed(&path, claimed, info, tracks, standby, origin)
         }))
     }

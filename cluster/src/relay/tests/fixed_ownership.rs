@@ -3,7 +3,7 @@
 use weft_proto::id::{Epoch, PathName};
 use weft_proto::time::WallClock;
 
-use crate::ownership::{ClaimFuture, NodeId, OwnershipClient, PathOwnership};
+use crate::ownership::{ClaimFuture, NodeId, OwnersChanged, OwnershipClient, PathOwnership};
 use crate::raft::SharedState;
 
 pub(super) struct FixedOwnership {
@@ -28,6 +28,11 @@ impl OwnershipClient for FixedOwnership {
 
     fn applied_index(&self) -> Option<u64> {
         self.state.applied()
+    }
+
+    fn changed(&self) -> OwnersChanged {
+        let (state, seen) = (self.state.clone(), self.state.applied());
+        Box::pin(async move { state.wait_for_change(seen).await })
     }
 
     fn owner(&self, _: &PathName) -> Option<(String, Epoch)> {
