@@ -2,13 +2,15 @@
 
 use std::process::ExitCode;
 
+use mimalloc::MiMalloc;
 use weft_base::exit::Exit;
+use weft_base::sys::large_blocks::MapLargeBlocks;
 use weft_base::sys::run_main;
 use weft_serve::io::telemetry::heap::{self, CountingAllocator};
 use weft_serve::io::telemetry::{logs, panics};
 
 #[global_allocator]
-static ALLOCATOR: CountingAllocator<mimalloc::MiMalloc> = CountingAllocator(mimalloc::MiMalloc);
+static ALLOCATOR: CountingAllocator<MapLargeBlocks<MiMalloc>> = CountingAllocator(MapLargeBlocks(MiMalloc));
 
 fn main() -> ExitCode {
     run_main(weft)

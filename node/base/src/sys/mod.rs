@@ -3,6 +3,7 @@
 //! `linux` and `windows` have the same modules with the same items. The files beside them hold what both share.
 
 pub mod file_names;
+pub mod large_blocks;
 #[cfg(unix)]
 mod linux;
 pub mod ports;
