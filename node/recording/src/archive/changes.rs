@@ -37,6 +37,15 @@ impl Archive {
         self.recorders.extend_fallback(path, length);
     }
 
+    /// Resumes the events that were running when this node stopped.
+    pub(crate) fn resume_events(&self) {
+        for (path, start) in self.saved_events.running(self.fabric.clock().wall().unix_micros()) {
+            if let Err(error) = self.recorders.change_event(&path, EventCommand::Start(start)) {
+                warn!(%path, "an event from before the restart is not recorded: {error}");
+            }
+        }
+    }
+
     async fn event_on(
         &self,
         nodes: &Audience,
@@ -73,8 +82,9 @@ impl Archive {
         command: EventCommand,
     ) -> Result<Option<EventStatus>, ArchiveError> {
         let status = self.recorders.change_event(path, command)?;
-        if let Some(EventStatus { dates, .. }) = &status {
-            self.log_event(path.clone(), dates.clone()).await;
+        if let Some(status) = &status {
+            self.saved_events.note(path, status, self.fabric.clock().wall().unix_micros());
+            self.log_event(path.clone(), status.dates.clone()).await;
         }
         if let Some(EventStatus { dates, is_protected: true, .. }) = &status {
             <dyn Holder>::protect_all(&self.local, &OverlapQuery::new(path, dates.clone()), true).await?;

@@ -39,7 +39,7 @@ pub(crate) use self::locate::LocatedSegment;
 use crate::bucket::Buckets;
 pub use crate::holder::{ArchiveError, Deletion};
 use crate::local::{EventLog, LocalHolder, template_of};
-use crate::write::Recorders;
+use crate::write::{Recorders, SavedEvents};
 
 /// Finds, reads and deletes segments on any node. Cheap to clone.
 #[derive(Clone)]
@@ -50,6 +50,7 @@ pub struct Archive {
     pub(crate) fabric: Fabric,
     pub(crate) cluster: Cluster,
     pub(crate) events: EventLog,
+    pub(crate) saved_events: Arc<SavedEvents>,
     pub(crate) damage: Arc<DamageLog>,
     pub(crate) edge_paths: Arc<EdgePaths>,
 }

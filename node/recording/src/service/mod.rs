@@ -29,7 +29,7 @@ use crate::metrics::RecordMetrics;
 use crate::problems::{ProblemChange, ProblemKind, Problems, RecordingProblem};
 use crate::retention::Retention;
 use crate::status::{RecorderStatus, RecordingStatus, StatusReporter};
-use crate::write::{Recorders, WriteContext};
+use crate::write::{Recorders, SavedEvents, WriteContext};
 
 /// The pause between two audits of the index.
 const AUDIT_EVERY: Duration = Duration::from_secs(60);
@@ -66,9 +66,11 @@ impl Recording {
             fabric: fabric.clone(),
             cluster: cluster.clone(),
             events: crate::local::EventLog::new(&data_dir),
+            saved_events: Arc::new(SavedEvents::load(&data_dir)),
             damage: Arc::default(),
             edge_paths: Arc::default(),
         };
+        archive.resume_events();
         let retention = Arc::new(Retention::load(files.clone(), buckets, metrics, &data_dir));
         retention.set_revision(revision);
         let status = StatusReporter::new(archive.clone(), retention.clone());
@@ -94,6 +96,7 @@ impl Recording {
             spawn_local(retention.clone().keep_disks(cluster.clone()));
             spawn_local(retention.clone().keep_storages(cluster));
             spawn_local(retention.clone().free_space(context.space_requests.clone()));
+            spawn_local(archive.saved_events.clone().keep_saved());
             spawn_local(CopyPlacer::new(archive.clone()).run());
             spawn_local(Uploader::new(archive, retention).run(changes));
             spawn_local(repeat(files.clone(), AUDIT_EVERY, |files| files.index.audit()));

@@ -5,6 +5,7 @@
 //! | `recorders` | Starts and stops a recorder for each publisher of this node, and for each copy |
 //! | `publisher`, `recorder` | Select one publisher's units in the log; cut them |
 //! | `events`, `protected` | Clips on request, with their pre-roll; the segments that they protect |
+//! | `saved_events` | Keeps running events across a restart |
 //! | `writer` | Creates, appends to and closes the files |
 //! | `space`, `space_requests` | Keep `recordMinFree` free; ask for files to be deleted |
 //! | `stop` | Reports a publisher that is not being recorded |
@@ -16,6 +17,7 @@ mod publisher;
 mod recorder;
 mod recorders;
 mod recovery;
+mod saved_events;
 mod space;
 mod space_requests;
 mod stop;
@@ -30,6 +32,7 @@ use weft_proto::recording::is_copy;
 use weft_serve::hooks::Hooks;
 
 pub(crate) use self::recorders::Recorders;
+pub(crate) use self::saved_events::SavedEvents;
 use self::space::SpaceReadings;
 pub(crate) use self::space::volume_of;
 pub(crate) use self::space_requests::{SpaceNeed, SpaceRequest, SpaceRequests, WriterPriority};

@@ -94,6 +94,20 @@ fn clip_has_pre_roll_and_can_be_extended() {
 }
 
 #[test]
+fn event_survives_a_restart() {
+    let mut cluster = Cluster::with(&[Setup::new("a").with_path("cam", KEYS)]);
+    let api = cluster.nodes[0].api_address();
+    post(api, "events/start/cam?after=600&protect=true");
+    cluster.wait("the saved event", |cluster| cluster.nodes[0].data().join("running-events.json").exists());
+    cluster.nodes[0].kill();
+    cluster.nodes[0].start();
+    cluster.wait("the node", |cluster| cluster.nodes[0].ready() == Some(200));
+    let _publisher = publish(&cluster.nodes[0], "cam");
+    cluster.wait("a protected clip", |_| segments(api).iter().any(|segment| segment["protected"] == true));
+    assert_eq!(post(api, "events/stop/cam")["node"], "a");
+}
+
+#[test]
 fn event_follows_the_path_to_another_node() {
     let cluster = Cluster::with(&["a", "b"].map(|name| Setup::new(name).with_path("cam", "recordPartDuration: 200ms")));
     let api = cluster.nodes[1].api_address();
