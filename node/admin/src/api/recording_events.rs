@@ -30,7 +30,7 @@ pub(super) fn routes() -> Routes<Archive> {
 #[derive(Deserialize)]
 struct EventQuery {
     before: Option<f64>,
-    after: f64,
+    after: Option<f64>,
     protect: Option<String>,
 }
 
@@ -60,8 +60,11 @@ async fn start(
         None | Some("0" | "false" | "no") => false,
         Some(_) => return Err(ApiError::BadRequest("invalid 'protect' parameter: expected true or false".into())),
     };
+    let after = query.after.ok_or_else(|| {
+        ApiError::BadRequest("missing 'after' parameter: give the seconds to record from now, as in ?after=30".into())
+    })?;
     let before_micros = query.before.map(|seconds| micros("before", seconds)).transpose()?;
-    let request = EventStart { before_micros, after_micros: micros("after", query.after)?, is_protected };
+    let request = EventStart { before_micros, after_micros: micros("after", after)?, is_protected };
     send(&archive, &path, EventCommand::Start(request)).await
 }
 

@@ -94,6 +94,13 @@ fn clip_has_pre_roll_and_can_be_extended() {
 }
 
 #[test]
+fn missing_duration_is_explained() {
+    let server = Server::with_paths("", &format!("  cam: {{{KEYS}}}\n"));
+    let (status, body) = call(server.api_address(), "POST", "events/start/cam");
+    assert!(status == 400 && body["error"].as_str().unwrap().contains("?after=30"), "{body}");
+}
+
+#[test]
 fn event_survives_a_restart() {
     let mut cluster = Cluster::with(&[Setup::new("a").with_path("cam", KEYS)]);
     let api = cluster.nodes[0].api_address();
