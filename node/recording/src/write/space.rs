@@ -90,9 +90,11 @@ impl SpaceGuard {
         let need =
             || SpaceNeed { folder: folder.to_owned(), needed, wanted: needed.saturating_add(headroom), priority };
         let requests = &self.context.space_requests;
+        let mut must_close = false;
         let fits = if volume.free_bytes >= needed {
             // Asking early leaves time to check with the second storage before files are deleted.
             if settings.deletes_oldest && volume.free_bytes - needed < headroom / 4 {
+                must_close = !self.is_fallback && requests.was_refused(&need());
                 requests.announce(need());
             }
             true
@@ -108,6 +110,10 @@ impl SpaceGuard {
             .insert(self.id, SpaceSample { free_bytes: volume.free_bytes, is_stopped: self.is_stopped });
         let shares = OPEN_SHARE * self.context.files.open.lock().len().max(1) as u64;
         self.segment_bytes_max = if priority != WriterPriority::Stop { usable / shares } else { u64::MAX };
+        if must_close {
+            // Only open segments are left to delete. Small ones stay open, or each keyframe would begin a file.
+            self.segment_bytes_max = self.segment_bytes_max.min(headroom / 4);
+        }
         if fits {
             return Ok(());
         }

@@ -80,6 +80,13 @@ impl SpaceRequests {
         self.request(need);
     }
 
+    /// Whether the latest search for this kind of need has found too little to delete.
+    pub(super) fn was_refused(&self, need: &SpaceNeed) -> bool {
+        let Some(device) = sys::fs::device(&need.folder) else { return false };
+        let latest = self.disks.lock().get(&(device, need.priority)).cloned();
+        latest.is_some_and(|request| matches!(*request.progress.lock(), SpaceProgress::Refused(_)))
+    }
+
     /// Returns whether the space is free, or with `may_borrow`, whether it soon will be. Blocks.
     pub(super) fn demand(&self, need: &SpaceNeed, may_borrow: bool) -> bool {
         let deadline = Instant::now() + ANSWER_TIMEOUT;
@@ -165,5 +172,28 @@ impl SpaceRequest {
         };
         self.has_progressed.wait_while_until(&mut progress, is_pending, deadline);
         *progress
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn writer_learns_of_a_refused_announcement() {
+        let folder = tempfile::tempdir().unwrap();
+        let need = SpaceNeed {
+            folder: folder.path().to_owned(),
+            needed: 1,
+            wanted: 2,
+            priority: WriterPriority::DeleteOldest,
+        };
+        let requests = SpaceRequests::default();
+        for is_freed in [true, false] {
+            requests.announce(need.clone());
+            assert!(!requests.was_refused(&need));
+            requests.queue.lock().pop().unwrap().conclude(is_freed);
+            assert_eq!(requests.was_refused(&need), !is_freed);
+        }
     }
 }
