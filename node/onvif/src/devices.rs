@@ -7,7 +7,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use url::Url;
 use weft_proto::onvif::media;
-use weft_serve::camera::DeviceReport;
+use weft_serve::camera::{DeviceReport, SavedStreams};
 use weft_serve::pull::{PullContext, SourceEnd};
 
 use crate::channel::DeviceChannel;
@@ -32,8 +32,8 @@ pub struct OnvifDevices {
 
 impl OnvifDevices {
     /// Finds the stream that a path wants.
-    pub async fn open(&self, pull: &PullContext) -> Result<DeviceChannel, SourceEnd> {
-        Ok(DeviceChannel::open(self.device(pull)?, self.receiver.clone(), pull).await?)
+    pub async fn open(&self, pull: &PullContext, saved: &SavedStreams) -> Result<DeviceChannel, SourceEnd> {
+        Ok(DeviceChannel::open(self.device(pull)?, self.receiver.clone(), pull, saved).await?)
     }
 
     /// Asks a source's device what a bug report needs.

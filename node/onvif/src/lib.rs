@@ -17,6 +17,7 @@ mod error;
 mod events;
 mod ptz;
 mod report;
+mod saved_stream;
 mod transport;
 
 pub use channel::DeviceChannel;

@@ -4,6 +4,7 @@
 //! [send](Cameras::send) it a command, which crosses the mesh as a query if another node owns the path.
 
 mod status;
+mod streams;
 
 use std::collections::HashMap;
 use std::sync::{Arc, OnceLock};
@@ -19,6 +20,7 @@ use weft_cluster::membership::Cluster;
 use weft_proto::id::PathName;
 
 pub use self::status::{CameraEventState, CameraEvents, DeviceReport, EventHistory, WorkingEvents};
+pub use self::streams::{SavedStream, SavedStreams};
 
 /// How long a camera has for a command, and how much longer another node has.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(8);
@@ -128,6 +130,8 @@ type ClipRecorder = Box<dyn Fn(PathName, ClipCause, Duration) + Send + Sync>;
 pub struct Cameras {
     /// The paths whose events have ever worked.
     pub history: EventHistory,
+    /// The last stream that worked for each path.
+    pub streams: SavedStreams,
     connected: Mutex<HashMap<PathName, mpsc::Sender<CameraRequest>>>,
     node: OnceLock<(Cluster, ClipRecorder)>,
 }

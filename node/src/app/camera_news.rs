@@ -1,4 +1,5 @@
-//! Tells the nodes that may take a camera over what they must know: its refused logins, and that its events have worked.
+//! Tells the nodes that may take a camera over what they must know: its refused logins, its stream, and that its
+//! events have worked.
 //!
 //! Nothing waits for this, and nothing passes through Raft. News is repeated for the nodes that have missed it.
 
@@ -8,6 +9,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, interval, sleep};
 use tracing::warn;
@@ -15,12 +17,15 @@ use weft_cluster::membership::Cluster;
 use weft_cluster::ownership::NodeId;
 use weft_cluster::task::{spawn_blocking, spawn_local};
 use weft_proto::id::PathName;
-use weft_serve::camera::WorkingEvents;
+use weft_serve::camera::{SavedStream, WorkingEvents};
 use weft_serve::logins::{LoginLedger, LoginReport};
 use weft_serve::session::Services;
 
 /// The file in the data folder with the paths whose events have worked.
 const HISTORY_FILE: &str = "camera-events.json";
+
+/// The file in the data folder with the last stream that worked for each path.
+const STREAMS_FILE: &str = "camera-streams.json";
 
 const LOGINS_REPEAT_INTERVAL: Duration = Duration::from_secs(10);
 const HISTORY_REPEAT_INTERVAL: Duration = Duration::from_secs(120);
@@ -40,19 +45,23 @@ const SEND_TIMEOUT: Duration = Duration::from_secs(2);
 pub(super) enum CameraNewsQuery {
     RefusedLogins(Vec<LoginReport>),
     WorkingCameraEvents(Vec<WorkingEvents>),
+    CameraStreams(Vec<SavedStream>),
 }
 
 /// Starts the tasks on this thread.
 pub(super) fn start(services: &Arc<Services>, cluster: &Cluster) {
-    let file = services.config.load().data_dir.join(HISTORY_FILE);
-    match read_history(&file) {
-        Ok(entries) => entries.iter().for_each(|entry| services.cameras.history.add(entry)),
-        Err(error) if error.kind() == ErrorKind::NotFound => {}
-        Err(error) => {
-            warn!("cannot read {}: {error}: paths are not recorded for events that are down already", file.display());
-        }
+    let data_dir = services.config.load().data_dir.clone();
+    for entry in
+        load::<WorkingEvents>(&data_dir.join(HISTORY_FILE), "paths are not recorded for events that are down already")
+    {
+        services.cameras.history.add(&entry);
     }
-    spawn_local(keep_history(services.clone(), cluster.clone(), file));
+    for stream in
+        load::<SavedStream>(&data_dir.join(STREAMS_FILE), "cameras whose ONVIF service is down are not pulled")
+    {
+        services.cameras.streams.add(&stream);
+    }
+    spawn_local(keep_history(services.clone(), cluster.clone(), data_dir));
     if cluster.identity().is_some() {
         spawn_local(share_logins(cluster.clone()));
     }
@@ -64,6 +73,7 @@ impl CameraNewsQuery {
         let paths: Vec<_> = match self {
             Self::RefusedLogins(reports) => reports.iter().map(|report| &report.path).collect(),
             Self::WorkingCameraEvents(entries) => entries.iter().map(|entry| &entry.path).collect(),
+            Self::CameraStreams(streams) => streams.iter().map(|stream| &stream.path).collect(),
         };
         paths.into_iter()
     }
@@ -86,6 +96,13 @@ impl CameraNewsQuery {
                             .is_some_and(|source| source.url.to_ascii_lowercase().contains(&entry.address))
                     {
                         services.cameras.history.add(entry);
+                    }
+                }
+            }
+            Self::CameraStreams(streams) => {
+                for stream in streams.iter().take(ITEMS_MAX) {
+                    if !is_from_edge || source(&stream.path).is_some() {
+                        services.cameras.streams.add(stream);
                     }
                 }
             }
@@ -112,25 +129,32 @@ async fn share_logins(cluster: Cluster) {
     }
 }
 
-/// Saves the history when it changes, and sends the part about this node's paths.
-async fn keep_history(services: Arc<Services>, cluster: Cluster, file: PathBuf) {
-    let history = &services.cameras.history;
+/// Saves the event history and the streams when they change, and sends the part about this node's paths.
+async fn keep_history(services: Arc<Services>, cluster: Cluster, data_dir: PathBuf) {
+    let cameras = &services.cameras;
+    let is_own = |path: &str| PathName::new(path).is_ok_and(|path| services.fabric.is_online_here(&path));
     let mut sent_at = Instant::now();
     loop {
         sleep(HISTORY_PAUSE).await;
-        let has_changed = history.take_change();
-        if !has_changed && sent_at.elapsed() < HISTORY_REPEAT_INTERVAL {
+        let has_new_events = cameras.history.take_change();
+        let has_new_streams = cameras.streams.take_change();
+        if !has_new_events && !has_new_streams && sent_at.elapsed() < HISTORY_REPEAT_INTERVAL {
             continue;
         }
         sent_at = Instant::now();
         let config = services.config.load_full();
-        let entries = history.prune(|path| PathName::new(path).is_ok_and(|path| config.paths.record(&path).is_some()));
-        let mut own = entries.clone();
-        own.retain(|entry| PathName::new(&entry.path).is_ok_and(|path| services.fabric.is_online_here(&path)));
+        let exists = |path: &str| PathName::new(path).is_ok_and(|path| config.paths.record(&path).is_some());
+        let entries = cameras.history.prune(exists);
+        let own: Vec<WorkingEvents> = entries.iter().filter(|entry| is_own(&entry.path)).cloned().collect();
         send(&cluster, own, |entry| &entry.path, CameraNewsQuery::WorkingCameraEvents);
-        let target = file.clone();
-        if has_changed && let Ok(Err(error)) = spawn_blocking(move || write_history(&target, &entries)).await {
-            warn!("cannot write {}: {error}: a restart forgets which cameras have had events", file.display());
+        let streams = cameras.streams.prune(exists);
+        let own: Vec<SavedStream> = streams.iter().filter(|stream| is_own(&stream.path)).cloned().collect();
+        send(&cluster, own, |stream| &stream.path, CameraNewsQuery::CameraStreams);
+        if has_new_events {
+            save(&data_dir.join(HISTORY_FILE), entries, "a restart forgets which cameras have had events").await;
+        }
+        if has_new_streams {
+            save(&data_dir.join(STREAMS_FILE), streams, "a restart forgets the cameras' streams").await;
         }
     }
 }
@@ -167,11 +191,29 @@ fn recipients(cluster: &Cluster, path: &str) -> Vec<NodeId> {
     others.map(|(node, _)| node).filter(is_concerned).collect()
 }
 
-fn read_history(file: &Path) -> io::Result<Vec<WorkingEvents>> {
+/// Reads a file's entries. A failure is logged with its `consequence`.
+fn load<T: DeserializeOwned>(file: &Path, consequence: &str) -> Vec<T> {
+    read_entries(file).unwrap_or_else(|error| {
+        if error.kind() != ErrorKind::NotFound {
+            warn!("cannot read {}: {error}: {consequence}", file.display());
+        }
+        Vec::new()
+    })
+}
+
+/// Replaces a file's entries. A failure is logged with its `consequence`.
+async fn save<T: Serialize + Send + 'static>(file: &Path, entries: Vec<T>, consequence: &str) {
+    let target = file.to_owned();
+    if let Ok(Err(error)) = spawn_blocking(move || write_entries(&target, &entries)).await {
+        warn!("cannot write {}: {error}: {consequence}", file.display());
+    }
+}
+
+fn read_entries<T: DeserializeOwned>(file: &Path) -> io::Result<Vec<T>> {
     Ok(serde_json::from_slice(&std::fs::read(file)?)?)
 }
 
-fn write_history(file: &Path, entries: &[WorkingEvents]) -> io::Result<()> {
+fn write_entries<T: Serialize>(file: &Path, entries: &[T]) -> io::Result<()> {
     let fresh = file.with_extension("new");
     let mut created = weft_base::sys::fs::private_file().create(true).truncate(true).open(&fresh)?;
     io::Write::write_all(&mut created, &serde_json::to_vec(entries)?)?;

@@ -27,7 +27,8 @@ impl<'a> DeviceSubscription<'a> {
     /// Creates a pull point, or has the camera post to the URL `consumer`.
     pub(crate) async fn create(device: &'a Device, consumer: Option<&str>) -> Result<Self, OnvifError> {
         let no_service = || OnvifError::Misconfigured("the camera has no event service".into());
-        let catalog = device.catalog().ok_or_else(no_service)?;
+        let catalog =
+            device.catalog().ok_or_else(|| OnvifError::Other("the camera's ONVIF service does not answer".into()))?;
         let service = catalog.url_of(catalog.services.events.as_ref().ok_or_else(no_service)?);
         let request = match consumer {
             Some(consumer) => events::subscribe_pushed(service.as_str(), consumer),

@@ -4,13 +4,14 @@ use std::io::{Read as _, Write as _};
 use std::net::{Ipv4Addr, TcpListener};
 use std::process::Command;
 
+use serde_json::json;
 use weft_tests::deadline::Deadline;
 use weft_tests::onvif::{LOGIN, OnvifCamera};
 use weft_tests::server::Server;
 use weft_tests::urls::Urls as _;
 use weft_tests::{namespace, ports, tools};
 
-use super::pulled_by_first;
+use super::{pulled_by_first, request, wait_events};
 use crate::recording::support::{assert_says, run_weft};
 
 fn width(url: &str) -> String {
@@ -111,6 +112,33 @@ fn picture_survives_failing_requests() {
     let addresses = [camera.address, camera.rtsp];
     drop(camera);
     OnvifCamera::at(addresses, &["off"]).wait("main opened", 1);
+}
+
+#[test]
+fn saved_stream_outlives_the_onvif_service() {
+    let _limit = Deadline::seconds(150);
+    let camera = OnvifCamera::start(&[]);
+    let mut cluster = pulled_by_first(&camera.source());
+    let file = cluster.nodes[1].data().join("camera-streams.json");
+    let saved = cluster.wait_for("the shared stream", |_| std::fs::read_to_string(&file).ok());
+    assert!(saved.contains("/main") && !saved.contains("w0rd"), "{saved}");
+
+    // The second node has never reached the service, and after its restart it has only the file.
+    camera.add_habit("off");
+    cluster.nodes[1].kill();
+    cluster.nodes[1].start();
+    let change = json!({"sourceNodes": ["b"]});
+    cluster.wait("the change", |cluster| {
+        cluster.nodes[0].send("PATCH", "/v3/config/paths/patch/door", &change).status == 200
+    });
+    cluster.wait_owner("door", Some("b"));
+    cluster.wait_readable("door");
+    let api = cluster.nodes[1].api_address();
+    wait_events(api, "door", "failing");
+
+    camera.drop_habit("off");
+    wait_events(api, "door", "subscribed");
+    assert_eq!(request(api, "guard:secret", "POST /v3/cameras/move/door?pan=0.5&seconds=1").status, 200);
 }
 
 #[test]

@@ -32,7 +32,7 @@ pub(crate) async fn pull(services: &Arc<Services>, devices: &OnvifDevices, pull:
     if !pull.config.is_onvif() {
         return pull_controlled(services, pull, None).await;
     }
-    let opened = pull.stop.run_until_cancelled(Box::pin(devices.open(pull))).await;
+    let opened = pull.stop.run_until_cancelled(Box::pin(devices.open(pull, &services.cameras.streams))).await;
     let camera = match opened.unwrap_or(Err(SourceEnd::Stopped)) {
         Ok(camera) => Box::new(camera),
         Err(end) => return end,
@@ -71,8 +71,23 @@ async fn control(
     mut inbox: CameraInbox,
     camera: Option<Box<DeviceChannel>>,
 ) {
-    let pull = &pull;
     let camera = camera.as_deref();
+    if let Some(camera) = camera.filter(|camera| camera.lacks_service()) {
+        // Talk and the fallback recording work meanwhile. PTZ and events then start without interrupting the stream.
+        let meanwhile = PullContext { stop: pull.stop.child_token(), ..pull.clone() };
+        let wait = async {
+            pull.stop.run_until_cancelled(Box::pin(camera.wait_for_service(&pull.path))).await;
+            meanwhile.stop.cancel();
+        };
+        tokio::join!(wait, serve(&services, &meanwhile, &mut inbox, Some(camera)));
+    }
+    if !pull.stop.is_cancelled() {
+        serve(&services, &pull, &mut inbox, camera).await;
+    }
+}
+
+/// Takes commands and follows events until `pull` is stopped.
+async fn serve(services: &Arc<Services>, pull: &PullContext, inbox: &mut CameraInbox, camera: Option<&DeviceChannel>) {
     let (moves, steering) = camera
         .filter(|camera| camera.has_ptz())
         .map(|camera| {
@@ -95,12 +110,16 @@ async fn control(
                         drop(refused.into_inner().1.send(Err(CameraError::Silent)));
                     }
                 }
+                (CameraCommand::Ptz(_), None) if camera.is_some_and(DeviceChannel::lacks_service) => {
+                    drop(reply.send(Err(CameraError::Silent)));
+                }
                 (CameraCommand::Ptz(_), None) => {
                     drop(reply.send(Err(CameraError::Unsupported("the camera cannot pan, tilt or zoom".into()))));
                 }
             }
         }
     };
-    let events = camera.map(|camera| Box::pin(camera.follow_events(&services, pull)));
-    tokio::join!(dispatch, OptionFuture::from(steering), OptionFuture::from(events));
+    let events = camera.map(|camera| Box::pin(camera.follow_events(services, pull)));
+    let saving = camera.map(|camera| camera.save_stream(&services.cameras.streams, pull));
+    tokio::join!(dispatch, OptionFuture::from(steering), OptionFuture::from(events), OptionFuture::from(saving));
 }
