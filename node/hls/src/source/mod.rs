@@ -35,6 +35,8 @@ use http::{Client, HttpContext};
 use playout::Playout;
 use rendition::RenditionLoader;
 
+const MP4_ADVICE: &str = "the URL serves MP4, which cannot be a source: use an HLS playlist, or publish it with ffmpeg";
+
 /// Pulls the source and returns the reason it ended.
 pub(super) async fn pull(pull: &PullContext) -> SourceEnd {
     match run(pull).await {
@@ -61,6 +63,9 @@ async fn run(pull: &PullContext) -> Result<(), SourceEnd> {
     let first = response.next(pull).await?.unwrap_or_default();
     if mjpeg::is_mjpeg(&response, &first) {
         return Err(mjpeg::publish(pull, response, &first).await?);
+    }
+    if is_mp4(&first) {
+        return Err(SourceEnd::Server(MP4_ADVICE.into()));
     }
     let bytes = response.rest(pull, "the playlist", &first, HLS_PLAYLIST_BYTES_MAX).await?;
     let found = find(pull, client, (url, response.url), &bytes, asked)?;
@@ -138,7 +143,24 @@ fn find(
     Ok(found)
 }
 
+/// Whether a response begins with the file type box of MP4.
+fn is_mp4(first: &[u8]) -> bool {
+    first.get(4..).is_some_and(|rest| rest.starts_with(b"ftyp"))
+}
+
 /// Formats the codecs for logging.
 fn labels(tracks: &Tracks) -> String {
     weft_serve::pull::labels(tracks)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::is_mp4;
+
+    #[test]
+    fn mp4_is_recognized() {
+        assert!(is_mp4(b"\x00\x00\x00\x20ftypisom"));
+        assert!(!is_mp4(b"#EXTM3U\n#EXT-X-VERSION:3\n"));
+        assert!(!is_mp4(b""));
+    }
 }
