@@ -30,6 +30,7 @@ use weft_config::audio::{AudioChoice, AudioConfig, AudioTarget};
 use weft_proto::id::{PathName, Position};
 use weft_proto::media::{Track, Tracks};
 use weft_proto::query::parameter;
+use weft_proto::time::Now;
 
 pub use self::choice::{ConversionSpec, TrackMapper, audio_tracks, choose_target, converted_tracks, source_track};
 pub use self::codecs::{BlockEncoder, SpeechConverter};
@@ -42,6 +43,9 @@ pub const IS_BUILT_IN: bool = cfg!(feature = "convert-audio");
 /// How often those who wait for a conversion check that it has not stalled.
 const STALL_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
+/// The least time between two warnings about `?audio=`, because players repeat their requests.
+const CHOICE_WARNING_INTERVAL: Duration = Duration::from_secs(60);
+
 /// The audio conversions of a node.
 #[derive(Debug)]
 pub struct Conversions {
@@ -51,6 +55,8 @@ pub struct Conversions {
     readers: Mutex<BTreeMap<(PathName, ConversionSpec), usize>>,
     damaged_frames: AtomicU64,
     turns: BacklogTurns,
+    /// When an unknown value of `?audio=` was last logged.
+    warned_at: Mutex<Option<Now>>,
 }
 
 /// A running conversion. It ends some seconds after the last reference outside [`Conversions`] is dropped.
@@ -85,7 +91,15 @@ impl Conversions {
     /// Creates an empty set.
     pub fn new(config: Arc<ArcSwap<Config>>, clock: Clock) -> Arc<Self> {
         let (running, readers, damaged_frames) = Default::default();
-        Arc::new(Self { config, clock, running, readers, damaged_frames, turns: BacklogTurns::for_this_machine() })
+        Arc::new(Self {
+            config,
+            clock,
+            running,
+            readers,
+            damaged_frames,
+            turns: BacklogTurns::for_this_machine(),
+            warned_at: Mutex::default(),
+        })
     }
 
     /// A path's settings, unless conversion is off for it.
@@ -95,8 +109,21 @@ impl Conversions {
 
     /// The audio that a reader's query or its path asks for.
     pub fn choice(&self, path: &PathName, query: &str) -> AudioChoice {
-        let requested = parameter(query, "audio").and_then(AudioChoice::named);
+        let name = parameter(query, "audio");
+        let requested = name.and_then(AudioChoice::named);
+        if name.is_some() && requested.is_none() {
+            self.warn_of_unknown_choice(path);
+        }
         self.settings(path).map_or(AudioChoice::Original, |audio| requested.unwrap_or(audio.reader))
+    }
+
+    fn warn_of_unknown_choice(&self, path: &PathName) {
+        let now = self.clock.now();
+        let mut warned_at = self.warned_at.lock();
+        if warned_at.is_none_or(|at| now.since(at) >= CHOICE_WARNING_INTERVAL) {
+            *warned_at = Some(now);
+            warn!(%path, "a reader's `?audio=` is ignored: the valid values are automatic, original, aac and opus");
+        }
     }
 
     /// Gives a new subscription audio that its reader `accepts`, if it has none, or the codec that `query` asks for.

@@ -5,6 +5,7 @@ mod browsers;
 mod codecs;
 mod hls_rendition;
 mod measure;
+mod unknown_choice;
 
 pub(crate) use measure::median_offset;
 use weft_tests::process::Process;
