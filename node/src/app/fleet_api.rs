@@ -83,9 +83,14 @@ impl FleetSource for ClusterApi {
                 ),
             };
             let alone = || ClusterError::Conflict("this node is standalone: start it with a `cluster` section".into());
-            let (token, expires_micros) = (token?.ok_or_else(alone)?, unix_micros(SystemTime::now() + valid_for));
-            let open = OpenToken { hash: token.secret.hash(), expires_micros, uses, used: 0, scope };
-            let about = OpenTokenView { pool: token.is_pool.then_some(true), ..token_view(&open) };
+            let token = token?.ok_or_else(alone)?;
+            let hash = token.secret.hash();
+            let expires_micros = unix_micros(SystemTime::now() + valid_for);
+            let about = if token.is_pool {
+                pool_token_view(hash, PoolToken { expires_micros, used: 0 })
+            } else {
+                token_view(&OpenToken { hash, expires_micros, uses, used: 0, scope })
+            };
             Ok(TokenView { token: token.to_string(), about })
         }
         .boxed()
