@@ -9,7 +9,7 @@ use crate::client::SoapClient;
 use crate::error::OnvifError;
 use crate::transport::{SoapCall, at_host};
 
-/// What a device has said about itself.
+/// The services and profiles that a device has reported.
 pub(crate) struct DeviceCatalog {
     /// The device service, without the login.
     pub(crate) entry: Url,

@@ -52,7 +52,7 @@ pub struct DeviceChannel {
     choice: OnceLock<ProfileChoice>,
 }
 
-/// What a path uses of a catalog.
+/// The parts of a catalog that one path uses.
 struct ProfileChoice {
     profile: MediaProfile,
     /// The PTZ service, and a profile of this lens that can use it.

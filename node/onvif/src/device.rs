@@ -26,7 +26,7 @@ const SHARED_FOR: Duration = Duration::from_millis(800);
 const DENIAL_PAUSES: [u64; 4] = [10, 60, 600, 1800];
 const DENIALS_MAX: usize = 64;
 
-/// What all paths of a device share.
+/// The state that all paths of a device share.
 pub(crate) struct Device {
     /// The `source` of its paths, without the query.
     pub(crate) source: Url,

@@ -30,7 +30,7 @@ const LOWERING_REVIEWS: u32 = 4;
 pub struct OriginalRates {
     /// In frames per second.
     pub(super) frames: Option<f64>,
-    /// What it takes as H.264, in bits per second.
+    /// The equivalent H.264 bitrate, in bits per second.
     pub bits: Option<f64>,
 }
 

@@ -20,7 +20,7 @@ const BACKLOG_PIXELS_MAX: f64 = 60e6;
 /// The pixels that one core is assumed to decode in a second.
 const DECODING_RATE: f64 = 200e6;
 
-/// What ffmpeg does with a frame. The value is added to its timestamp.
+/// Tells ffmpeg how to treat a frame. The value is added to its timestamp.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Treatment {
     DecodeOnly = -1,

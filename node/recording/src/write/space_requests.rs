@@ -33,7 +33,7 @@ pub(crate) struct SpaceNeed {
     pub(crate) priority: WriterPriority,
 }
 
-/// What may be deleted for a writer.
+/// Decides which footage may be deleted for a writer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum WriterPriority {
     /// It writes fallback footage, for which only expired footage and its like may go.

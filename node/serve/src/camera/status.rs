@@ -1,4 +1,4 @@
-//! What a node knows about its cameras, for the API, `weft inspect` and the other nodes.
+//! The status of a node's cameras, for the API, `weft inspect` and the other nodes.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -36,7 +36,7 @@ pub enum CameraEventState {
     Unsupported,
 }
 
-/// What a bug report needs to know about a device. It has no address, login or serial number.
+/// Describes a device for a bug report. It has no address, login or serial number.
 #[derive(Clone, Debug, Default, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct DeviceReport {
