@@ -11,6 +11,7 @@ use weft_cluster::{PathPolicy, Policy, PulledSource};
 use weft_proto::id::PathName;
 
 use crate::hooks::HookKind;
+use crate::value::addressable;
 use crate::{Config, Mode, PathConfig, PathSet, PathSource, SourceConfig};
 
 /// Minimum `readerHold` for an always-available path, whose readers must wait until some node plays the filler.
@@ -82,11 +83,10 @@ impl Policy for ConfigPolicy {
         }
         let (pulled, original) = (found.pulled(), path.original());
         let stream = &config.stream;
-        let bytes = |value: u64| usize::try_from(value).unwrap_or(usize::MAX);
         Some(PathPolicy {
             conf_name: conf_name.to_owned(),
             life: PathSettings {
-                max_readers: found.max_readers.map_or(0, bytes),
+                max_readers: found.max_readers.map_or(0, |count| usize::try_from(count).unwrap_or(usize::MAX)),
                 override_publisher: found.override_publisher,
                 reader_hold: if found.filler.is_some() {
                     found.reader_hold.max(FILLER_HOLD)
@@ -104,13 +104,13 @@ impl Policy for ConfigPolicy {
             stream: StreamSettings {
                 log: LogLimits {
                     keep: log_keep(&config, path, found),
-                    group_bytes_max: bytes(stream.group_max_bytes),
+                    group_bytes_max: addressable(stream.group_max_bytes),
                     group_age_max: stream.group_max_age,
                 },
                 cadence: stream.cadence,
             },
             start: StartLimits {
-                bytes_max: bytes(stream.start_max_bytes),
+                bytes_max: addressable(stream.start_max_bytes),
                 age_max: stream.start_max_age,
                 beginning: found.reader_start,
             },

@@ -107,6 +107,11 @@ impl Budget {
     }
 }
 
+/// Caps a limit on memory at a quarter of the address space, which is 1 GB in a 32-bit process.
+pub fn addressable(bytes: u64) -> usize {
+    bytes.min(1 << (usize::BITS - 2)) as usize
+}
+
 /// A block of IPv4 addresses: `224.1.0.0/16`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Ipv4Range {
@@ -268,6 +273,7 @@ mod tests {
         assert_eq!(Budget::parse("1G"), Some(Budget::Bytes(1 << 30)));
         assert_eq!(Budget::parse("0%"), None);
         assert_eq!(Budget::Percent(25).of(4000), 1000);
+        assert!(addressable(1000) == 1000 && addressable(u64::MAX).checked_mul(2).is_some());
         let block = Ipv4Range::parse_multicast("224.1.2.3/16").unwrap();
         assert_eq!(block, Ipv4Range { base: Ipv4Addr::new(224, 1, 0, 0), prefix: 16 });
         assert_eq!(Ipv4Range::parse_multicast("10.0.0.0/8"), None);

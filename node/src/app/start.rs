@@ -283,7 +283,7 @@ fn start_services(
     let fabric = Fabric::start(FabricConfig {
         node: cluster::name(config),
         claimant: Arc::new(cluster.clone()),
-        budget_bytes: usize::try_from(budget).unwrap_or(usize::MAX),
+        budget_bytes: weft_config::value::addressable(budget),
         policy: policy.clone(),
         clock,
     });

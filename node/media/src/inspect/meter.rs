@@ -105,13 +105,13 @@ impl TrackMeter {
         // Keyframes are large, so measure rates over whole GOPs if there are any.
         let keyframes: Vec<usize> = self.keyframes().collect();
         let whole = if let [first, .., last] = keyframes[..] { &frames[first..=last] } else { frames };
-        let per_second = |amount: usize| (span(whole) > 0.0).then(|| amount as f64 / span(whole));
+        let per_second = |amount: u64| (span(whole) > 0.0).then(|| amount as f64 / span(whole));
         let groups = keyframes.iter().zip(keyframes.iter().copied().skip(1).chain(frames.len().checked_sub(1)));
         let longest_group = groups.map(|(from, to)| span(&frames[*from..=to])).reduce(f64::max);
         TrackReport {
             frames: frames.len() as u64,
-            frame_rate: per_second(whole.len().saturating_sub(1)).filter(|_| kind == Kind::Video).map(rounded),
-            bits_per_second: per_second(whole.iter().skip(1).map(|frame| frame.bytes * 8).sum())
+            frame_rate: per_second(whole.len().saturating_sub(1) as u64).filter(|_| kind == Kind::Video).map(rounded),
+            bits_per_second: per_second(whole.iter().skip(1).map(|frame| frame.bytes as u64 * 8).sum())
                 .map(|it| it.round() as u64),
             keyframe_interval: longest_group.filter(|_| track.codec.has_dependent_units()).map(rounded),
             b_frames: kind == Kind::Video && frames.windows(2).any(|pair| pair[1].pts < pair[0].pts),
