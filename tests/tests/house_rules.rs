@@ -436,8 +436,8 @@ fn type_names_are_unique_per_crate() {
     };
     for name in PARTS {
         let mut files = production_in(name);
-        // The Windows code mirrors the types of the Linux code.
-        files.retain(|file| !file.module_path().contains(&"windows".to_owned()));
+        // The code for other systems mirrors the types of the Linux code.
+        files.retain(|file| !["sys/windows", "sys/fallback"].iter().any(|it| file.path.to_string_lossy().contains(it)));
         let all: Vec<&str> =
             files.iter().flat_map(|file| &file.code).filter_map(|(_, line)| defined_type(line)).collect();
         assert_nowhere(&files, |_, line| {

@@ -36,8 +36,8 @@ pub(crate) fn bind_udp(address: SocketAddr, shared: bool) -> io::Result<UdpSocke
     let socket = Socket::new(Domain::for_address(address), Type::DGRAM, Some(Protocol::UDP))?;
     enable_dual_stack(&socket, address)?;
     // The OS may silently grant less, which only shows up as packet loss.
-    socket.set_recv_buffer_size(UDP_BUFFER_BYTES)?;
-    socket.set_send_buffer_size(UDP_BUFFER_BYTES)?;
+    sys::request_receive_buffer(&socket, UDP_BUFFER_BYTES)?;
+    sys::request_send_buffer(&socket, UDP_BUFFER_BYTES)?;
     sys::ignore_icmp_errors(&socket)?;
     if shared {
         sys::reuse_port(&socket)?;

@@ -1,63 +1,25 @@
-//! The Linux implementation.
+//! The features that only Linux has.
 
-use std::fs::{DirBuilder, File, OpenOptions};
+use std::fs::File;
 use std::io;
-use std::os::fd::AsRawFd;
-use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
-use std::path::Path;
 use std::time::Duration;
 
-use socket2::{Socket, TcpKeepalive};
+use socket2::Socket;
+
+use super::forces_fallbacks;
 
 /// Whether several sockets can bind one port, with the kernel spreading the peers over them.
 pub const SPREADS_PEERS: bool = true;
 
-/// Creates a directory and its parents, accessible only to the owner and the group.
-pub fn create_private_folder(folder: &Path) -> io::Result<()> {
-    DirBuilder::new().recursive(true).mode(0o750).create(folder)
-}
-
-/// Returns options that create a file accessible only to its owner.
-pub fn private_file_options() -> OpenOptions {
-    let mut options = OpenOptions::new();
-    options.mode(0o600);
-    options
-}
-
-/// Atomically and durably replaces `target` with `fresh`, which must have been synced.
-pub fn replace_file(fresh: &Path, target: &Path) -> io::Result<()> {
-    std::fs::rename(fresh, target)?;
-    File::open(target.parent().filter(|folder| *folder != Path::new("")).unwrap_or(Path::new(".")))?.sync_all()
-}
-
-/// Returns the available and the total bytes of the file system that holds `path`.
-pub(crate) fn disk_space(path: &Path) -> io::Result<(u64, u64)> {
-    let stat = rustix::fs::statvfs(path)?;
-    Ok((stat.f_bavail.saturating_mul(stat.f_frsize), stat.f_blocks.saturating_mul(stat.f_frsize)))
-}
-
 /// Allocates disk blocks for the first `length` bytes of a file. Not every file system supports this.
 pub(crate) fn allocate(file: &File, length: u64) -> io::Result<()> {
+    if forces_fallbacks() {
+        return Err(io::ErrorKind::Unsupported.into());
+    }
     Ok(rustix::fs::fallocate(file, rustix::fs::FallocateFlags::empty(), 0, length)?)
 }
 
-/// Lets several sockets bind one port; the kernel spreads the peers over them (`SO_REUSEPORT`).
-pub(crate) fn reuse_port(socket: &Socket) -> io::Result<()> {
-    socket.set_reuse_port(true)
-}
-
-/// Lets a listener bind a port that has connections in `TIME_WAIT` (`SO_REUSEADDR`).
-pub(crate) fn reuse_address(socket: &Socket) -> io::Result<()> {
-    socket.set_reuse_address(true)
-}
-
-/// Makes a TCP connection fail if the peer misses `probes` keepalive probes, or acknowledges no data for as long.
-pub(crate) fn set_keepalive(socket: &Socket, interval: Duration, probes: u32) -> io::Result<()> {
-    socket.set_tcp_keepalive(&TcpKeepalive::new().with_time(interval).with_interval(interval).with_retries(probes))?;
-    socket.set_tcp_user_timeout(Some(interval * probes))
-}
-
-/// Keeps ICMP errors from failing the reads of an unconnected socket, which Linux never does.
-pub const fn ignore_icmp_errors(_: &impl AsRawFd) -> io::Result<()> {
-    Ok(())
+/// Makes a TCP connection fail if sent data stays unacknowledged for this long.
+pub(super) fn set_user_timeout(socket: &Socket, timeout: Duration) -> io::Result<()> {
+    if forces_fallbacks() { Ok(()) } else { socket.set_tcp_user_timeout(Some(timeout)) }
 }

@@ -14,9 +14,6 @@ use windows_sys::Win32::Storage::FileSystem::GetDiskFreeSpaceExW;
 
 use super::acl::{self, check, wide};
 
-/// Whether several sockets can bind one port, with the kernel spreading the peers over them.
-pub const SPREADS_PEERS: bool = false;
-
 /// Creates a directory and its parents. Only this user, administrators and the system can access it and its files.
 ///
 /// A directory that already has content, or is already closed to other users, keeps its permissions.
@@ -67,12 +64,7 @@ pub fn disk_space(path: &Path) -> io::Result<(u64, u64)> {
     Ok((free, total))
 }
 
-/// Not supported: callers write zeros instead.
-pub(crate) fn allocate(_: &File, _: u64) -> io::Result<()> {
-    Err(io::ErrorKind::Unsupported.into())
-}
-
-/// Not supported; see [`SPREADS_PEERS`].
+/// Not supported; see [`super::SPREADS_PEERS`].
 pub(crate) fn reuse_port(_: &Socket) -> io::Result<()> {
     Err(io::ErrorKind::Unsupported.into())
 }

@@ -7,7 +7,7 @@ use socket2::{Domain, Socket, Type};
 use tokio::io::AsyncReadExt;
 use tokio::net::UdpSocket;
 use weft_base::sys::local_socket::{LocalListener, LocalStream};
-use weft_base::sys::socket::{multicast_bind_address, receive_own_groups_only};
+use weft_base::sys::socket::{multicast_bind_address, receive_own_groups_only, request_receive_buffer};
 use weft_cluster::task::spawn_blocking;
 use weft_serve::io::worker::bind::UDP_BUFFER_BYTES;
 use weft_serve::pull::SourceEnd;
@@ -116,7 +116,7 @@ fn bind(udp: &UdpAddress, buffer_bytes: usize) -> io::Result<std::net::UdpSocket
     let interface = udp.interface.as_deref().map(|name| find_interface(name, host)).transpose()?;
     let socket = Socket::new(Domain::for_address((host, 0).into()), Type::DGRAM, None)?;
     socket.set_nonblocking(true)?;
-    socket.set_recv_buffer_size(buffer_bytes)?;
+    request_receive_buffer(&socket, buffer_bytes)?;
     if host.is_ipv6() {
         socket.set_only_v6(false)?;
     }

@@ -2,6 +2,7 @@
 //!
 //! Windows reserves some names, drops trailing dots and ignores case. The first two are escaped. Case is kept, so that
 //! recordings stay where MediaMTX puts them; of two paths that differ only in case, the first one gets the folder.
+//! The rule on case also holds on macOS.
 
 use std::borrow::Cow;
 use std::io;
@@ -11,6 +12,9 @@ use weft_proto::id::PathName;
 use weft_proto::recording::{FileTemplate, TemplateError, windows_name};
 
 use super::fs::HAS_WINDOWS_NAMES;
+
+/// Whether the system's default file system ignores case.
+const IGNORES_CASE: bool = cfg!(any(windows, target_os = "macos"));
 
 /// Reads a `recordPath` by this system's rules.
 pub fn template(text: &str, extension: &str) -> Result<FileTemplate, TemplateError> {
@@ -29,10 +33,10 @@ pub fn native(file: &str) -> String {
 
 /// Fails with `InvalidFilename` if a part of `folder` below `root` exists with different case. Blocks.
 pub fn check_case(root: &Path, folder: &Path) -> io::Result<()> {
-    match HAS_WINDOWS_NAMES.then(|| other_case(root, folder)).flatten() {
+    match IGNORES_CASE.then(|| other_case(root, folder)).flatten() {
         Some(other) => Err(io::Error::new(
             io::ErrorKind::InvalidFilename,
-            format!("the folder `{other}` has the same name apart from case, which Windows ignores"),
+            format!("the folder `{other}` has the same name apart from case, which this system ignores"),
         )),
         None => Ok(()),
     }

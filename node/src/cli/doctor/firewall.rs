@@ -33,7 +33,10 @@ fn commands(listeners: &[Listener]) -> String {
         let ports: Vec<String> = ports.iter().map(u16::to_string).collect();
         (!ports.is_empty()).then(|| firewall::allow(protocol, &ports))
     };
-    [("tcp", false), ("udp", true)].into_iter().filter_map(command).collect::<Vec<_>>().join("\n")
+    let mut commands: Vec<_> = [("tcp", false), ("udp", true)].into_iter().filter_map(command).collect();
+    // On macOS, one command covers both.
+    commands.dedup();
+    commands.join("\n")
 }
 
 #[cfg(test)]

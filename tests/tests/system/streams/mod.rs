@@ -1,6 +1,7 @@
 //! How published streams reach readers: codecs, timestamps, startup and publisher changes.
 
 mod codecs;
+mod fallbacks;
 mod frame_rate;
 mod multicast;
 mod protocols;

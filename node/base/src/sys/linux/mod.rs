@@ -1,49 +1,44 @@
-//! The Linux implementation.
+//! The parts of [`unix`](super::unix) that are specific to Linux.
 
-pub mod datagrams;
-pub mod event_log;
+#[allow(unreachable_pub, reason = "`sys::datagrams` wraps it")]
+pub(super) mod datagrams;
 pub mod firewall;
-pub mod fs;
-pub mod local_socket;
 pub mod log_socket;
-pub mod machine;
+pub(super) mod machine;
 pub(crate) mod port_table;
-pub mod process;
-mod reaper;
-pub mod resources;
+pub(super) mod process;
+pub(super) mod resources;
 pub(crate) mod service;
-pub mod signal;
-pub mod socket;
-pub mod time_zone;
+pub(super) mod socket;
 pub mod usage;
 
-use std::io::Write as _;
-use std::os::unix::process::CommandExt as _;
-use std::process::{Command, ExitCode};
-use std::sync::atomic::{AtomicBool, Ordering};
+#[cfg(test)]
+mod tests {
+    use std::process::Command;
 
-static RESTARTS: AtomicBool = AtomicBool::new(false);
+    use crate::sys::{datagrams, socket};
 
-/// Runs the program, unless this process was started as the [`reaper`].
-pub fn run_main(main: fn() -> ExitCode) -> ExitCode {
-    if reaper::run_if_requested() {
-        return ExitCode::SUCCESS;
+    const SWITCH: &str = "TEST_WEFT_PORTABLE";
+
+    #[tokio::test]
+    async fn switch_disables_linux_features() {
+        let is_on = std::env::var(SWITCH).is_ok_and(|value| value == "1");
+        let udp = tokio::net::UdpSocket::bind("127.0.0.1:0").await.unwrap();
+        let tcp = tokio::net::TcpSocket::new_v4().unwrap();
+        let send = (udp.local_addr().unwrap(), &b"x"[..], None);
+        let features = [
+            datagrams::send_batch(&udp, std::iter::once(send)).is_ok(),
+            datagrams::may_segment(),
+            socket::set_read_threshold(&tcp, 1).is_ok(),
+            socket::spreads_peers(),
+        ];
+        assert_eq!(features, [!is_on; 4]);
+        if !is_on {
+            // A process reads the switch only once.
+            let mut again = Command::new(std::env::current_exe().unwrap());
+            let output = again.arg("switch_disables_linux_features").env(SWITCH, "1").output().unwrap();
+            let report = String::from_utf8_lossy(&output.stdout);
+            assert!(report.contains("ok. 1 passed"), "{report}");
+        }
     }
-    // The name can no longer be read once an upgrade has replaced the file.
-    let program = std::env::current_exe();
-    let code = main();
-    if RESTARTS.load(Ordering::Relaxed) {
-        let error = match program {
-            Ok(program) => Command::new(program).args(std::env::args_os().skip(1)).exec(),
-            Err(error) => error,
-        };
-        let _ = writeln!(std::io::stderr(), "cannot restart: {error}");
-    }
-    code
-}
-
-/// Makes the program start again in this process when it has finished. Returns whether this system can do that.
-pub fn restart_on_exit() -> bool {
-    RESTARTS.store(true, Ordering::Relaxed);
-    true
 }

@@ -6,13 +6,14 @@ use std::io::{BufRead as _, BufReader};
 use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
 
+use super::process::process_ids;
 use crate::sys::ports::IpProtocol;
 
 /// How to learn which process holds a port if [`holder`] cannot.
 pub const HOLDER_HINT: &str = "run this as root to see which";
 
 /// Whether these processes have made the TCP connection from `client` to one of this machine's `server_ports`.
-pub(super) fn is_connected_by(client: SocketAddr, server_ports: &[u16], pids: &[u32]) -> bool {
+pub(crate) fn is_connected_by(client: SocketAddr, server_ports: &[u16], pids: &[u32]) -> bool {
     const ESTABLISHED: &str = "01";
     let inode = |line: &str| {
         let (ip, inode) = socket(line, client.port(), ESTABLISHED)?;
@@ -36,9 +37,7 @@ pub(crate) fn holder(inodes: &[u64]) -> Option<(u32, String)> {
     if inodes.is_empty() {
         return None;
     }
-    let processes = std::fs::read_dir("/proc").ok()?.flatten();
-    let mut pids = processes.filter_map(|entry| entry.file_name().to_str()?.parse().ok());
-    let pid = pids.find(|pid| holds(*pid, inodes))?;
+    let pid = process_ids().find(|pid| holds(*pid, inodes))?;
     Some((pid, std::fs::read_to_string(format!("/proc/{pid}/comm")).unwrap_or_default().trim_end().to_owned()))
 }
 

@@ -47,7 +47,7 @@ pub fn write_config(file: &Path, contents: &[u8]) -> io::Result<()> {
         fs::create_dir_all(folder)?;
         fs::set_permissions(folder, fs::Permissions::from_mode(0o755))?;
     }
-    super::fs::private_file().create(true).truncate(true).open(file)?.write_all(contents)?;
+    crate::sys::fs::private_file().create(true).truncate(true).open(file)?.write_all(contents)?;
     run("chgrp", &[NAME, &file.to_string_lossy()])?;
     fs::set_permissions(file, fs::Permissions::from_mode(0o640))
 }

@@ -1,13 +1,12 @@
 //! Queries the host's properties and adjusts the process's timers.
 
-use std::path::Path;
-
 use windows_sys::Win32::Media::timeBeginPeriod;
 use windows_sys::Win32::System::SystemInformation::{
     ComputerNamePhysicalDnsHostname, GetComputerNameExW, GlobalMemoryStatusEx, MEMORYSTATUSEX,
 };
 
 use super::snapshot::narrow;
+pub use crate::sys::fallback::{is_container, is_ephemeral};
 
 /// The limitations of this system, which a node logs at startup.
 pub const LIMITATIONS: Option<&str> = Some(
@@ -34,16 +33,6 @@ pub fn memory_bytes() -> u64 {
         0 => 1 << 30,
         _ => status.ullTotalPhys,
     }
-}
-
-/// Windows containers are not detected.
-pub const fn is_container() -> bool {
-    false
-}
-
-/// Whether a directory is lost with its container.
-pub const fn is_ephemeral(_: &Path) -> bool {
-    false
 }
 
 /// Asks for timers with a resolution of 1 ms. The default of 15.6 ms is too coarse for pacing and for SRT.

@@ -1,11 +1,9 @@
 //! The Windows implementation.
 
-pub mod datagrams;
 pub mod event_log;
 pub mod firewall;
 pub mod fs;
 pub mod local_socket;
-pub mod log_socket;
 pub mod machine;
 pub(crate) mod port_table;
 pub mod process;
@@ -19,6 +17,8 @@ pub mod time_zone;
 pub mod usage;
 
 use std::process::ExitCode;
+
+pub use super::fallback::log_socket;
 
 /// The main thread's stack on Linux. Windows gives it as little as 1 MB.
 const MAIN_STACK_BYTES: usize = 8 << 20;

@@ -10,23 +10,11 @@ use windows_sys::Win32::Storage::FileSystem::{FILE_SHARE_DELETE, FILE_SHARE_READ
 
 use super::fs::is_in_use;
 use super::snapshot::process_name;
+pub use crate::sys::fallback::{HAS_KERNEL_LIMITS, descriptor_limit, sysctl};
 pub use crate::sys::readings::Volume;
-
-/// Whether the kernel has limits on descriptors and socket buffers that an operator may have to raise.
-pub const HAS_KERNEL_LIMITS: bool = false;
 
 /// How to close a folder to other users.
 pub const RESTRICT_HINT: &str = "remove Users and Everyone from the Security tab of its properties";
-
-/// Windows has no sysctls.
-pub const fn sysctl(_: &str) -> Option<u64> {
-    None
-}
-
-/// Windows has no practical limit on handles.
-pub const fn descriptor_limit(_: u32) -> Option<u64> {
-    None
-}
 
 /// Whether a process has a file open directly in this directory. Windows only reveals that some process is writing
 /// one, so any Weft process counts as the writer.

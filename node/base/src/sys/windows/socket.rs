@@ -3,13 +3,14 @@
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::os::windows::io::AsRawSocket;
-use std::time::Duration;
 
 use socket2::{Socket, Type};
-pub use weft_cluster::sys::{SPREADS_PEERS, ignore_icmp_errors};
+pub use weft_cluster::sys::{ignore_icmp_errors, request_receive_buffer, request_send_buffer, spreads_peers};
 use windows_sys::Win32::Networking::WinSock::{
     IP_DONTFRAGMENT, IPPROTO_IP, IPPROTO_IPV6, IPV6_DONTFRAG, SOCKET, WSAEINVAL, WSAEMSGSIZE, WSAEOPNOTSUPP, setsockopt,
 };
+
+pub use crate::sys::fallback::{receive_own_groups_only, set_read_threshold, since_last_data};
 
 /// How to get permission to bind a port. Hyper-V and WSL reserve whole ranges.
 pub const PERMISSION_HINT: &str = "see `netsh int ipv4 show excludedportrange udp` for reserved ports";
@@ -30,16 +31,6 @@ pub const fn limit_unsent(_: &impl AsRawSocket, _: u32) -> io::Result<()> {
     Ok(())
 }
 
-/// Fails, because Windows has no such threshold.
-pub fn set_read_threshold(_: &impl AsRawSocket, _: u16) -> io::Result<()> {
-    Err(io::ErrorKind::Unsupported.into())
-}
-
-/// Fails, because Windows does not report this.
-pub fn since_last_data(_: &impl AsRawSocket) -> io::Result<Duration> {
-    Err(io::ErrorKind::Unsupported.into())
-}
-
 /// Allows fragmentation of datagrams that exceed the path MTU. `quinn-udp` disables it because QUIC discovers the MTU
 /// itself. RTP does not, so its packets would be dropped silently in a VPN.
 pub fn allow_fragments(socket: &impl AsRawSocket, is_ipv6: bool) -> io::Result<()> {
@@ -58,11 +49,6 @@ pub const fn allow_reuse(_: &Socket, _: Type, _: bool) -> io::Result<()> {
 /// delivers only the groups that the socket has joined.
 pub const fn multicast_bind_address(group: IpAddr) -> IpAddr {
     if group.is_ipv4() { IpAddr::V4(Ipv4Addr::UNSPECIFIED) } else { IpAddr::V6(Ipv6Addr::UNSPECIFIED) }
-}
-
-/// Does nothing, because this is the default.
-pub const fn receive_own_groups_only(_: &impl AsRawSocket) -> io::Result<()> {
-    Ok(())
 }
 
 /// Whether a send failed because its segments exceed the path's MTU.

@@ -7,6 +7,7 @@ use std::time::Duration;
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use tokio::net::{TcpStream, lookup_host};
 use tokio::time::sleep;
+use weft_base::sys::NO_ROUTE_HINT;
 
 /// The head start of each attempt over the next (RFC 8305 section 5).
 const ATTEMPT_DELAY: Duration = Duration::from_millis(250);
@@ -15,9 +16,16 @@ const ATTEMPT_DELAY: Duration = Duration::from_millis(250);
 /// The caller sets the deadline.
 pub async fn dial(host: &str, port: u16) -> io::Result<TcpStream> {
     let addresses = lookup_host((host.trim_matches(['[', ']']), port)).await?;
-    let stream = race(alternate_families(addresses.collect()), TcpStream::connect).await?;
+    let stream = race(alternate_families(addresses.collect()), TcpStream::connect).await.map_err(with_hint)?;
     stream.set_nodelay(true)?;
     Ok(stream)
+}
+
+fn with_hint(error: io::Error) -> io::Error {
+    match NO_ROUTE_HINT.filter(|_| error.kind() == io::ErrorKind::HostUnreachable) {
+        Some(hint) => io::Error::new(error.kind(), format!("No route to host; if it is up, {hint}")),
+        None => error,
+    }
 }
 
 /// Alternates between IPv6 and IPv4, beginning with the resolver's first choice (RFC 8305 section 4).

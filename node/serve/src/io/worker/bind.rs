@@ -5,7 +5,9 @@ use std::net::{IpAddr, SocketAddr, TcpListener, UdpSocket};
 
 use socket2::{Domain, Protocol, Socket, Type};
 use weft_base::sys::ports::{self, IpProtocol};
-use weft_base::sys::socket::{SPREADS_PEERS, allow_reuse, ignore_icmp_errors};
+use weft_base::sys::socket::{
+    allow_reuse, ignore_icmp_errors, request_receive_buffer, request_send_buffer, spreads_peers,
+};
 
 /// The listen backlog; the kernel caps it at `somaxconn`.
 pub const BACKLOG: i32 = 4096;
@@ -90,9 +92,9 @@ pub fn udp(
     per_worker(workers, || {
         let socket = socket(address, Type::DGRAM, Protocol::UDP, true)?;
         // Absorbs bursts from several publishers or to several readers. The kernel caps the size.
-        socket.set_recv_buffer_size(read_buffer_bytes.unwrap_or(UDP_BUFFER_BYTES))?;
-        socket.set_send_buffer_size(UDP_BUFFER_BYTES)?;
-        // Windows may refuse IPv4 options on an IPv6 socket.
+        request_receive_buffer(&socket, read_buffer_bytes.unwrap_or(UDP_BUFFER_BYTES))?;
+        request_send_buffer(&socket, UDP_BUFFER_BYTES)?;
+        // Windows and macOS may refuse IPv4 options on an IPv6 socket.
         socket.set_multicast_ttl_v4(MULTICAST_TTL).or_else(|_| socket.set_multicast_hops_v6(MULTICAST_TTL))?;
         ignore_icmp_errors(&socket)?;
         socket.bind(&address.into())?;
@@ -106,7 +108,7 @@ pub fn udp(
 fn per_worker<T: From<Socket>>(workers: usize, open: impl Fn() -> io::Result<Socket>) -> io::Result<Vec<T>> {
     let mut sockets = vec![open()?];
     for _ in 1..workers {
-        sockets.push(if SPREADS_PEERS { open()? } else { duplicate(&sockets[0])? });
+        sockets.push(if spreads_peers() { open()? } else { duplicate(&sockets[0])? });
     }
     Ok(sockets.into_iter().map(T::from).collect())
 }
@@ -144,9 +146,9 @@ fn ensure_no_other_holder(what: &'static str, address: SocketAddr, proto: IpProt
     }
 }
 
-/// Windows lets a socket on all addresses and one on a single address share a port, and so split its clients.
+/// Windows and macOS let a socket on all addresses and one on a single address share a port, and so split its clients.
 fn ensure_no_overlap(what: &'static str, address: SocketAddr, proto: IpProtocol) -> Result<(), BindError> {
-    if SPREADS_PEERS || address.port() == 0 { Ok(()) } else { ensure_no_other_holder(what, address, proto).map(drop) }
+    if spreads_peers() || address.port() == 0 { Ok(()) } else { ensure_no_other_holder(what, address, proto).map(drop) }
 }
 
 /// The bound address, including the port that the OS chose if 0 was requested.

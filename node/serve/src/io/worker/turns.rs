@@ -9,7 +9,7 @@ use std::sync::{Arc, LazyLock, Weak};
 
 use tokio::sync::{Mutex, MutexGuard};
 use weft_base::sys::ports::IpProtocol;
-use weft_base::sys::socket::SPREADS_PEERS;
+use weft_base::sys::socket::spreads_peers;
 
 /// The queue of each bound address.
 type TurnQueues = HashMap<(SocketAddr, IpProtocol), Weak<Mutex<()>>>;
@@ -23,7 +23,7 @@ pub(super) struct SocketTurns(Option<Arc<Mutex<()>>>);
 impl SocketTurns {
     /// Joins the queue of the socket that is bound to `address`.
     pub(super) fn of(address: SocketAddr, protocol: IpProtocol) -> Self {
-        if SPREADS_PEERS { Self(None) } else { Self::shared(address, protocol) }
+        if spreads_peers() { Self(None) } else { Self::shared(address, protocol) }
     }
 
     fn shared(address: SocketAddr, protocol: IpProtocol) -> Self {

@@ -92,7 +92,9 @@ impl RawUdpSocket {
 
     /// Whether GSO can be used for this destination. `quinn-udp` detects hosts that do not support it.
     fn supports_gso(&self, to: SocketAddr) -> bool {
-        self.state.max_gso_segments() > 1 && !self.small_mtu.borrow().contains(&to.ip())
+        sys::datagrams::may_segment()
+            && self.state.max_gso_segments() > 1
+            && !self.small_mtu.borrow().contains(&to.ip())
     }
 
     fn mark_small_mtu(&self, to: SocketAddr) {

@@ -59,7 +59,7 @@ pub(super) fn start() -> io::Result<()> {
     if reaper.process.as_mut().is_some_and(|process| matches!(process.try_wait(), Ok(None))) {
         return Ok(());
     }
-    // This link works even after an upgrade has replaced the file.
+    // On Linux, this link works even after an upgrade has replaced the file.
     let link = Path::new("/proc/self/exe");
     let mut command = Command::new(if link.exists() { link.to_owned() } else { std::env::current_exe()? });
     command.arg0(NAME).process_group(0).stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null());

@@ -1,4 +1,4 @@
-//! Linux has no event log. A service's output goes to the journal.
+//! Only Windows has an event log. On Linux, a service's output goes to the journal.
 
 use std::io;
 

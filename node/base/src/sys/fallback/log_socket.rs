@@ -1,4 +1,4 @@
-//! Windows has neither a syslog daemon nor journald. The [event log](super::event_log) takes their place.
+//! Only Linux has local sockets for syslog and journald. On Windows, the event log takes their place.
 
 use std::io;
 
@@ -15,7 +15,7 @@ pub enum LogSocket {}
 impl LogSocket {
     /// Always fails.
     pub fn new(_: &str) -> io::Result<Self> {
-        Err(io::ErrorKind::Unsupported.into())
+        Err(io::Error::new(io::ErrorKind::Unsupported, "this system has no local syslog or journald: log to a file"))
     }
 
     /// Unreachable.
