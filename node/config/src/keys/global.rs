@@ -85,7 +85,7 @@ pub(super) static WEFT: &[Key] = &[
     key("ffmpegPath", Text, "ffmpeg", "The program that transcodes. A bare name is looked up in `PATH`.").since("0.3.0"),
     key(
         "transcodeEncoder",
-        Choice(&["auto", "nvenc", "qsv", "vaapi", "v4l2", "software", "none"]),
+        Choice(&["auto", "nvenc", "qsv", "vaapi", "v4l2", "videotoolbox", "software", "none"]),
         "auto",
         "The encoder to try first; software stands in if it fails. With `none`, this node does not transcode.",
     )

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use weft_base::sys::HAS_VIDEO_TOOLBOX;
 use weft_config::transcode::{TranscodeProfile, TranscoderConfig};
 use weft_proto::ts::TsDemuxer;
 
@@ -11,6 +12,7 @@ use super::schedule::KEYFRAME_SECONDS;
 
 /// The trial's video. Some hardware cannot encode anything smaller.
 const TRIAL_SIZE: (u16, u16) = (320, 240);
+const VIDEO_TOOLBOX_TRIAL_SIZE: (u16, u16) = (800, 600);
 const TRIAL_RATE: u32 = 5;
 
 /// A driver may hang. Software is only slow, because it has a low priority on a machine that may be busy.
@@ -28,6 +30,8 @@ pub enum Encoder {
     Vaapi,
     /// The Raspberry Pi and other boards.
     V4l2,
+    /// macOS.
+    VideoToolbox,
     /// Software.
     X264,
     /// Software, in builds without x264.
@@ -53,6 +57,7 @@ impl Encoder {
             Self::Qsv => "h264_qsv",
             Self::Vaapi => "h264_vaapi",
             Self::V4l2 => "h264_v4l2m2m",
+            Self::VideoToolbox => "h264_videotoolbox",
             Self::X264 => "libx264",
             Self::OpenH264 => "libopenh264",
         }
@@ -68,6 +73,7 @@ impl Encoder {
             Self::Vaapi => "-profile:v main -async_depth 1 -g 30000",
             // 77 is the Main profile, for which this encoder has no name.
             Self::V4l2 => "-profile:v 77 -g 30000",
+            Self::VideoToolbox => "-profile:v main -realtime 1 -g 30000",
             Self::OpenH264 => "-g 30000",
             // Without `force-cfr=0`, the bitrate would be divided by a frame rate that ffmpeg has guessed.
             Self::X264 => {
@@ -107,15 +113,16 @@ impl Encoder {
 
     /// Encodes a few frames, of which the first and the last must become the only keyframes.
     async fn try_out(self, config: &TranscoderConfig) -> Result<Self, String> {
+        let size = if self == Self::VideoToolbox { VIDEO_TOOLBOX_TRIAL_SIZE } else { TRIAL_SIZE };
         let frames = (TRIAL_RATE * KEYFRAME_SECONDS + 1) as usize;
-        let input = vec![128; frames * usize::from(TRIAL_SIZE.0) * usize::from(TRIAL_SIZE.1) * 3 / 2];
+        let input = vec![128; frames * usize::from(size.0) * usize::from(size.1) * 3 / 2];
         let profile = TranscodeProfile::default();
         let job = TranscodeJob {
             encoder: self,
             gpu: config.gpu,
             input: InputFormat::Raw { frame_rate: TRIAL_RATE },
-            size: TRIAL_SIZE,
-            bitrates: &[profile.bitrate(TRIAL_SIZE)],
+            size,
+            bitrates: &[profile.bitrate(size)],
             profiles: &[profile],
         };
         let mut demuxer = TsDemuxer::new();
@@ -132,8 +139,13 @@ impl Encoder {
 
 /// Finds a working encoder, or tells what is missing.
 pub async fn choose_encoder(config: &TranscoderConfig) -> Result<EncoderChoice, String> {
-    const HARDWARE: [(&str, Encoder); 4] =
-        [("nvenc", Encoder::Nvenc), ("qsv", Encoder::Qsv), ("vaapi", Encoder::Vaapi), ("v4l2", Encoder::V4l2)];
+    const HARDWARE: [(&str, Encoder); 5] = [
+        ("nvenc", Encoder::Nvenc),
+        ("qsv", Encoder::Qsv),
+        ("vaapi", Encoder::Vaapi),
+        ("v4l2", Encoder::V4l2),
+        ("videotoolbox", Encoder::VideoToolbox),
+    ];
     if config.encoder == "none" {
         return Err("`transcodeEncoder` is `none`".to_owned());
     }
@@ -142,7 +154,11 @@ pub async fn choose_encoder(config: &TranscoderConfig) -> Result<EncoderChoice, 
         found => found,
     };
     let mut complaints = Vec::new();
-    for (_, encoder) in HARDWARE.into_iter().filter(|(word, _)| config.encoder == "auto" || config.encoder == *word) {
+    let is_wanted = |(word, encoder): &(&str, Encoder)| match config.encoder.as_str() {
+        "auto" => (*encoder == Encoder::VideoToolbox) == HAS_VIDEO_TOOLBOX,
+        chosen => chosen == *word,
+    };
+    for (_, encoder) in HARDWARE.into_iter().filter(is_wanted) {
         match encoder.try_out(config).await {
             Ok(best) => return Ok(EncoderChoice { best, software: software.ok(), complaints }),
             Err(error) => complaints.push(format!("{} does not work: {error}", encoder.name())),
