@@ -5,7 +5,8 @@ use std::collections::HashMap;
 use std::rc::Rc;
 use std::time::Duration;
 
-use quinn::{Connection, RecvStream, VarInt};
+use bytes::Bytes;
+use quinn::{Connection, ReadError, RecvStream, VarInt};
 use tokio::sync::Notify;
 use tokio::time::{Instant, timeout};
 use tracing::{debug, info, warn};
@@ -175,13 +176,18 @@ impl ParentConnection {
                     return;
                 }
             }
-            match recv.read_chunk(CHUNK_BYTES, true).await {
-                Ok(Some(chunk)) => reader.push(chunk.bytes),
+            match read_chunk(&mut recv).await {
+                Ok(Some(chunk)) => reader.push(chunk),
                 Ok(None) if reader.is_between_units() => return receiver.finished(key),
                 Ok(None) | Err(_) => return receiver.dropped(key),
             }
         }
     }
+}
+
+/// Copies the next chunk. quinn's buffer also holds the media of other paths, which this path's log would keep alive.
+async fn read_chunk(recv: &mut RecvStream) -> Result<Option<Bytes>, ReadError> {
+    Ok(recv.read_chunk(CHUNK_BYTES, true).await?.map(|chunk| Bytes::copy_from_slice(&chunk.bytes)))
 }
 
 async fn first(
@@ -192,8 +198,8 @@ async fn first(
         if let Some(head) = reader.head()? {
             return Ok(Some(head));
         }
-        match recv.read_chunk(CHUNK_BYTES, true).await {
-            Ok(Some(chunk)) => reader.push(chunk.bytes),
+        match read_chunk(recv).await {
+            Ok(Some(chunk)) => reader.push(chunk),
             Ok(None) | Err(_) => return Ok(None),
         }
     }

@@ -8,8 +8,8 @@ use weft_proto::time::Now;
 
 use super::Stream;
 
-/// The size of all logs with optional history. It covers about 20 streams of 2 Mbit/s.
-const BUDGET_BYTES: usize = 24_000_000;
+/// The size of all logs with optional history. It covers 16 streams of 2 Mbit/s.
+const BUDGET_BYTES: usize = 18_000_000;
 
 /// A history stays whole for this long after its last hold, so that a relay can reconnect and resume.
 const HOLD_LINGER: Duration = Duration::from_secs(10);

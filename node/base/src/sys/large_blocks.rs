@@ -10,8 +10,9 @@ use self::mapped::Pages;
 #[cfg(windows)]
 use std::alloc::System as Pages;
 
-/// Frames and most segments are smaller, and are better served from reused memory.
-const LARGE_BYTES: usize = 8 << 20;
+/// QUIC's receive buffers are larger. They are mostly unused, and zeroing reused memory would make all of them resident.
+/// Frames are smaller, and are better served from reused memory.
+const LARGE_BYTES: usize = 2 << 20;
 
 /// Every system's pages are aligned to this.
 const PAGE_BYTES_MIN: usize = 4096;
