@@ -13,7 +13,7 @@ use weft_proto::media::VideoSet;
 use weft_proto::wire::entry::NodeId;
 use weft_proto::wire::relay::{RelayRefusal, Subscribe, SubscribeOk, ToChild, ToParent, encode_tracks};
 
-use super::sender::RelaySender;
+use super::sender::{RelaySender, SubscriptionWaker};
 use super::shard::Shard;
 use super::{framing, request, tree};
 use crate::limits::{RELAY_DEADLINE, RELAY_HANDED_ON_MAX};
@@ -107,7 +107,8 @@ async fn subscription(
     let from = stream.find(request.from);
     debug!(%child, path = %request.path, after = ?request.from, "relay subscription started");
     sender.add(id, handle, from, to_child);
-    shard.listen_to(&stream, sender, id);
+    let listener = Rc::new(SubscriptionWaker { sender: sender.clone(), id });
+    shard.listen_to(&stream, &listener);
     let excluded = async {
         while shard.relays.is_in_scope(child, &request.path) {
             tokio::time::sleep(SCOPE_CHECK_INTERVAL).await;
@@ -132,7 +133,7 @@ async fn subscription(
             }
         }
     }
-    shard.stop_listening(&stream, sender, id);
+    shard.stop_listening(&stream, &listener);
     sender.remove(id);
     let _ = send.finish();
     Some(())

@@ -21,6 +21,7 @@ use weft_proto::wire::relay::{DroppedGroup, ToChild};
 use super::scheduler::{SendPriority, SendScheduler};
 use super::track_sender::{ConnectionClosed, SendProgress, TrackSender, TrackSink};
 use crate::clock::Clock;
+use crate::stream::WakeReader;
 use crate::subscription::ReaderHandle;
 
 /// A child's subscriptions on one connection.
@@ -32,6 +33,18 @@ pub(super) struct RelaySender {
     /// Subscriptions whose stream has new units.
     woken: RefCell<BTreeSet<u64>>,
     waker: Cell<Option<Waker>>,
+}
+
+/// Wakes one subscription of a sender.
+pub(super) struct SubscriptionWaker {
+    pub(super) sender: Rc<RelaySender>,
+    pub(super) id: u64,
+}
+
+impl WakeReader for SubscriptionWaker {
+    fn wake(&self) {
+        self.sender.wake(self.id);
+    }
 }
 
 #[derive(Default)]
@@ -116,7 +129,7 @@ impl RelaySender {
     }
 
     /// Signals that a subscription's stream has new units.
-    pub(super) fn wake(&self, id: u64) {
+    fn wake(&self, id: u64) {
         self.woken.borrow_mut().insert(id);
         if let Some(waker) = self.waker.take() {
             waker.wake();

@@ -4,7 +4,7 @@ use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, HashMap};
 use std::io;
 use std::net::{SocketAddr, UdpSocket};
-use std::rc::{Rc, Weak};
+use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -23,7 +23,7 @@ use super::parent::RedirectedChildren;
 use super::peer::ParentConnection;
 use super::port::RelaySocket;
 use super::request::PendingRequest;
-use super::sender::RelaySender;
+use super::sender::SubscriptionWaker;
 use super::upstream::{ShardMigration, Upstream, UpstreamEnd};
 use super::{Relays, links, parent};
 use crate::congestion::LiveControllerFactory;
@@ -36,7 +36,7 @@ use crate::mesh::bind_udp;
 use crate::mesh::faults::{self, Faults};
 use crate::mesh::tls::{self, ClientAuth, ServerAuth};
 use crate::path::PathShared;
-use crate::stream::{StreamKey, WorkerWaker};
+use crate::stream::{Stream, WorkerReaders, WorkerWaker};
 use crate::task::spawn_local;
 
 /// ALPN names (RFC 7301) of the supported relay protocol versions, in order of preference.
@@ -59,7 +59,7 @@ pub(super) struct Shard {
     pub(super) peers: RefCell<HashMap<NodeId, Rc<ParentConnection>>>,
     pub(super) children: RefCell<Children>,
     pub(super) redirected: RefCell<RedirectedChildren>,
-    listeners: RefCell<HashMap<StreamKey, Listeners>>,
+    listeners: RefCell<WorkerReaders<SubscriptionWaker>>,
     upstreams: RefCell<BTreeMap<PathName, Rc<Upstream>>>,
     /// The shard's index on this node.
     pub(super) number: usize,
@@ -69,9 +69,6 @@ pub(super) struct Shard {
     /// Notified when an upstream or a child is added.
     pub(super) has_work: Notify,
 }
-
-/// The subscriptions that read a stream.
-type Listeners = Vec<(Weak<RelaySender>, u64)>;
 
 /// A command for a shard.
 pub(super) enum Job {
@@ -199,35 +196,21 @@ impl Shard {
 
     /// Forwards stream wake-ups to the senders.
     async fn pump(self: Rc<Self>) {
-        let mut keys = Vec::new();
-        loop {
-            self.waker.rung(&mut keys).await;
-            let listeners = self.listeners.borrow();
-            for (sender, id) in keys.drain(..).filter_map(|key| listeners.get(&key)).flatten() {
-                if let Some(sender) = sender.upgrade() {
-                    sender.wake(*id);
-                }
-            }
-        }
+        WorkerReaders::pump(&self.listeners, &self.waker).await;
     }
 
-    /// Wakes a sender whenever the stream of its subscription has new units.
-    pub(super) fn listen_to(&self, stream: &crate::stream::Stream, sender: &Rc<RelaySender>, id: u64) {
+    /// Wakes a subscription when its stream has new units. Under load, audio waits for the next video frame.
+    pub(super) fn listen_to(&self, stream: &Arc<Stream>, listener: &Rc<SubscriptionWaker>) {
         stream.wakers().add(&self.waker);
         let mut listeners = self.listeners.borrow_mut();
-        listeners.entry(stream.key()).or_default().push((Rc::downgrade(sender), id));
+        listeners.add(stream.key(), listener);
+        listeners.allow_delay(stream.key(), listener, stream);
     }
 
     /// Undoes [`Self::listen_to`].
-    pub(super) fn stop_listening(&self, stream: &crate::stream::Stream, sender: &Rc<RelaySender>, id: u64) {
+    pub(super) fn stop_listening(&self, stream: &Stream, listener: &Rc<SubscriptionWaker>) {
         stream.wakers().remove(&self.waker);
-        let mut listeners = self.listeners.borrow_mut();
-        if let Some(list) = listeners.get_mut(&stream.key()) {
-            list.retain(|(other, number)| *number != id || other.as_ptr() != Rc::as_ptr(sender));
-            if list.is_empty() {
-                listeners.remove(&stream.key());
-            }
-        }
+        self.listeners.borrow_mut().remove(stream.key(), listener);
     }
 
     /// Makes the upstreams recheck their routes when the routing state changes.

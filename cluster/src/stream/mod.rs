@@ -1,10 +1,12 @@
 //! A stream: the live media of one path on this node. Log, cursors, start and skip rules, budget, wake-ups.
 
 mod arrival;
+mod audience;
 mod budget;
 mod cursor;
 mod derived;
 mod entry;
+mod event_rate;
 mod history;
 mod history_budget;
 mod lead;
@@ -36,10 +38,12 @@ use weft_proto::wire::relay::PathProgress;
 use crate::metrics::SkipReason;
 use wall_clock::SET_MICROS;
 
+pub use audience::{WakeReader, WorkerReaders};
 pub use budget::{Budget, Holder};
 pub use cursor::{Cursor, Delivery, ReadState};
 pub use derived::{Derivation, DerivedUnits, Transform};
 pub use entry::Entry;
+pub use event_rate::EventRate;
 pub use history::History;
 pub use history_budget::HistoryHold;
 pub use log::{EntryPoint, FrameForecast, Log, LogLimits};

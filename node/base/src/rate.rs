@@ -1,41 +1,11 @@
-//! Tells a busy thread from a lightly loaded one, by counting its events.
+//! Counts the input of publishers on each thread.
 
 use std::cell::RefCell;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
-/// A verdict holds for this long.
-const WINDOW: Duration = Duration::from_millis(250);
-
-/// From this many events a second, handling several at once saves much, because a millisecond has more than one. It
-/// corresponds to 26 cameras or readers with 30 fps and AAC.
-const BUSY_PER_SECOND: f64 = 2000.0;
+use weft_cluster::stream::EventRate;
 
 thread_local!(static INPUT: RefCell<EventRate> = RefCell::default());
-
-/// Counts events in consecutive windows.
-#[derive(Debug, Default)]
-pub struct EventRate {
-    since: Option<Instant>,
-    count: usize,
-    is_busy: bool,
-}
-
-impl EventRate {
-    /// Counts events.
-    pub const fn add(&mut self, events: usize) {
-        self.count = self.count.saturating_add(events);
-    }
-
-    /// Whether the last complete window was busy.
-    pub fn is_busy(&mut self, now: Instant) -> bool {
-        let elapsed = now.duration_since(*self.since.get_or_insert(now));
-        if elapsed >= WINDOW {
-            let is_busy = self.count as f64 >= BUSY_PER_SECOND * elapsed.as_secs_f64();
-            *self = Self { since: Some(now), count: 0, is_busy };
-        }
-        self.is_busy
-    }
-}
 
 /// Counts a publisher's input on this thread. Requests do not count, so that they never cause their own delay.
 pub fn note_input() {
@@ -45,19 +15,4 @@ pub fn note_input() {
 /// Whether publishers keep this thread busy.
 pub fn has_busy_input() -> bool {
     INPUT.with_borrow_mut(|rate| rate.is_busy(Instant::now()))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn follows_the_last_window() {
-        let (mut rate, start) = (EventRate::default(), Instant::now());
-        let steps = [(0, 0, false), (100, 499, false), (250, 0, false), (500, 500, true), (600, 900, true)];
-        for (millis, events, is_busy) in steps.into_iter().chain([(5000, 0, false)]) {
-            rate.add(events);
-            assert_eq!(rate.is_busy(start + Duration::from_millis(millis)), is_busy, "{millis}");
-        }
-    }
 }

@@ -2,7 +2,6 @@
 
 pub mod accept;
 pub mod admission;
-mod audience;
 pub mod bind;
 mod faults;
 mod pool;

@@ -1,7 +1,6 @@
 //! The threads of the workers, and the pump that each of them runs.
 
 use std::cell::{OnceCell, RefCell};
-use std::pin::pin;
 use std::rc::Rc;
 use std::sync::{Arc, mpsc};
 use std::thread;
@@ -9,13 +8,11 @@ use std::time::Duration;
 
 use actix_rt::{Arbiter, ArbiterHandle};
 use tokio::runtime::{Builder, Runtime};
-use tokio::time::{Instant, sleep};
 use weft_base::rate::has_busy_input;
-use weft_cluster::stream::{Stream, StreamKey, WorkerWaker};
+use weft_cluster::stream::{Stream, StreamKey, WorkerReaders, WorkerWaker};
 use weft_cluster::task::spawn_local;
 
 use super::ReaderWaker;
-use super::audience::WorkerReaders;
 
 /// A worker with many publishers collects events for this long when it runs out of work, instead of waking for each.
 const COLLECT_TIME: Duration = Duration::from_millis(1);
@@ -31,7 +28,7 @@ pub struct WorkerPool {
 pub struct Worker {
     index: usize,
     gate: Arc<WorkerWaker>,
-    audience: RefCell<WorkerReaders>,
+    audience: RefCell<WorkerReaders<ReaderWaker>>,
 }
 
 thread_local!(static WORKER: OnceCell<Rc<Worker>> = const { OnceCell::new() });
@@ -137,21 +134,7 @@ impl Worker {
 
     /// Passes the wake-ups of streams on to the sessions that read them.
     async fn pump(self: Rc<Self>) {
-        let (mut keys, mut timer, mut is_armed) = (Vec::new(), pin!(sleep(Duration::ZERO)), false);
-        loop {
-            tokio::select! {
-                () = self.gate.rung(&mut keys) => {}
-                () = &mut timer, if is_armed => {}
-            }
-            let (mut audience, now) = (self.audience.borrow_mut(), Instant::now().into_std());
-            keys.drain(..).for_each(|key| audience.signal(key, now));
-            audience.expire(now);
-            let deadline = audience.next_deadline().map(Instant::from_std);
-            is_armed = deadline.is_some();
-            if let Some(deadline) = deadline.filter(|deadline| *deadline != timer.deadline()) {
-                timer.as_mut().reset(deadline);
-            }
-        }
+        WorkerReaders::pump(&self.audience, &self.gate).await;
     }
 }
 

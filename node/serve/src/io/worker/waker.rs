@@ -4,6 +4,8 @@ use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::task::{Context, Waker};
 
+use weft_cluster::stream::WakeReader;
+
 /// Woken by the pump, polled by one session.
 #[derive(Debug, Default)]
 pub struct ReaderWaker {
@@ -36,5 +38,11 @@ impl ReaderWaker {
             None => *waker = Some(cx.waker().clone()),
         }
         false
+    }
+}
+
+impl WakeReader for ReaderWaker {
+    fn wake(&self) {
+        Self::wake(self);
     }
 }

@@ -1,17 +1,18 @@
-//! The readers on one worker, by stream, and the rules for waking them. Performs no I/O.
+//! The readers on one worker, by stream, and the rules for waking them.
 //!
 //! A write costs far more than its bytes. Patient readers are therefore woken late, so that they send several units at
 //! once: after `mergeWrite` if that is set, and otherwise, on a busy worker, with the next video frame.
 
+use std::cell::RefCell;
 use std::collections::{HashMap, VecDeque};
+use std::pin::pin;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use weft_base::rate::EventRate;
-use weft_cluster::stream::{FrameForecast, Stream, StreamKey};
+use tokio::time::sleep;
 
-use super::ReaderWaker;
+use super::{EventRate, FrameForecast, Stream, StreamKey, WorkerWaker};
 
 /// Audio waits for a video frame that is expected within this time, which covers 25 fps.
 const FRAME_DISTANCE_MAX: Duration = Duration::from_millis(40);
@@ -19,10 +20,16 @@ const FRAME_DISTANCE_MAX: Duration = Duration::from_millis(40);
 /// Audio stops waiting for a late frame after this time.
 const AUDIO_DELAY_MAX: Duration = Duration::from_millis(50);
 
-/// All readers on a worker.
-#[derive(Debug, Default)]
-pub(super) struct WorkerReaders {
-    groups: HashMap<StreamKey, StreamReaders>,
+/// A session or relay that waits for a stream.
+pub trait WakeReader {
+    /// Makes it look at the stream soon. It must not add or remove readers during this call.
+    fn wake(&self);
+}
+
+/// All readers of one kind on a worker.
+#[derive(Debug)]
+pub struct WorkerReaders<W> {
+    groups: HashMap<StreamKey, StreamReaders<W>>,
     /// The deadlines of postponed wake-ups, in the order of their creation. Some may be obsolete.
     deadlines: VecDeque<(Instant, StreamKey)>,
     /// The wake-ups of patient readers, including those that were saved.
@@ -31,10 +38,10 @@ pub(super) struct WorkerReaders {
 }
 
 /// The readers of one stream.
-#[derive(Debug, Default)]
-struct StreamReaders {
-    eager: Vec<Rc<ReaderWaker>>,
-    patient: Vec<Rc<ReaderWaker>>,
+#[derive(Debug)]
+struct StreamReaders<W> {
+    eager: Vec<Rc<W>>,
+    patient: Vec<Rc<W>>,
     /// Known from the first patient reader on.
     stream: Option<Arc<Stream>>,
     /// The newest video frame at the last signal.
@@ -43,24 +50,59 @@ struct StreamReaders {
     deadline: Option<Instant>,
 }
 
-impl WorkerReaders {
+impl<W> Default for WorkerReaders<W> {
+    fn default() -> Self {
+        Self {
+            groups: HashMap::new(),
+            deadlines: VecDeque::new(),
+            demand: EventRate::default(),
+            merge_write: Duration::ZERO,
+        }
+    }
+}
+
+impl<W: WakeReader> WorkerReaders<W> {
+    /// Passes the signals of streams on to their readers. Never returns.
+    pub async fn pump(readers: &RefCell<Self>, waker: &WorkerWaker) {
+        let mut keys = Vec::new();
+        let mut timer = pin!(sleep(Duration::ZERO));
+        let mut is_armed = false;
+        loop {
+            tokio::select! {
+                () = waker.rung(&mut keys) => {}
+                () = &mut timer, if is_armed => {}
+            }
+            let mut readers = readers.borrow_mut();
+            let now = tokio::time::Instant::now().into_std();
+            keys.drain(..).for_each(|key| readers.signal(key, now));
+            readers.expire(now);
+            let deadline = readers.next_deadline().map(tokio::time::Instant::from_std);
+            is_armed = deadline.is_some();
+            if let Some(deadline) = deadline.filter(|deadline| *deadline != timer.deadline()) {
+                timer.as_mut().reset(deadline);
+            }
+        }
+    }
+
     /// Adds a reader that is woken for every unit.
-    pub(super) fn add(&mut self, key: StreamKey, waker: &Rc<ReaderWaker>) {
-        self.groups.entry(key).or_default().eager.push(waker.clone());
+    pub fn add(&mut self, key: StreamKey, waker: &Rc<W>) {
+        self.groups.entry(key).or_insert_with(StreamReaders::new).eager.push(waker.clone());
     }
 
     /// Makes a reader patient.
-    pub(super) fn allow_delay(&mut self, key: StreamKey, waker: &Rc<ReaderWaker>, stream: &Arc<Stream>) {
+    pub fn allow_delay(&mut self, key: StreamKey, waker: &Rc<W>, stream: &Arc<Stream>) {
         let Some(group) = self.groups.get_mut(&key) else { return };
         group.stream.get_or_insert_with(|| stream.clone());
         group.patient.extend(take(&mut group.eager, waker));
     }
 
-    pub(super) const fn set_merge_write(&mut self, merge_write: Duration) {
+    /// Sets a fixed delay for all units of patient readers, or none with zero.
+    pub const fn set_merge_write(&mut self, merge_write: Duration) {
         self.merge_write = merge_write;
     }
 
-    pub(super) fn remove(&mut self, key: StreamKey, waker: &Rc<ReaderWaker>) {
+    /// Removes a reader.
+    pub fn remove(&mut self, key: StreamKey, waker: &Rc<W>) {
         let Some(group) = self.groups.get_mut(&key) else { return };
         take(&mut group.eager, waker).or_else(|| take(&mut group.patient, waker));
         if group.eager.is_empty() && group.patient.is_empty() {
@@ -69,12 +111,12 @@ impl WorkerReaders {
     }
 
     /// Handles a stream's signal that it has news.
-    pub(super) fn signal(&mut self, key: StreamKey, now: Instant) {
+    fn signal(&mut self, key: StreamKey, now: Instant) {
         self.signal_with(key, now, |group| group.stream.as_ref()?.frame_forecast());
     }
 
     /// When [`Self::expire`] is due.
-    pub(super) fn next_deadline(&mut self) -> Option<Instant> {
+    fn next_deadline(&mut self) -> Option<Instant> {
         while let Some(&(deadline, key)) = self.deadlines.front() {
             if self.groups.get(&key).is_some_and(|group| group.deadline == Some(deadline)) {
                 return Some(deadline);
@@ -85,7 +127,7 @@ impl WorkerReaders {
     }
 
     /// Wakes the readers that have waited long enough.
-    pub(super) fn expire(&mut self, now: Instant) {
+    fn expire(&mut self, now: Instant) {
         while self.next_deadline().is_some_and(|deadline| deadline <= now) {
             if let Some(group) = self.deadlines.pop_front().and_then(|(_, key)| self.groups.get_mut(&key)) {
                 group.wake_patient();
@@ -97,7 +139,7 @@ impl WorkerReaders {
         &mut self,
         key: StreamKey,
         now: Instant,
-        forecast: impl Fn(&StreamReaders) -> Option<FrameForecast>,
+        forecast: impl Fn(&StreamReaders<W>) -> Option<FrameForecast>,
     ) {
         let Some(group) = self.groups.get_mut(&key) else { return };
         group.eager.iter().for_each(|waker| waker.wake());
@@ -118,7 +160,11 @@ impl WorkerReaders {
     }
 }
 
-impl StreamReaders {
+impl<W: WakeReader> StreamReaders<W> {
+    const fn new() -> Self {
+        Self { eager: Vec::new(), patient: Vec::new(), stream: None, frame_index: None, deadline: None }
+    }
+
     /// Whether no video has arrived since the last call, and the next frame is close.
     fn awaits_frame(&mut self, forecast: Option<FrameForecast>) -> bool {
         forecast.is_some_and(|FrameForecast { index, distance }| {
@@ -132,28 +178,34 @@ impl StreamReaders {
     }
 }
 
-fn take(wakers: &mut Vec<Rc<ReaderWaker>>, waker: &Rc<ReaderWaker>) -> Option<Rc<ReaderWaker>> {
+fn take<W>(wakers: &mut Vec<Rc<W>>, waker: &Rc<W>) -> Option<Rc<W>> {
     Some(wakers.swap_remove(wakers.iter().position(|other| Rc::ptr_eq(other, waker))?))
 }
 
 #[cfg(test)]
 mod tests {
-    use std::task::{Context, Waker};
+    use std::cell::Cell;
 
     use super::*;
 
     const KEY: StreamKey = StreamKey(1);
 
+    impl WakeReader for Cell<bool> {
+        fn wake(&self) {
+            self.set(true);
+        }
+    }
+
     /// An eager and a patient reader of one stream.
     struct Pair {
-        audience: WorkerReaders,
-        wakers: [Rc<ReaderWaker>; 2],
+        audience: WorkerReaders<Cell<bool>>,
+        wakers: [Rc<Cell<bool>>; 2],
         start: Instant,
     }
 
     impl Pair {
         fn new(is_busy: bool) -> Self {
-            let (mut audience, wakers) = (WorkerReaders::default(), [ReaderWaker::new(), ReaderWaker::new()]);
+            let (mut audience, wakers) = (WorkerReaders::<Cell<bool>>::default(), [Rc::default(), Rc::default()]);
             audience.add(KEY, &wakers[0]);
             audience.groups.get_mut(&KEY).unwrap().patient.push(wakers[1].clone());
             let before = Instant::now();
@@ -176,7 +228,7 @@ mod tests {
         }
 
         fn is_woken(&self, index: usize) -> bool {
-            self.wakers[index].poll(&Context::from_waker(Waker::noop()))
+            self.wakers[index].take()
         }
     }
 
