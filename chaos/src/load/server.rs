@@ -17,6 +17,7 @@ use crate::experiment::target::ports::PortBlock;
 use crate::sys::process;
 
 const START_TIMEOUT: Duration = Duration::from_secs(30);
+const STOP_TIMEOUT: Duration = Duration::from_secs(5);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// One of the two programs that are compared.
@@ -35,7 +36,7 @@ pub(super) struct LocalServers {
     _ports: Vec<PortBlock>,
 }
 
-/// Dropping it kills the process and removes its folder.
+/// Dropping it stops the process and removes its folder.
 struct ServerProcess {
     child: Child,
     folder: PathBuf,
@@ -84,6 +85,10 @@ impl ServerProcess {
         Ok(Self { child, folder })
     }
 
+    fn is_running(&mut self) -> bool {
+        matches!(self.child.try_wait(), Ok(None))
+    }
+
     fn wait_until(&mut self, is_ready: impl Fn() -> bool, failure: &str) -> io::Result<()> {
         let begun = Instant::now();
         while !is_ready() {
@@ -99,6 +104,14 @@ impl ServerProcess {
 
 impl Drop for ServerProcess {
     fn drop(&mut self) {
+        // An instrumented build writes its profile only at an orderly exit.
+        let deadline = Instant::now() + STOP_TIMEOUT;
+        if self.is_running() {
+            process::signal(self.child.id(), process::Signal::Terminate);
+        }
+        while self.is_running() && Instant::now() < deadline {
+            thread::sleep(POLL_INTERVAL);
+        }
         let _ = self.child.kill();
         let _ = self.child.wait();
         let _ = fs::remove_dir_all(&self.folder);
