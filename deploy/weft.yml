@@ -553,7 +553,7 @@ pathDefaults:
   standby: no
   # A publisher with a better rank gets the path back once it has been healthy for 5 s.
   standbyReturn: no
-  # How much media the stream's log keeps, besides the two newest groups. If unset, a standalone node drops what no reader could use, and a rendition of another path keeps 22 s for HLS.
+  # How much media the stream's log keeps, besides the two newest groups. If unset, a node keeps less for streams that need less, and a rendition of another path keeps 22 s for HLS.
   # logKeep: 4s
 
   ###############################################

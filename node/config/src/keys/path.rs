@@ -166,7 +166,7 @@ key("addedInRevision", Int(0, i64::MAX), "0", "Maintained by the API: tells a re
     )
     .shared()
     .served(),
-    key("logKeep", Duration(0, DAY), "4s", "How much media the stream's log keeps, besides the two newest groups. If unset, a standalone node drops what no reader could use, and a rendition of another path keeps 22 s for HLS.")
+    key("logKeep", Duration(0, DAY), "4s", "How much media the stream's log keeps, besides the two newest groups. If unset, a node keeps less for streams that need less, and a rendition of another path keeps 22 s for HLS.")
         .shared()
         .served(),
 ];

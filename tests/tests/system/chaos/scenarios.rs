@@ -100,3 +100,20 @@ fn readers_join_publishers_that_are_read_in_batches() {
         assert!(report["loss"]["units"].as_u64() > Some(0) && report["loss"]["units_lost"] == 0, "{report}");
     }
 }
+
+/// These streams need twice the node's budget for history, so half of them keep only their newest group.
+#[test]
+fn readers_join_streams_with_shortened_history() {
+    let _limit = Deadline::seconds(120);
+    let server = Server::start();
+    let url = server.rtsp("live/load");
+    for read in [url.clone(), server.hls("live/load")] {
+        let mut chaos = Command::new(tools::chaos());
+        chaos.args(
+            "load --json --quiet --bitrate 12M --gop 1s --fps 10 --late 10s --warmup 1s --duration 2s".split(' '),
+        );
+        chaos.args("--publishers 6 --readers 6 --join-rate 1/s".split(' ')).args(["--publish", &url, "--read", &read]);
+        let report: Value = serde_json::from_str(&tools::run(&mut chaos)).unwrap();
+        assert!(report["loss"]["units"].as_u64() > Some(0) && report["loss"]["units_lost"] == 0, "{report}");
+    }
+}
