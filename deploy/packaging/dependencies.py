@@ -74,6 +74,8 @@ def runtime_texts(target: str) -> dict[str, str]:
     if "windows" in target:
         return texts | {"The MinGW-w64 runtime": Path("/usr/share/doc/mingw-w64-common/copyright").read_text()}
     zig = Path(str(distribution("ziglang").locate_file("ziglang")))
+    if "musl" in target:
+        texts["The musl C library"] = (zig / "lib/libc/musl/COPYRIGHT").read_text()
     unwind = (zig / "lib/libunwind/LICENSE.TXT").read_text()
     return texts | {"Zig's compiler runtime": (zig / "LICENSE").read_text(), "LLVM's libunwind": unwind}
 

@@ -40,7 +40,17 @@ def glibc_2_17() -> hosts.Host:
 
 @pytest.fixture(scope="session")
 def arm64() -> hosts.Host:
-    return hosts.arm()
+    return hosts.emulated("linux-arm64", "qemu-aarch64", "/usr/aarch64-linux-gnu")
+
+
+@pytest.fixture(scope="session")
+def armv7() -> hosts.Host:
+    return hosts.emulated("linux-armv7", "qemu-arm", "/usr/arm-linux-gnueabihf")
+
+
+@pytest.fixture(scope="session")
+def musl() -> hosts.Host:
+    return hosts.static_linux()
 
 
 @pytest.fixture(scope="session")

@@ -7,8 +7,6 @@ from pathlib import Path
 
 from support import ROOT, TOOLS, WORK, Word, attempt, run, unpack, wait
 
-ARM_LIBRARIES = "/usr/aarch64-linux-gnu"
-
 
 @dataclass
 class Host:
@@ -96,9 +94,14 @@ def old_linux() -> Host:
     return Host(chroot(libraries.parent, WORK), unpack("linux-x86_64", WORK / "old") / "weft")
 
 
-def arm() -> Host:
+def static_linux() -> Host:
+    """A root folder without any library."""
+    return Host(chroot(WORK / "empty", WORK), unpack("linux-x86_64-musl", WORK / "static") / "weft")
+
+
+def emulated(system: str, emulator: str, libraries: str) -> Host:
     # qemu-user does not know the socket option IPV6_DONTFRAG.
-    return Emulated(["qemu-aarch64", "-L", ARM_LIBRARIES], unpack("linux-arm64", WORK / "arm") / "weft", "0.0.0.0")
+    return Emulated([emulator, "-L", libraries], unpack(system, WORK / system) / "weft", "0.0.0.0")
 
 
 def wine() -> Wine:

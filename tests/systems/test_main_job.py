@@ -14,7 +14,7 @@ PUBLISHERS = ["rtsp/tcp", "rtsp/udp", "rtsps/tcp", "rtmp", "srt", "webrtc"]
 READERS = [*PUBLISHERS, "hls"]
 
 
-@pytest.fixture(params=["windows", "arm64", "glibc_2_17"])
+@pytest.fixture(params=["windows", "arm64", "armv7", "glibc_2_17", "musl"])
 def host(request: pytest.FixtureRequest) -> Host:
     found: Host = request.getfixturevalue(request.param)
     return found

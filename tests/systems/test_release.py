@@ -4,6 +4,7 @@ import json
 import os
 import re
 import shutil
+import tomllib
 from pathlib import Path
 
 import pytest
@@ -50,7 +51,9 @@ def test_checksums_cover_every_file() -> None:
     assert "PRIVATE" not in (DIST / "signing-key.asc").read_text()
 
 
-@pytest.mark.parametrize("system", ["linux-x86_64", "linux-arm64", "windows-x86_64"])
+@pytest.mark.parametrize(
+    "system", ["linux-x86_64", "linux-x86_64-musl", "linux-arm64", "linux-armv7", "windows-x86_64"]
+)
 def test_archive_and_sbom(system: str, tmp_path: Path) -> None:
     folder = unpack(system, tmp_path)
     for name in "LICENSE-MIT", "INSTALL.md", "completions/weft.ps1", "completions/_weft", "man/weft-service-install.1":
@@ -63,11 +66,19 @@ def test_archive_and_sbom(system: str, tmp_path: Path) -> None:
     assert any(crate.startswith("windows-service ") for crate in crates) == ("windows" in system)
     notices = (folder / "THIRD-PARTY-LICENSES.txt").read_text()
     assert [crate for crate in crates if f"\n{crate} (" not in notices] == []
+    assert ("The musl C library" in notices) == ("musl" in system)
     # Panic messages name the folder of each crate that they come from.
     [program] = [file for file in folder.iterdir() if file.stem == "weft"]
     pattern = rb"registry/src/[^/]+/([a-z0-9_-]+?)-(\d+\.\d+\.\d[a-z0-9.+-]*)/"
     linked = {b" ".join(found).decode() for found in re.findall(pattern, program.read_bytes())}
-    assert len(linked) > 100 and linked - crates == set()
+    assert len(linked) > 100 and linked - crates - standard_library_crates() == set()
+
+
+def standard_library_crates() -> set[str]:
+    """A standard library that was built from source names the folders of its own dependencies."""
+    lock = Path(os.environ["RUST_SYSROOT"], "lib/rustlib/src/rust/library/Cargo.lock")
+    packages = tomllib.loads(lock.read_text())["package"] if lock.exists() else []
+    return {f"{it['name']} {it['version']}" for it in packages}
 
 
 def test_windows_needs_only_system_libraries(tmp_path: Path) -> None:
@@ -76,8 +87,9 @@ def test_windows_needs_only_system_libraries(tmp_path: Path) -> None:
     assert "ws2_32.dll" in libraries and not [name for name in libraries if name.startswith("lib")]
 
 
-def test_arm_needs_only_old_glibc(tmp_path: Path) -> None:
-    versions = re.findall(r"GLIBC_2\.(\d+)", run("readelf", "--version-info", unpack("linux-arm64", tmp_path) / "weft"))
+@pytest.mark.parametrize("system", ["linux-arm64", "linux-armv7"])
+def test_arm_needs_only_old_glibc(system: str, tmp_path: Path) -> None:
+    versions = re.findall(r"GLIBC_2\.(\d+)", run("readelf", "--version-info", unpack(system, tmp_path) / "weft"))
     assert max(map(int, versions)) == 17
 
 

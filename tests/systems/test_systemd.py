@@ -138,7 +138,8 @@ def test_package_installs_and_purges(machine: Machine, processes: Processes) -> 
     assert machine.files() == set()
 
 
-def test_arm_package_holds_arm_program(tmp_path: Path) -> None:
-    run("dpkg-deb", "--extract", released("*_arm64.deb"), tmp_path)
-    assert "AArch64" in run("readelf", "--file-header", tmp_path / "usr/bin/weft")
+@pytest.mark.parametrize(("architecture", "mark"), [("arm64", "AArch64"), ("armhf", "hard-float ABI")])
+def test_arm_package_holds_arm_program(architecture: str, mark: str, tmp_path: Path) -> None:
+    run("dpkg-deb", "--extract", released(f"*_{architecture}.deb"), tmp_path)
+    assert mark in run("readelf", "--file-header", tmp_path / "usr/bin/weft")
     assert os.access(tmp_path / "usr/bin/weft", os.X_OK)

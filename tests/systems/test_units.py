@@ -14,3 +14,7 @@ def passed(host: Host, target: str) -> int:
 
 def test_proto_passes_everywhere(windows: Host, arm64: Host) -> None:
     assert passed(windows, "x86_64-pc-windows-gnu") == passed(arm64, "aarch64-unknown-linux-gnu") > 0
+
+
+def test_proto_passes_on_armv7(armv7: Host) -> None:
+    assert passed(armv7, "armv7-unknown-linux-gnueabihf") > 0
