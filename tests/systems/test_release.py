@@ -4,10 +4,10 @@ import json
 import os
 import re
 import shutil
-import tomllib
 from pathlib import Path
 
 import pytest
+import tomllib
 from cyclonedx.schema import SchemaVersion  # type: ignore[import-not-found]
 from cyclonedx.validation.json import JsonStrictValidator  # type: ignore[import-not-found]
 
