@@ -179,7 +179,7 @@ impl Relays {
 
     /// Binds the relay port and returns one handle per shard. With port 0, the OS picks the port.
     pub fn bind(address: SocketAddr, shards: usize) -> io::Result<Vec<RelaySocket>> {
-        RelaySocket::bind(address, shards, crate::sys::SPREADS_PEERS)
+        RelaySocket::bind(address, shards, crate::sys::spreads_peers())
     }
 
     /// Starts a shard on the current thread, which must run a `LocalSet`. The shard lives as long as the set runs.
