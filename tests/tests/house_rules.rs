@@ -244,7 +244,7 @@ fn protocols_use_the_viewer_layer() {
 #[test]
 fn cluster_modules_use_only_lower_layers() {
     let layers = [
-        "clock congestion failpoints limits message_log metrics sys trace",
+        "clock congestion failpoints limits message_log metrics sys task trace",
         "identity ownership stream topology",
         "absent_audio liveness mesh path placement track_watch",
         "publication raft subscription",
