@@ -9,6 +9,8 @@ use weft_base::sys::socket::{
     allow_reuse, ignore_icmp_errors, request_receive_buffer, request_send_buffer, spreads_peers,
 };
 
+use super::turns::SocketTurns;
+
 /// The listen backlog; the kernel caps it at `somaxconn`.
 pub const BACKLOG: i32 = 4096;
 
@@ -98,6 +100,7 @@ pub fn udp(
         socket.set_multicast_ttl_v4(MULTICAST_TTL).or_else(|_| socket.set_multicast_hops_v6(MULTICAST_TTL))?;
         ignore_icmp_errors(&socket)?;
         socket.bind(&address.into())?;
+        SocketTurns::start_anew(address, IpProtocol::Udp);
         Ok(socket)
     })
     .map_err(wrap)

@@ -26,6 +26,11 @@ impl SocketTurns {
         if spreads_peers() { Self(None) } else { Self::shared(address, protocol) }
     }
 
+    /// Gives a newly bound socket its own queue. An earlier one on that address may still be read for its sessions.
+    pub(super) fn start_anew(address: SocketAddr, protocol: IpProtocol) {
+        QUEUES.lock().remove(&(address, protocol));
+    }
+
     fn shared(address: SocketAddr, protocol: IpProtocol) -> Self {
         let mut queues = QUEUES.lock();
         queues.retain(|_, queue| queue.strong_count() > 0);
