@@ -1,9 +1,10 @@
-//! Time, text, exit codes and operating system calls, for all crates of a node.
+//! Time, text, JSON files, exit codes and operating system calls, for all crates of a node.
 //!
 //! Start with [`sys`]: it holds all code that differs between Linux and Windows.
 
 pub mod clock;
 pub mod exit;
+pub mod json;
 pub mod rate;
 pub mod sys;
 pub mod text;

@@ -62,7 +62,7 @@ pub(crate) const RECORDING_PROBLEM_CHANGES_MAX: usize = 50;
 pub(crate) const RECORDING_DAMAGED_FILES_MAX: usize = 10_000;
 
 /// Size of a file about recordings, such as the retention that they remember: about 200,000 paths.
-pub(crate) const RECORDING_NOTES_BYTES_MAX: u64 = 64 << 20;
+pub(crate) const RECORDING_NOTES_BYTES_MAX: u64 = weft_base::json::FILE_BYTES_MAX;
 
 /// Paths that a node remembers for each edge. With more, the edge may have footage of any path that clients publish.
 pub(crate) const RECORDING_EDGE_PATHS_MAX: usize = 10_000;

@@ -4,7 +4,6 @@
 //! Nothing waits for this, and nothing passes through Raft. News is repeated for the nodes that have missed it.
 
 use std::collections::BTreeMap;
-use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,6 +12,8 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, interval, sleep};
 use tracing::warn;
+use weft_base::json;
+use weft_base::sys::ReadAccess;
 use weft_cluster::membership::Cluster;
 use weft_cluster::ownership::NodeId;
 use weft_cluster::task::{spawn_blocking, spawn_local};
@@ -193,31 +194,19 @@ fn recipients(cluster: &Cluster, path: &str) -> Vec<NodeId> {
 
 /// Reads a file's entries. A failure is logged with its `consequence`.
 fn load<T: DeserializeOwned>(file: &Path, consequence: &str) -> Vec<T> {
-    read_entries(file).unwrap_or_else(|error| {
-        if error.kind() != ErrorKind::NotFound {
+    match json::read(file) {
+        Ok(entries) => entries.unwrap_or_default(),
+        Err(error) => {
             warn!("cannot read {}: {error}: {consequence}", file.display());
+            Vec::new()
         }
-        Vec::new()
-    })
+    }
 }
 
 /// Replaces a file's entries. A failure is logged with its `consequence`.
 async fn save<T: Serialize + Send + 'static>(file: &Path, entries: Vec<T>, consequence: &str) {
     let target = file.to_owned();
-    if let Ok(Err(error)) = spawn_blocking(move || write_entries(&target, &entries)).await {
+    if let Ok(Err(error)) = spawn_blocking(move || json::write(&target, &entries, ReadAccess::Owner)).await {
         warn!("cannot write {}: {error}: {consequence}", file.display());
     }
-}
-
-fn read_entries<T: DeserializeOwned>(file: &Path) -> io::Result<Vec<T>> {
-    Ok(serde_json::from_slice(&std::fs::read(file)?)?)
-}
-
-fn write_entries<T: Serialize>(file: &Path, entries: &[T]) -> io::Result<()> {
-    let fresh = file.with_extension("new");
-    let mut created = weft_base::sys::fs::private_file().create(true).truncate(true).open(&fresh)?;
-    io::Write::write_all(&mut created, &serde_json::to_vec(entries)?)?;
-    created.sync_all()?;
-    drop(created);
-    std::fs::rename(fresh, file)
 }

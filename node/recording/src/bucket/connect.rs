@@ -10,6 +10,7 @@ use object_store::local::LocalFileSystem;
 use object_store::path::Path;
 use object_store::prefix::PrefixStore;
 use object_store::{ClientConfigKey, RetryConfig};
+use weft_base::json;
 use weft_config::upload::{BucketLocation, UploadTarget};
 
 use super::listing::Lister;
@@ -17,7 +18,6 @@ use super::marker::{MARKER_KEY, StorageMarker};
 use super::profile;
 use super::responses::{ObservingConnector, ServiceFacts};
 use super::store::DirectStore;
-use crate::files::json;
 
 /// The client repeats a request only briefly. The uploader retries for ever, and a player should not wait.
 const RETRIES_MAX: usize = 2;

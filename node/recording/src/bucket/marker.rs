@@ -10,12 +10,12 @@ use async_trait::async_trait;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tracing::{debug, info};
+use weft_base::json;
 use weft_base::text::sanitize;
 use weft_cluster::task::spawn_blocking;
 use weft_config::upload::UploadTarget;
 
 use super::{Bucket, BucketContext, Claim, CoreAccess};
-use crate::files::json;
 use crate::problems::ProblemKind;
 
 pub(super) const MARKER_KEY: &str = "weft-storage.json";

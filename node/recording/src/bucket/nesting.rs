@@ -12,13 +12,14 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
+use weft_base::json;
 use weft_config::upload::UploadTarget;
 use weft_proto::id::PathName;
 
 use super::catalog::{LAYOUT_FRESHNESS, as_start};
 use super::marker::MARKER_KEY;
 use super::{Bucket, found};
-use crate::files::{NOTES_FILE, json};
+use crate::files::NOTES_FILE;
 
 const ROOT_LIFETIME: Duration = Duration::from_secs(30);
 

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use arc_swap::ArcSwap;
 use parking_lot::{Mutex, MutexGuard};
 use tracing::warn;
+use weft_base::json;
 use weft_base::sys::ReadAccess;
 use weft_config::Config;
 use weft_config::upload::UploadTarget;
@@ -17,7 +18,6 @@ use super::intake::UploadIntake;
 use super::outline::OutlineCache;
 use super::registry::configured_targets;
 use super::{Bucket, Claim, Installation, StorageRegistry};
-use crate::files::json;
 use crate::local::LocalFiles;
 use crate::problems::{ProblemKind, Problems};
 

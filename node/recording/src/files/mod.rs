@@ -10,7 +10,6 @@
 //! | `zone` | Finds the true start of a segment whose name is in local time |
 
 mod held;
-pub(crate) mod json;
 mod reader;
 mod tail;
 mod transport;

@@ -13,10 +13,10 @@ use aws_lc_rs::digest::{SHA256, digest};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tracing::debug;
+use weft_base::json;
 use weft_base::sys::ReadAccess;
 use weft_proto::id::PathName;
 
-use crate::files::json;
 use crate::limits::RECORDING_LISTING_LIFETIME;
 
 /// An uploaded file is kept this long, until every node's listing shows its object.

@@ -6,9 +6,9 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
+use weft_base::json;
 use weft_base::sys::ReadAccess;
 
-use crate::files::json;
 use crate::problems::{ProblemKind, Problems};
 
 const FILE: &str = "recordings.json";

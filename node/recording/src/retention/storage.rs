@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::io::{self, ErrorKind};
 use std::sync::Arc;
 
+use weft_base::json;
 use weft_config::Config;
 use weft_config::record::KeySource;
 use weft_proto::id::PathName;
@@ -16,7 +17,7 @@ use super::rules::{DeletionOptions, SegmentFacts, SegmentFate, SeriesRules};
 use super::{Release, Retention};
 use crate::amount::{Amount, name_paths};
 use crate::bucket::{Bucket, CatalogEntry, Claim, Freshness, found};
-use crate::files::{NOTES_FILE, json};
+use crate::files::NOTES_FILE;
 use crate::limits::RECORDING_PAGE_SEGMENTS_MAX;
 use crate::problems::ProblemKind;
 

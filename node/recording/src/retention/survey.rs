@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Instant;
 
+use weft_base::json;
 use weft_base::sys::{self, ReadAccess};
 use weft_config::Config;
 use weft_proto::id::PathName;
@@ -22,7 +23,7 @@ use super::shortlist::Shortlist;
 use super::{Release, Retention};
 use crate::amount::Amount;
 use crate::files::zone::{self, ZONE_ERROR_MICROS_MAX};
-use crate::files::{FoundSegment, NOTES_FILE, json};
+use crate::files::{FoundSegment, NOTES_FILE};
 use crate::local::{PlaceUsers, Places, Reach, Series, UploadLedger, is_fallback, is_protected};
 use crate::problems::{DISKS, ProblemKind};
 

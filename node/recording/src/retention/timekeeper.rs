@@ -7,11 +7,11 @@ use std::time::{Duration, Instant, SystemTime};
 use parking_lot::Mutex;
 use tracing::warn;
 use weft_base::clock::unix_micros;
+use weft_base::json;
 use weft_base::sys::ReadAccess;
 use weft_base::text::length;
 
 use super::clock::{ClockLog, ClockView, EARLIEST_MICROS, Opinion, SAVE_EVERY_SECONDS, SlowInterval};
-use crate::files::json;
 use crate::problems::{ProblemKind, Problems};
 
 const FILE: &str = "recording-clock.json";

@@ -9,12 +9,11 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::sync::Notify;
 use tracing::warn;
+use weft_base::json;
 use weft_base::sys::ReadAccess;
 use weft_cluster::task::spawn_blocking;
 use weft_proto::id::PathName;
 use weft_proto::wire::recording::{EventStart, EventStatus};
-
-use crate::files::json;
 
 /// An event that ends sooner is not saved. Cameras renew such events every few seconds, and each write is synced.
 const REMAINING_MICROS_MIN: i64 = 15_000_000;

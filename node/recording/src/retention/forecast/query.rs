@@ -8,13 +8,14 @@ use std::time::Duration;
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+use weft_base::json;
 use weft_cluster::task::spawn_blocking;
 use weft_proto::id::PathName;
 
 use super::Forecast;
 use crate::amount::Amount;
 use crate::archive::{HolderKind, LabelledHolder};
-use crate::files::{NOTES_FILE, json};
+use crate::files::NOTES_FILE;
 use crate::local::{LocalFiles, Reach};
 use crate::peers::{self, PendingResponse};
 use crate::retention::Retention;
