@@ -35,9 +35,8 @@ pub(super) struct StandbyPaths {
     pending_requests: BTreeSet<PathName>,
     /// The rank of a better standby on another node, and when it was first seen.
     returning: BTreeMap<PathName, (u8, Now)>,
-    /// The time of the last check, and whether it was skipped.
+    /// The time of the last check, and whether it was skipped. `None` while no check is scheduled.
     last_check: Option<(Now, bool)>,
-    is_check_scheduled: bool,
 }
 
 impl StandbyPaths {
@@ -81,16 +80,16 @@ pub(crate) struct TakenOver {
 impl Registry {
     /// Schedules a check of the standbys. The checks repeat for as long as any path needs them.
     pub(super) fn watch_standbys(&mut self, ctx: &mut Context<Self>) {
-        if !std::mem::replace(&mut self.standby_paths.is_check_scheduled, true) {
-            self.standby_paths.last_check.get_or_insert((self.directory.clock.now(), false));
+        if self.standby_paths.last_check.is_none() {
+            self.standby_paths.last_check = Some((self.directory.clock.now(), false));
             ctx.run_later(CHECK_INTERVAL, Self::check_standbys);
         }
     }
 
     fn check_standbys(&mut self, ctx: &mut Context<Self>) {
-        self.standby_paths.is_check_scheduled = false;
         if !self.standby_paths.should_check(self.directory.clock.now()) {
-            return self.watch_standbys(ctx);
+            ctx.run_later(CHECK_INTERVAL, Self::check_standbys);
+            return;
         }
         let awaited = self.directory.ownership.awaited();
         let paths: BTreeSet<PathName> = self.standby_paths.paths.iter().chain(&awaited).cloned().collect();
@@ -99,7 +98,7 @@ impl Registry {
             self.standby_paths.last_check = None;
             return;
         }
-        self.watch_standbys(ctx);
+        ctx.run_later(CHECK_INTERVAL, Self::check_standbys);
         for path in paths {
             self.check_path(&path, ctx);
         }

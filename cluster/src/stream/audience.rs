@@ -205,7 +205,8 @@ mod tests {
 
     impl Pair {
         fn new(is_busy: bool) -> Self {
-            let (mut audience, wakers) = (WorkerReaders::<Cell<bool>>::default(), [Rc::default(), Rc::default()]);
+            let mut audience = WorkerReaders::<Cell<bool>>::default();
+            let wakers = [Rc::default(), Rc::default()];
             audience.add(KEY, &wakers[0]);
             audience.groups.get_mut(&KEY).unwrap().patient.push(wakers[1].clone());
             let before = Instant::now();

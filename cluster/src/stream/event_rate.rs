@@ -40,7 +40,8 @@ mod tests {
 
     #[test]
     fn follows_the_last_window() {
-        let (mut rate, start) = (EventRate::default(), Instant::now());
+        let mut rate = EventRate::default();
+        let start = Instant::now();
         let steps = [(0, 0, false), (100, 499, false), (250, 0, false), (500, 500, true), (600, 900, true)];
         for (millis, events, is_busy) in steps.into_iter().chain([(5000, 0, false)]) {
             rate.add(events);

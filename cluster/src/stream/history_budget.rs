@@ -104,7 +104,8 @@ mod tests {
         /// Creates streams of which `fitting` use up the budget.
         fn new(fitting: f64) -> Self {
             let settings = StreamSettings { log: LogLimits::default(), cadence: Cadence::default() };
-            let (origin, budget) = (TimeOrigin::new(at(0), WallClock::default()), Budget::new(usize::MAX));
+            let origin = TimeOrigin::new(at(0), WallClock::default());
+            let budget = Budget::new(usize::MAX);
             let streams = [(); 4].map(|()| {
                 let stream = Stream::new(PathName::new("cam").unwrap(), Epoch(1), origin, &settings, &budget);
                 stream.set_history_min(Some(Duration::ZERO));

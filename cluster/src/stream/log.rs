@@ -460,7 +460,8 @@ mod tests {
 
     #[test]
     fn short_history_spares_a_new_publisher_and_present_readers() {
-        let (mut log, mut frames) = (Log::new(limits(4)), 0..);
+        let mut log = Log::new(limits(4));
+        let mut frames = 0..;
         log.shorten_history(Some(Duration::from_secs(1)));
         let mut push = |log: &mut Log, count, generation| {
             for n in frames.by_ref().take(count) {

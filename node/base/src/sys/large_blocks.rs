@@ -71,7 +71,8 @@ mod mapped {
     // SAFETY: a new mapping is zeroed and overlaps nothing. Only layouts that a page's alignment satisfies come here.
     unsafe impl GlobalAlloc for Pages {
         unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
-            let (access, flags) = (libc::PROT_READ | libc::PROT_WRITE, libc::MAP_PRIVATE | libc::MAP_ANON);
+            let access = libc::PROT_READ | libc::PROT_WRITE;
+            let flags = libc::MAP_PRIVATE | libc::MAP_ANON;
             // SAFETY: the system chooses a free address.
             let block = unsafe { libc::mmap(null_mut(), layout.size(), access, flags, -1, 0) };
             if block == libc::MAP_FAILED { null_mut() } else { block.cast() }
@@ -97,7 +98,8 @@ mod tests {
 
     #[test]
     fn contents_survive_resizing_across_the_threshold() {
-        let (allocator, mut layout) = (MapLargeBlocks(System), Layout::new::<[u8; LARGE_BYTES]>());
+        let allocator = MapLargeBlocks(System);
+        let mut layout = Layout::new::<[u8; LARGE_BYTES]>();
         // SAFETY: one block, with the layout that it has at each step.
         unsafe {
             let mut block = allocator.alloc_zeroed(layout);

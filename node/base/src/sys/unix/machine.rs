@@ -8,7 +8,7 @@ pub fn host_name() -> String {
     let mut buffer = [0_u8; 256];
     // SAFETY: the buffer has the stated length.
     let result = unsafe { libc::gethostname(buffer.as_mut_ptr().cast(), buffer.len()) };
-    let name = std::ffi::CStr::from_bytes_until_nul(&buffer).ok().filter(|_| result == 0);
+    let name = if result == 0 { std::ffi::CStr::from_bytes_until_nul(&buffer).ok() } else { None };
     name.map_or_else(|| "node".into(), |name| name.to_string_lossy().into_owned())
 }
 

@@ -22,9 +22,11 @@ pub async fn dial(host: &str, port: u16) -> io::Result<TcpStream> {
 }
 
 fn with_hint(error: io::Error) -> io::Error {
-    match NO_ROUTE_HINT.filter(|_| error.kind() == io::ErrorKind::HostUnreachable) {
-        Some(hint) => io::Error::new(error.kind(), format!("No route to host; if it is up, {hint}")),
-        None => error,
+    match NO_ROUTE_HINT {
+        Some(hint) if error.kind() == io::ErrorKind::HostUnreachable => {
+            io::Error::new(error.kind(), format!("No route to host; if it is up, {hint}"))
+        }
+        _ => error,
     }
 }
 
