@@ -9,6 +9,7 @@ use weft_cluster::path::{OnDemand, PathSettings};
 use weft_cluster::stream::{History, LogLimits, StartLimits, StreamSettings};
 use weft_cluster::{PathPolicy, Policy, PulledSource};
 use weft_proto::id::PathName;
+use weft_proto::media::marks::Cadence;
 
 use crate::hooks::HookKind;
 use crate::value::addressable;
@@ -19,6 +20,9 @@ const FILLER_HOLD: Duration = Duration::from_secs(10);
 
 /// A relay whose parent has died subscribes to another within this time, and resumes at its position.
 const FAILOVER_HISTORY: Duration = Duration::from_secs(1);
+
+/// The most history that is kept for HLS: two segments, with keyframes up to 10 s apart.
+const HLS_KEEP_MAX: Duration = Duration::from_secs(22);
 
 /// Derives path policies from the current configuration.
 pub struct ConfigPolicy {
@@ -63,14 +67,26 @@ fn is_rendition(config: &Config, path: &PathName) -> bool {
     path.is_transcoded() || config.paths.rendition_paths().values().any(|targets| targets.contains(path))
 }
 
-/// HLS cuts a rendition at the segments of its main stream, and its first playlist needs a complete one.
+/// How much media a path's log keeps.
 fn log_keep(config: &Config, path: &PathName, found: &PathConfig) -> Duration {
-    /// Two segments, with keyframes up to 10 s apart.
-    const RENDITION_KEEP: Duration = Duration::from_secs(22);
-    if !found.is_log_keep_explicit && is_rendition(config, path) && config.protocol_keys.bool("hls") {
-        RENDITION_KEEP
-    } else {
+    if found.is_log_keep_explicit || !config.protocol_keys.bool("hls") {
         found.log_keep
+    } else if is_rendition(config, path) {
+        // HLS cuts a rendition at the segments of its main stream, and its first playlist needs a complete one.
+        HLS_KEEP_MAX
+    } else {
+        found.log_keep.max(open_segment_history(config))
+    }
+}
+
+/// The history that holds the start of the current HLS segment. Without it, a first viewer waits for the next one too.
+fn open_segment_history(config: &Config) -> Duration {
+    let segment = config.stream.cadence.segment;
+    // Segments of the default length usually start with the newest group, which is always kept.
+    if config.protocol_keys.bool("hls") && segment > Cadence::default().segment {
+        segment.min(HLS_KEEP_MAX)
+    } else {
+        Duration::ZERO
     }
 }
 
@@ -143,15 +159,17 @@ impl Policy for ConfigPolicy {
         let (_, found) = config.path(path)?;
         // A transcoder starts with the history of its original, and costs far more memory than that.
         if found.is_log_keep_explicit || found.transcoded.is_some() || path.is_transcoded() {
-            None
-        } else if !found.renditions.is_empty() || is_rendition(&config, path) {
-            // The bitrates and offsets of renditions are measured in their logs.
-            Some(found.log_keep)
-        } else if config.mode == Mode::Standalone {
-            Some(Duration::ZERO)
-        } else {
-            Some(FAILOVER_HISTORY)
+            return None;
         }
+        let least = if !found.renditions.is_empty() || is_rendition(&config, path) {
+            // The bitrates and offsets of renditions are measured in their logs.
+            found.log_keep
+        } else if config.mode == Mode::Standalone {
+            Duration::ZERO
+        } else {
+            FAILOVER_HISTORY
+        };
+        Some(least.max(open_segment_history(&config)))
     }
 
     fn has_renditions(&self, path: &PathName) -> bool {
@@ -214,6 +232,18 @@ mod tests {
             let policy = policy_of(&format!("mode: {mode}\npaths: {paths}"));
             let seconds = |name| policy.history_min(&PathName::new(name).unwrap()).map(|min| min.as_secs());
             assert_eq!(["plain", "cam", "sub", "kept"].map(seconds), [Some(least), Some(4), Some(4), None]);
+        }
+    }
+
+    #[test]
+    fn history_covers_a_long_hls_segment() {
+        let path = PathName::new("cam").unwrap();
+        for (hls, segment, expected) in
+            [(true, "3s", [4, 3]), (true, "10s", [10, 10]), (true, "1h", [22, 22]), (false, "10s", [4, 0])]
+        {
+            let policy = policy_of(&format!("hls: {hls}\nhlsSegmentDuration: {segment}\npaths: {{cam: {{}}}}"));
+            let keep = policy.path(&path).unwrap().stream.log.keep;
+            assert_eq!([keep.as_secs(), policy.history_min(&path).unwrap().as_secs()], expected);
         }
     }
 

@@ -31,6 +31,7 @@ impl Settings {
             muxer: MuxerConfig {
                 variant: variant(keys),
                 window: WindowLimits { listed: segment_count(keys) },
+                segment_duration: keys.duration("hlsSegmentDuration"),
                 segment_bytes_max: usize::try_from(keys.size("hlsSegmentMaxSize")).unwrap_or(usize::MAX),
                 close_after: (!keys.bool("hlsAlwaysRemux")).then(|| keys.duration("hlsMuxerCloseAfter")),
                 directory: Some(keys.path("hlsDirectory")).filter(|folder| !folder.as_os_str().is_empty()),

@@ -64,6 +64,8 @@ pub(crate) struct MuxerConfig {
     pub variant: Variant,
     /// Limits on the playlist window.
     pub window: WindowLimits,
+    /// `hlsSegmentDuration`.
+    pub segment_duration: Duration,
     /// `hlsSegmentMaxSize` in bytes.
     pub segment_bytes_max: usize,
     /// `hlsMuxerCloseAfter`, or `None` if muxers always run (`hlsAlwaysRemux`).

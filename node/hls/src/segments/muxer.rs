@@ -41,6 +41,7 @@ pub(crate) enum MuxerResponse<T> {
 pub(crate) struct Muxer {
     stream: Arc<Stream>,
     variant: Variant,
+    segment_duration: Duration,
     /// Its own renditions, and then those of other muxers that its playlists report on.
     listed: Vec<Rendition>,
     own_count: usize,
@@ -94,6 +95,7 @@ impl Muxer {
         let this = Arc::new(Self {
             stream,
             variant: config.variant,
+            segment_duration: config.segment_duration,
             created: SystemTime::now(),
             clock,
             last_request_micros: AtomicU64::new(clock.now().micros()),
@@ -287,7 +289,7 @@ impl Muxer {
     pub(super) async fn wait<T>(&self, read: impl Fn(&State) -> Option<MuxerResponse<T>>) -> MuxerResponse<T> {
         let at_once = {
             let state = self.state.read();
-            read(&state).ok_or_else(|| longest_wait(&state, &self.key()))
+            read(&state).ok_or_else(|| longest_wait(&state, &self.key(), self.segment_duration))
         };
         let longest = match at_once {
             Ok(found) => return found,
@@ -456,11 +458,16 @@ impl Drop for Muxer {
 
 /// Three target durations (RFC 8216bis section 6.2.5.2), capped because players time out after ten seconds. Before the
 /// first playlist, it is long enough for the first segment of a stream with sparse keyframes.
-fn longest_wait(state: &State, key: &MuxerKey) -> Duration {
+fn longest_wait(state: &State, key: &MuxerKey, segment_duration: Duration) -> Duration {
     // Another path may have started just after a segment of its group.
     let segments = if matches!(key.member(), Some(GroupMember::Path(_))) { 2 } else { 1 };
     let three = Duration::from_secs(u64::from(state.window.target_seconds()) * 3);
-    if state.is_ready { three.min(HLS_RELOAD_WAIT_MAX) } else { three.clamp(HLS_WAIT_MIN * segments, HLS_WAIT_MIN * 3) }
+    if state.is_ready {
+        three.min(HLS_RELOAD_WAIT_MAX)
+    } else {
+        // The window has no segment to take its target duration from yet.
+        three.max(segment_duration * 3).clamp(HLS_WAIT_MIN * segments, HLS_WAIT_MIN * 3)
+    }
 }
 
 /// How long a reload blocks before it gets the current playlist, per second of target duration.

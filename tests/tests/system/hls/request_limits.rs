@@ -39,6 +39,15 @@ fn live_with(more: &str) -> (Server, weft_tests::process::Process) {
 }
 
 #[test]
+fn first_viewer_waits_for_a_long_segment() {
+    let _limit = Deadline::seconds(60);
+    let (server, _publisher) = live_with("hlsSegmentDuration: 15s\n");
+    let hls = server.hls_address();
+    let playlist = get(hls, &join(hls)).text();
+    assert!(playlist.contains("#EXTINF:15."), "{playlist}");
+}
+
+#[test]
 fn api_lists_and_kicks_sessions() {
     let _limit = Deadline::seconds(60);
     let (server, _publisher) = live();
