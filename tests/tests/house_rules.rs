@@ -191,7 +191,7 @@ fn cluster_names_no_protocol() {
 /// Cargo enforces the layers between the crates of `node`. These are the layers within them.
 #[test]
 fn node_modules_use_only_lower_layers() {
-    assert_layers("node/base/src", &["clock exit rate text", "sys"]);
+    assert_layers("node/base/src", &["clock exit rate text", "sys", "json"]);
     assert_layers(
         "node/media/src",
         &["limits", "convert transcode", "egress filler ingress inspect rendition snapshot srtp"],

@@ -22,7 +22,7 @@ const FILLER_HOLD: Duration = Duration::from_secs(10);
 const FAILOVER_HISTORY: Duration = Duration::from_secs(1);
 
 /// The most history that is kept for HLS: two segments, with keyframes up to 10 s apart.
-const HLS_KEEP_MAX: Duration = Duration::from_secs(22);
+const SEGMENT_HISTORY_MAX: Duration = Duration::from_secs(22);
 
 /// Derives path policies from the current configuration.
 pub struct ConfigPolicy {
@@ -73,7 +73,7 @@ fn log_keep(config: &Config, path: &PathName, found: &PathConfig) -> Duration {
         found.log_keep
     } else if is_rendition(config, path) {
         // HLS cuts a rendition at the segments of its main stream, and its first playlist needs a complete one.
-        HLS_KEEP_MAX
+        SEGMENT_HISTORY_MAX
     } else {
         found.log_keep.max(open_segment_history(config))
     }
@@ -84,7 +84,7 @@ fn open_segment_history(config: &Config) -> Duration {
     let segment = config.stream.cadence.segment;
     // Segments of the default length usually start with the newest group, which is always kept.
     if config.protocol_keys.bool("hls") && segment > Cadence::default().segment {
-        segment.min(HLS_KEEP_MAX)
+        segment.min(SEGMENT_HISTORY_MAX)
     } else {
         Duration::ZERO
     }
