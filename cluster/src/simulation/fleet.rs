@@ -129,9 +129,12 @@ impl World {
         if self.machines[survivor].id == EDGE || self.settled_edge().await.is_none() {
             return;
         }
-        // An edge whose join the survivor has missed needs an approval.
-        let all_know_edge = |world: &Self| world.members().all(|it| it.consensus().state().read().is_edge(EDGE));
-        self.wait_until("all nodes know the edge", all_know_edge).await;
+        // An edge whose join the survivor has missed needs an approval. A follower applies entries before it stores them.
+        let has_stored_edge = |world: &Self| {
+            let image = world.machines[survivor].disk.load().expect("it is readable");
+            replay_log(&image).is_ok_and(|(state, ..)| state.is_edge(EDGE))
+        };
+        self.wait_until("the survivor has stored the edge", has_stored_edge).await;
         let cores: Vec<usize> = (0..self.machines.len()).filter(|n| self.machines[*n].id != EDGE).collect();
         cores.iter().for_each(|n| self.kill(*n, true));
         sleep(Duration::from_millis(100)).await;

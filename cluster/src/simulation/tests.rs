@@ -132,6 +132,11 @@ mod invariants_hold_under_all_faults {
 }
 
 #[test]
+fn recovery_from_a_slow_disk_keeps_a_new_edge() {
+    checked(3_754_534_343);
+}
+
+#[test]
 fn every_fault_and_outcome_occurs() {
     let mut missing = REQUIRED_COVERAGE.to_vec();
     for seed in 0..FIXED_SEEDS {
