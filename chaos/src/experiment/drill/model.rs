@@ -60,7 +60,7 @@ pub(super) struct Link {
     pub(super) maker: String,
     pub(super) right: Right,
     pub(super) path: String,
-    /// The length of the history when it was made, unless that has been cleared since.
+    /// The last index in the history whose revision is older than the link, if there is one.
     made_at: Option<usize>,
 }
 
@@ -116,8 +116,10 @@ impl Model {
         use DrillStep::{
             AddCamera, AddEdge, AddLink, AddUser, Copies, Drain, Export, Grow, KillLeader, Protect, Upgrade,
         };
+        let nests_storage = matches!(step, AddCamera { storage: Some(storage), .. } if storage.contains('/'));
         // The other promises begin with this release.
         let suits_old_nodes = during.is_none()
+            && !nests_storage
             && matches!(
                 step,
                 Grow { used: false, .. }
@@ -228,6 +230,13 @@ impl Model {
             next.excused.extend(["uploadBacklog", "footageHeld"]);
         }
         next
+    }
+
+    /// Records a revision that left the settings as they were. A rollback to it keeps the links that exist now.
+    pub(super) fn note_revision(&mut self) {
+        for link in self.links.values_mut() {
+            link.made_at = link.made_at.min(self.history.len().checked_sub(1));
+        }
     }
 
     fn change_nodes(&mut self, step: &DrillStep) {

@@ -88,6 +88,10 @@ impl DrillSite<'_> {
             (_, Err(_)) if may_be_refused => {}
             (_, Err(why)) => return Err((DrillRule::Works, why)),
         }
+        // This fault ends with a change of the configuration.
+        if matches!(during, Some(DrillFault::NoSpaceToRecord)) {
+            self.model.note_revision();
+        }
         self.judge()
     }
 

@@ -78,6 +78,17 @@ fn storages_outlive_a_restore() {
 }
 
 #[test]
+fn rollback_ends_only_newer_links() {
+    replay(
+        r#"{"step": "add-link", "link": 1, "user": "owner", "right": "playback", "path": "shop/door"}
+           {"step": "wait", "during": {"fault": "no-space-to-record"}}
+           {"step": "replace-camera", "path": "shop/door", "camera": 2}
+           {"step": "add-link", "link": 2, "user": "owner", "right": "playback", "path": "shop/door"}
+           {"step": "roll-back", "changes": 1}"#,
+    );
+}
+
+#[test]
 fn idle_storage_is_watched() {
     replay(
         r#"{"step": "disable-camera", "path": "shop/door", "disabled": true}
