@@ -49,6 +49,11 @@ impl NoSpeechConverter {
     }
 
     /// Is never called.
+    pub const fn set_frame_samples(&mut self, _: usize) {
+        match *self {}
+    }
+
+    /// Is never called.
     pub const fn push(&mut self, _: &[u8], _: &mut Vec<(Bytes, u32)>) -> Result<(), String> {
         match *self {}
     }
