@@ -7,9 +7,9 @@ use weft_proto::id::Epoch;
 
 use super::tests::{JOIN, fabric_of, info, push, seqs, until};
 use super::*;
-use crate::ownership::{ClaimError, ClaimFuture, OwnedBy, PathOwnership, ServesFuture};
+use crate::ownership::{ClaimError, ClaimFuture, LOCAL_EPOCH, NodeId, OwnedBy, PathOwnership, ServesFuture};
 use crate::path::testing::UniformPolicy;
-use crate::path::{PulledSource, SourceDemand};
+use crate::path::{Promoted, PulledSource, SourceDemand};
 use crate::stream::testing::tracks;
 
 /// Long enough for several periodic ownership checks to run.
@@ -31,6 +31,9 @@ struct SlowOwnershipClient {
 
 impl OwnershipClient for Arc<SlowOwnershipClient> {
     fn claim(&self, _: &PathName, _: bool) -> ClaimFuture {
+        if *self.owned.lock() == OwnedBy::Other {
+            return Box::pin(std::future::ready(Err(ClaimError::Owned(NodeId(2)))));
+        }
         let this = self.clone();
         *this.owned.lock() = OwnedBy::This;
         this.answering.store(true, Ordering::Relaxed);
@@ -118,6 +121,26 @@ async fn path_lost_during_claim_is_reclaimed() {
 }
 
 #[actix::test]
+async fn outdated_promotion_is_ignored() {
+    for (epoch, takes_over) in [(Epoch(5), false), (Epoch(10), true), (LOCAL_EPOCH, true)] {
+        let ownership = Arc::new(SlowOwnershipClient::default());
+        *ownership.owned.lock() = OwnedBy::Other;
+        let fabric = fabric_of(ownership);
+        let mut standby = fabric.publish_as(cam(), info("s"), tracks(), NonZeroU8::new(1)).await.unwrap();
+        let shared = fabric.inner.directory.find(&cam()).unwrap();
+        shared.stream.set_epoch(Epoch(9));
+        push(&mut standby, 0..5);
+        fabric.inner.registry.notify(Promoted { path: cam(), epoch });
+        if takes_over {
+            until(|| shared.active().is_some()).await;
+        } else {
+            tokio::time::sleep(CLAIM_DELAY).await;
+            assert!(shared.active().is_none());
+        }
+    }
+}
+
+#[actix::test]
 async fn source_lost_during_claim_is_not_pulled() {
     for is_lost in [false, true] {
         let ownership = Arc::new(SlowOwnershipClient::default());
@@ -151,6 +174,6 @@ async fn replaced_publisher_leaves_although_the_loss_is_reported_late() {
     let publisher = fabric.inner.directory.find(&cam()).unwrap().active().unwrap();
     *ownership.owned.lock() = OwnedBy::Other;
     until(|| ownership.unreported_losses.load(Ordering::Relaxed) > 1).await;
-    fabric.inner.lost(&cam(), Epoch(1), Some(crate::ownership::NodeId(2)));
+    fabric.inner.lost(&cam(), Epoch(1), Some(NodeId(2)));
     assert_eq!(publisher.ended.get(), Some(&EndReason::Replaced));
 }

@@ -259,7 +259,7 @@ impl Registry {
         let reached = reaching.into_actor(self).map(move |before, this, ctx| {
             shared.stream.resume_after(&before, this.directory.clock.now());
             this.standby_paths.pending_requests.remove(shared.stream.path());
-            this.tell(&shared, ActivateStandby, ctx);
+            this.tell(&shared, ActivateStandby { epoch }, ctx);
         });
         ctx.spawn(reached);
     }

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use actix::prelude::*;
 use tracing::{info, warn};
+use weft_proto::id::Epoch;
 use weft_proto::media::Tracks;
 use weft_proto::time::Now;
 
@@ -12,6 +13,7 @@ use super::actor::PathActor;
 use super::core::{Event, SessionId};
 use super::shared::{PathShared, PublishTarget, PublisherSlot};
 use crate::metrics::METRICS;
+use crate::ownership::LOCAL_EPOCH;
 use crate::stream::Stream;
 use crate::trace::{Trace, failover};
 
@@ -26,7 +28,9 @@ pub(super) struct FailoverTick;
 /// This node has acquired the path for one of its standbys.
 #[derive(Message)]
 #[rtype(result = "()")]
-pub(super) struct ActivateStandby;
+pub(super) struct ActivateStandby {
+    pub(super) epoch: Epoch,
+}
 
 /// Another node now owns the path, so the local publisher becomes a standby.
 #[derive(Message)]
@@ -134,7 +138,12 @@ impl Handler<FailoverTick> for PathActor {
 impl Handler<ActivateStandby> for PathActor {
     type Result = ();
 
-    fn handle(&mut self, _: ActivateStandby, ctx: &mut Self::Context) {
+    fn handle(&mut self, ActivateStandby { epoch }: ActivateStandby, ctx: &mut Self::Context) {
+        // After a partition, a relay can deliver a later owner's media before the log delivers this promotion. The
+        // standby's units would then take that owner's positions. An edge that is cut off has no agreed epoch.
+        if epoch != LOCAL_EPOCH && epoch < self.shared.stream.epoch() {
+            return;
+        }
         self.arrived();
         self.report_ready(ctx);
         self.end_filler(ctx);
