@@ -129,6 +129,8 @@ impl World {
         if self.machines[survivor].id == EDGE || self.settled_edge().await.is_none() {
             return;
         }
+        let all_know_edge = |world: &Self| world.members().all(|it| it.consensus().state().read().is_edge(EDGE));
+        self.wait_until("all nodes know the edge", all_know_edge).await;
         // An edge whose join the survivor has missed needs an approval. A follower applies entries before it stores them.
         let has_stored_edge = |world: &Self| {
             let image = world.machines[survivor].disk.load().expect("it is readable");
