@@ -9,8 +9,8 @@ use super::tests::{JOIN, fabric_of, info, push, seqs, until};
 use super::*;
 use crate::ownership::{ClaimError, ClaimFuture, LOCAL_EPOCH, NodeId, OwnedBy, PathOwnership, ServesFuture};
 use crate::path::testing::UniformPolicy;
-use crate::path::{Promoted, PulledSource, SourceDemand};
-use crate::stream::testing::tracks;
+use crate::path::{PathShared, Promoted, PulledSource, SourceDemand};
+use crate::stream::testing::{at, relayed_frames, tracks};
 
 /// Long enough for several periodic ownership checks to run.
 const CLAIM_DELAY: Duration = Duration::from_millis(200);
@@ -120,15 +120,26 @@ async fn path_lost_during_claim_is_reclaimed() {
     assert_eq!(seqs(&mut reader).len(), 1);
 }
 
+/// Appends a frame of an owner on another node.
+fn relay_epoch(shared: &PathShared, epoch: u64) {
+    let mut generation = shared.stream.begin_relay(tracks());
+    shared.stream.relay(&mut generation, &mut None, &mut relayed_frames(epoch, 0..1), at(0)).unwrap();
+}
+
+/// Adds a standby that has no media yet to a path that another node owns.
+async fn with_standby(ownership: &Arc<SlowOwnershipClient>) -> (Fabric, Publication, Arc<PathShared>) {
+    *ownership.owned.lock() = OwnedBy::Other;
+    let fabric = fabric_of(ownership.clone());
+    let standby = fabric.publish_as(cam(), info("s"), tracks(), NonZeroU8::new(1)).await.unwrap();
+    let shared = fabric.inner.directory.find(&cam()).unwrap();
+    (fabric, standby, shared)
+}
+
 #[actix::test]
 async fn outdated_promotion_is_ignored() {
     for (epoch, takes_over) in [(Epoch(5), false), (Epoch(10), true), (LOCAL_EPOCH, true)] {
-        let ownership = Arc::new(SlowOwnershipClient::default());
-        *ownership.owned.lock() = OwnedBy::Other;
-        let fabric = fabric_of(ownership);
-        let mut standby = fabric.publish_as(cam(), info("s"), tracks(), NonZeroU8::new(1)).await.unwrap();
-        let shared = fabric.inner.directory.find(&cam()).unwrap();
-        shared.stream.set_epoch(Epoch(9));
+        let (fabric, mut standby, shared) = with_standby(&Arc::default()).await;
+        relay_epoch(&shared, 9);
         push(&mut standby, 0..5);
         fabric.inner.registry.notify(Promoted { path: cam(), epoch });
         if takes_over {
@@ -136,6 +147,23 @@ async fn outdated_promotion_is_ignored() {
         } else {
             tokio::time::sleep(CLAIM_DELAY).await;
             assert!(shared.active().is_none());
+        }
+        // Otherwise the path would count as busy, and never fail over or close.
+        until(|| shared.pending.load(Ordering::Acquire) == 0).await;
+    }
+}
+
+#[actix::test]
+async fn outdated_claim_does_not_publish() {
+    for (epoch, is_current) in [(5, false), (10, true)] {
+        for rank in [None, NonZeroU8::new(2)] {
+            let ownership = Arc::new(SlowOwnershipClient { epoch: epoch.into(), ..Default::default() });
+            let (fabric, _standby, shared) = with_standby(&ownership).await;
+            relay_epoch(&shared, 9);
+            *ownership.owned.lock() = OwnedBy::Nobody;
+            let published = fabric.publish_as(cam(), info("p"), tracks(), rank).await;
+            assert_eq!(published.is_ok(), is_current || rank.is_some(), "epoch {epoch}, rank {rank:?}");
+            assert_eq!(shared.active().is_some(), is_current, "epoch {epoch}, rank {rank:?}");
         }
     }
 }

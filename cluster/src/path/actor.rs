@@ -8,6 +8,7 @@ use actix::prelude::*;
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot};
 use tracing::debug;
+use weft_proto::id::Epoch;
 use weft_proto::media::Tracks;
 
 use super::core::{Command, Core, Event, ReaderRefusal, ReaderRole, SessionId};
@@ -64,6 +65,8 @@ pub(crate) struct Publish {
     pub(crate) info: SessionInfo,
     pub(crate) tracks: Tracks,
     pub(crate) role: PublisherRole,
+    /// The epoch in which this node was granted the path, unless another node owns it.
+    pub(crate) epoch: Option<Epoch>,
 }
 
 /// The role that a publisher requests.
@@ -319,7 +322,13 @@ impl Handler<Publish> for PathActor {
 
     fn handle(&mut self, message: Publish, ctx: &mut Self::Context) -> Self::Result {
         self.arrived();
-        let Publish { id, info, tracks, role } = message;
+        let Publish { id, info, tracks, mut role, epoch } = message;
+        if epoch.is_some_and(|epoch| self.shared.is_outdated(epoch)) {
+            match &mut role {
+                PublisherRole::Standby { owned, .. } => *owned = false,
+                _ => return Box::pin(std::future::ready(Err(PublishError::Unavailable))),
+            }
+        }
         match role {
             PublisherRole::Filler if self.core.publisher().is_some() && !self.core.relayed => {
                 return Box::pin(std::future::ready(Err(PublishError::AlreadyPublished)));

@@ -250,7 +250,7 @@ impl Registry {
 
     /// Activates a standby for a path that this node now owns.
     fn assigned(&mut self, shared: Arc<PathShared>, epoch: Epoch, ctx: &mut Context<Self>) {
-        if !self.standby_paths.pending_requests.insert(shared.stream.path().clone()) {
+        if shared.is_outdated(epoch) || !self.standby_paths.pending_requests.insert(shared.stream.path().clone()) {
             return;
         }
         shared.stream.set_epoch(epoch);

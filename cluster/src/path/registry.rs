@@ -209,7 +209,7 @@ impl Registry {
         };
         let reaching = if epoch.is_some() { self.reach(&shared) } else { Box::pin(ready(PriorProgress::Nothing)) };
         let id = self.session();
-        let make = move || Publish { id, info: info.clone(), tracks: tracks.clone(), role };
+        let make = move || Publish { id, info: info.clone(), tracks: tracks.clone(), role, epoch };
         // Keep the path alive while other nodes are queried.
         shared.pending.fetch_add(1, Ordering::AcqRel);
         Box::pin(reaching.into_actor(self).then(move |before, this, ctx| {
@@ -436,7 +436,7 @@ impl Handler<RelayRequest> for Registry {
         }
         let id = self.session();
         let role = PublisherRole::Relayed;
-        let make = move || Publish { id, info: info.clone(), tracks: tracks.clone(), role };
+        let make = move || Publish { id, info: info.clone(), tracks: tracks.clone(), role, epoch: None };
         Box::pin(self.forward(shared, make, ctx).map(|answer, _, _| answer.unwrap_or(Err(PublishError::Unavailable))))
     }
 }

@@ -13,7 +13,6 @@ use super::actor::PathActor;
 use super::core::{Event, SessionId};
 use super::shared::{PathShared, PublishTarget, PublisherSlot};
 use crate::metrics::METRICS;
-use crate::ownership::LOCAL_EPOCH;
 use crate::stream::Stream;
 use crate::trace::{Trace, failover};
 
@@ -139,12 +138,10 @@ impl Handler<ActivateStandby> for PathActor {
     type Result = ();
 
     fn handle(&mut self, ActivateStandby { epoch }: ActivateStandby, ctx: &mut Self::Context) {
-        // After a partition, a relay can deliver a later owner's media before the log delivers this promotion. The
-        // standby's units would then take that owner's positions. An edge that is cut off has no agreed epoch.
-        if epoch != LOCAL_EPOCH && epoch < self.shared.stream.epoch() {
+        self.arrived();
+        if self.shared.is_outdated(epoch) {
             return;
         }
-        self.arrived();
         self.report_ready(ctx);
         self.end_filler(ctx);
         self.feed(Event::Turn, ctx);

@@ -99,6 +99,8 @@ pub struct Stream {
     zero_micros: AtomicI64,
     /// When a relayed unit was last appended, in microseconds of the monotonic clock; 0 before the first.
     relayed_micros: AtomicU64,
+    /// The epoch of that unit.
+    relayed_epoch: AtomicU64,
     /// Readers on different workers share the lock, and wait only for an append.
     log: RwLock<Log>,
     /// Locked before `log`.
@@ -156,6 +158,7 @@ impl Stream {
             skew_micros: AtomicI64::new(origin.skew_micros()),
             zero_micros: AtomicI64::new(origin.wall().unix_micros()),
             relayed_micros: AtomicU64::new(0),
+            relayed_epoch: AtomicU64::new(0),
             log: RwLock::new(Log::new(settings.log)),
             writer: Mutex::new(Writer::new(epoch, origin, settings.cadence)),
             history_demand: Mutex::default(),

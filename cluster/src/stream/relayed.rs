@@ -69,6 +69,7 @@ impl Stream {
                 writer.follow(&entry);
                 self.note_zero(&entry);
                 self.relayed_micros.store(now.micros(), Ordering::Relaxed);
+                self.relayed_epoch.store(entry.position.epoch.0, Ordering::Relaxed);
                 tracks = Some(entry.tracks.clone());
                 log.push(Arc::new(entry));
             }
@@ -85,6 +86,11 @@ impl Stream {
             self.budget.enforce();
         }
         Ok(())
+    }
+
+    /// The epoch of the last relayed unit, or zero before the first.
+    pub(crate) fn relayed_epoch(&self) -> Epoch {
+        Epoch(self.relayed_epoch.load(Ordering::Relaxed))
     }
 
     /// The time since a relayed unit was last appended.
@@ -184,30 +190,9 @@ mod tests {
     use weft_proto::media::marks::Cadence;
     use weft_proto::time::WallClock;
 
-    use super::super::testing::{at, tracks, unit};
+    use super::super::testing::{at, relayed_frames, tracks};
     use super::super::{Budget, LogLimits, StreamSettings, TimeOrigin};
     use super::*;
-
-    /// Frames of an ownership, with a group each second.
-    fn frames(epoch: u64, frames: std::ops::Range<u64>) -> Vec<RelayedUnit> {
-        let frame = |n: u64| {
-            let (key, position) = (n.is_multiple_of(25), Position { epoch: Epoch(epoch), seq: n });
-            let unit = unit(0, n as i64 * 3600, key, 10);
-            let (marks, after) = (None, Vec::new());
-            let relayed = ReceivedUnit {
-                seq: n,
-                unit,
-                marks,
-                group_start: key,
-                missed: false,
-                omitted_bytes: 0,
-                tracks: tracks(),
-                after,
-            };
-            RelayedUnit { position, publication: 1, group: n / 25 * 25, missed: false, relayed }
-        };
-        frames.map(frame).collect()
-    }
 
     /// This node was partitioned for four seconds in an old epoch, and then receives the others' backlog at once.
     #[test]
@@ -221,12 +206,12 @@ mod tests {
             let newest = stream.newest().unwrap();
             (newest.epoch.0, newest.seq)
         };
-        assert_eq!(relay(frames(1, 0..110), at(110)), (1, 109));
-        assert_eq!(relay(frames(2, 10..125), at(110)), (1, 109));
-        assert_eq!(relay(frames(2, 125..130), at(111)), (2, 129));
+        assert_eq!(relay(relayed_frames(1, 0..110), at(110)), (1, 109));
+        assert_eq!(relay(relayed_frames(2, 10..125), at(110)), (1, 109));
+        assert_eq!(relay(relayed_frames(2, 125..130), at(111)), (2, 129));
         // A publisher with a different timeline is waited for briefly. Then its next group is accepted.
-        assert_eq!(relay(frames(3, 0..26), at(130)), (2, 129));
-        assert_eq!(relay(frames(3, 26..75), at(179)), (2, 129));
-        assert_eq!(relay(frames(3, 75..76), at(180)), (3, 75));
+        assert_eq!(relay(relayed_frames(3, 0..26), at(130)), (2, 129));
+        assert_eq!(relay(relayed_frames(3, 26..75), at(179)), (2, 129));
+        assert_eq!(relay(relayed_frames(3, 75..76), at(180)), (3, 75));
     }
 }

@@ -6,8 +6,10 @@ use bytes::Bytes;
 use weft_proto::id::{Epoch, Position};
 use weft_proto::media::{Codec, H264Config, OpusConfig, Payload, Track, TrackId, Tracks, Unit};
 use weft_proto::time::{ClockRate, Now};
+use weft_proto::wire::relay::ReceivedUnit;
 
 use super::entry::Entry;
+use super::relayed::RelayedUnit;
 
 /// Returns the arrival time of frame `n`.
 pub(crate) fn at(n: u64) -> Now {
@@ -37,6 +39,27 @@ pub(crate) fn entry_on(track: u8, n: u64, key: bool, bytes: usize) -> Arc<Entry>
         is_relayed: false,
         tracks: tracks(),
     })
+}
+
+/// Video frames from another node, with a group each second.
+pub(crate) fn relayed_frames(epoch: u64, frames: std::ops::Range<u64>) -> Vec<RelayedUnit> {
+    let frame = |n: u64| {
+        let (key, position) = (n.is_multiple_of(25), Position { epoch: Epoch(epoch), seq: n });
+        let unit = unit(0, n as i64 * 3600, key, 10);
+        let (marks, after) = (None, Vec::new());
+        let relayed = ReceivedUnit {
+            seq: n,
+            unit,
+            marks,
+            group_start: key,
+            missed: false,
+            omitted_bytes: 0,
+            tracks: tracks(),
+            after,
+        };
+        RelayedUnit { position, publication: 1, group: n / 25 * 25, missed: false, relayed }
+    };
+    frames.map(frame).collect()
 }
 
 /// A unit of zeros.
