@@ -1,5 +1,6 @@
 //! Tests for the window between committing a claim and accepting its publisher.
 
+use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
@@ -9,7 +10,7 @@ use super::tests::{JOIN, fabric_of, info, push, seqs, until};
 use super::*;
 use crate::ownership::{ClaimError, ClaimFuture, LOCAL_EPOCH, NodeId, OwnedBy, PathOwnership, ServesFuture};
 use crate::path::testing::UniformPolicy;
-use crate::path::{PathShared, Promoted, PulledSource, SourceDemand};
+use crate::path::{PathPolicy, PathShared, Promoted, PulledSource, SourceDemand};
 use crate::stream::testing::{at, relayed_frames, tracks};
 
 /// Long enough for several periodic ownership checks to run.
@@ -86,6 +87,11 @@ impl OwnershipClient for Arc<SlowOwnershipClient> {
     }
 }
 
+fn fabric_with_policy(ownership: Arc<SlowOwnershipClient>, policy: Arc<dyn Policy>) -> Fabric {
+    let claimant = Arc::new(ownership);
+    Fabric::start(FabricConfig { node: "a".into(), claimant, budget_bytes: 64 << 20, policy, clock: Clock::start() })
+}
+
 fn cam() -> PathName {
     PathName::new("cam").unwrap()
 }
@@ -153,6 +159,34 @@ async fn outdated_promotion_is_ignored() {
     }
 }
 
+/// Relays epoch 9 during a promotion to epoch 5. The registry reads the policy before it tells the path's actor.
+#[derive(Default)]
+struct OvertakingPolicy(OnceLock<Arc<PathShared>>);
+
+impl Policy for OvertakingPolicy {
+    fn path(&self, path: &PathName) -> Option<PathPolicy> {
+        if let Some(shared) = self.0.get().filter(|shared| shared.stream.epoch() == Epoch(5)) {
+            relay_epoch(shared, 9);
+        }
+        UniformPolicy::default().path(path)
+    }
+}
+
+#[actix::test]
+async fn overtaken_promotion_is_ignored() {
+    let ownership = Arc::new(SlowOwnershipClient { owned: OwnedBy::Other.into(), ..Default::default() });
+    let policy = Arc::new(OvertakingPolicy::default());
+    let fabric = fabric_with_policy(ownership, policy.clone());
+    let mut standby = fabric.publish_as(cam(), info("s"), tracks(), NonZeroU8::new(1)).await.unwrap();
+    let shared = policy.0.get_or_init(|| fabric.inner.directory.find(&cam()).unwrap());
+    push(&mut standby, 0..5);
+    fabric.inner.registry.notify(Promoted { path: cam(), epoch: Epoch(5) });
+    until(|| shared.stream.relayed_epoch() == Epoch(9)).await;
+    tokio::time::sleep(CLAIM_DELAY).await;
+    until(|| shared.pending.load(Ordering::Acquire) == 0).await;
+    assert!(shared.active().is_none());
+}
+
 #[actix::test]
 async fn outdated_claim_does_not_publish() {
     for (epoch, is_current) in [(5, false), (10, true)] {
@@ -175,9 +209,7 @@ async fn source_lost_during_claim_is_not_pulled() {
         ownership.loses_next_claim.store(is_lost, Ordering::Relaxed);
         let source = Some(PulledSource { kind: "test", url: String::new(), exclusive: false });
         let policy = Arc::new(UniformPolicy { source, ..Default::default() });
-        let claimant = Arc::new(ownership.clone());
-        let clock = Clock::start();
-        let fabric = Fabric::start(FabricConfig { node: "a".into(), claimant, budget_bytes: 64 << 20, policy, clock });
+        let fabric = fabric_with_policy(ownership.clone(), policy);
         fabric.inner.registry.notify(SourceDemand { path: cam(), is_delegated: false });
         until(|| ownership.epoch.load(Ordering::Relaxed) > 0).await;
         until(|| fabric.assignments().borrow().is_empty() == is_lost).await;
