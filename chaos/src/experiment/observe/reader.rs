@@ -14,7 +14,7 @@ use crate::experiment::schema::Protocol;
 use crate::probe::reader::ReceivedFrame;
 use crate::probe::stamp::Stamp;
 
-/// Maximum number of gaps and publisher changes recorded per reader.
+/// Maximum number of gaps, repeats and interleaved frames recorded per reader.
 const EVENTS_MAX: usize = 10_000;
 /// Maximum age of a live frame.
 const LIVE_NS: u64 = SECOND_NS;
@@ -50,6 +50,7 @@ pub(crate) struct ReaderRecord {
     pub(crate) corrupt: u64,
     /// Arrival times of frames from a different publisher in the middle of a group.
     pub(crate) interleaved: Vec<u64>,
+    /// Not limited, because the checks of fencing and of recordings need all of them.
     pub(super) sources: Vec<FrameRun>,
     /// For the end of each fault, the arrival of the first live frame that was sent after it.
     recoveries: BTreeMap<u64, Option<u64>>,
@@ -163,8 +164,18 @@ impl ReaderRecord {
         let Some(before) = self.newest.replace(frame) else { return };
         let interval = frame.arrived_ns.saturating_sub(before.arrived_ns);
         self.intervals.saturating_record(interval);
-        if interval > self.noticeable_ns() && self.gaps.len() < EVENTS_MAX {
-            self.gaps.push(before.arrived_ns..frame.arrived_ns);
+        if interval > self.noticeable_ns() {
+            self.note_gap(before.arrived_ns..frame.arrived_ns);
+        }
+    }
+
+    /// Records a gap. In a long run, it may replace the shortest one.
+    fn note_gap(&mut self, gap: Range<u64>) {
+        self.gaps.push(gap);
+        if self.gaps.len() > EVENTS_MAX
+            && let Some((shortest, _)) = self.gaps.iter().enumerate().min_by_key(|(_, gap)| gap.end - gap.start)
+        {
+            self.gaps.remove(shortest);
         }
     }
 
@@ -202,16 +213,14 @@ impl ReaderRecord {
         if previous.is_some() && same.is_none() && !stamp.key && !may_lose && self.interleaved.len() < EVENTS_MAX {
             self.interleaved.push(arrived_ns);
         }
-        let has_room = self.sources.len() < EVENTS_MAX;
         match self.sources.last_mut() {
-            Some(run) if has_room && same.is_some_and(|previous| stamp.seq == previous.seq + 1) => {
+            Some(run) if same.is_some_and(|previous| stamp.seq == previous.seq + 1) => {
                 (run.sent.end, run.seqs.end) = (stamp.sent_ns, stamp.seq + 1);
             }
-            _ if has_room => {
+            _ => {
                 let (sent, seqs) = (stamp.sent_ns..stamp.sent_ns, stamp.seq..stamp.seq + 1);
                 self.sources.push(FrameRun { publisher: stamp.path, sent, seqs, arrived_ns });
             }
-            _ => {}
         }
     }
 
@@ -328,6 +337,16 @@ pub(in crate::experiment) mod tests {
         deliver(&mut reader, 0..5, 14, 14);
         deliver(&mut reader, 5..6, 14, 27);
         assert_eq!(gap_seconds(&reader, 27), [(2, 27)]);
+    }
+
+    #[test]
+    fn end_of_a_long_run_is_recorded() {
+        let mut runs: Vec<_> = (0..=EVENTS_MAX as u32).map(|n| (0, n * 10..n * 10 + 1)).collect();
+        runs.push((1, 200_000..200_010));
+        let reader = reader_of(&runs);
+        let gaps = gap_seconds(&reader, 20_001);
+        assert_eq!((gaps.len(), gaps.last()), (EVENTS_MAX, Some(&(10_000, 20_000))));
+        assert_eq!(reader.sources.last().unwrap().seqs, 200_000..200_010);
     }
 
     #[test]
