@@ -5,7 +5,7 @@ on:
   schedule:
     - cron: "43 3 * * *"
   pull_request:
-    paths: ["**/sys/**", Cargo.lock, README.md, tests/first-steps, .github/workflows/macos.yml]
+    paths: ["**/sys/**", Cargo.lock, README.md, tests/manual/first-steps, .github/workflows/macos.yml]
   workflow_dispatch:
 
 permissions: {}
@@ -24,4 +24,4 @@ jobs:
         run: |
           brew install ffmpeg
           rustup default "$(sed -n 's/^rust-version = "\(.*\)"/\1/p' Cargo.toml)"
-      - run: tests/first-steps
+      - run: tests/manual/first-steps

@@ -11,7 +11,7 @@ from project import Project
 
 @pytest.fixture
 def project(tmp_path: Path) -> Iterator[Project]:
-    assert "WEFT_OWN_ENGINE" in os.environ, "these tests empty their engine: run them with tests/docker"
+    assert "WEFT_OWN_ENGINE" in os.environ, "these tests empty their engine: run them with tests/containers/run"
     project = Project(tmp_path)
     yield project
     logs = project.attempt("docker compose --profile '*' logs --no-color; docker compose logs balancer").stdout

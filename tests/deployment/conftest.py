@@ -12,7 +12,7 @@ from jobs import running_checks
 
 @pytest.fixture(scope="session", autouse=True)
 def network() -> None:
-    assert os.getpid() == 1 and "PROVIDERS" in os.environ, "run these checks with tests/deploy"
+    assert os.getpid() == 1 and "PROVIDERS" in os.environ, "run these checks with tests/deployment/run"
     run("mount", "-t", "tmpfs", "tmpfs", "/run")
     Path("/run/hosts").write_text("127.0.0.1 localhost\n")
     run("mount", "--bind", "/run/hosts", "/etc/hosts")

@@ -1,4 +1,4 @@
-"""The image with ffmpeg is published, and each deployment can select it. tests/docker builds and runs it."""
+"""The image with ffmpeg is published, and each deployment can select it. tests/containers/run builds and runs it."""
 
 import re
 from pathlib import Path

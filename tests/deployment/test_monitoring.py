@@ -58,7 +58,7 @@ def add_path(node: Node, name: str, keys: dict[str, Any]) -> None:
 
 
 def add_user(node: Node, name: str, permission: str) -> None:
-    """Stands in for add-user.sh, which tests/docker runs."""
+    """Stands in for add-user.sh, which tests/containers/run runs."""
     user = json.dumps({"user": name, "pass": "secret", "permissions": [json.loads(permission)]})
     run(*node.inside("curl", "--fail", "http://127.0.0.1:9997/v3/config/internal-users/add", "--data", user))
 

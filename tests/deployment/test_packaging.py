@@ -1,4 +1,4 @@
-"""The Debian package's name and the unit's commands. tests/platforms installs both on a real system."""
+"""The Debian package's name and the unit's commands. tests/platforms/run installs both on a real system."""
 
 import re
 import shlex

@@ -25,7 +25,7 @@ def add_address(machine: Machine, address: str) -> None:
 
 def start_camera(machine: Machine) -> None:
     add_address(machine, "192.168.1.64")
-    machine.start(f"/usr/bin/python3 -B '{ROOT}/tests/cameras/camera.py' 192.168.1.64 80 554")
+    machine.start(f"/usr/bin/python3 -B '{ROOT}/tests/kit/cameras/camera.py' 192.168.1.64 80 554")
     machine.run("grep ready background.log")
 
 

@@ -1,6 +1,6 @@
 //! Runs the `deploy/compose` cluster in containers.
 //!
-//! Requires a container engine, an image and Compose. `tests/docker` provides them and runs these tests.
+//! Requires a container engine, an image and Compose. `tests/containers/run` provides them and runs these tests.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -13,8 +13,8 @@ use crate::rust_files::root;
 use crate::urls::Urls;
 use crate::{http, tools, wait};
 
-/// A Compose project. Its containers, networks and volumes are removed on drop, or by `tests/docker` if the test is
-/// killed.
+/// A Compose project. Its containers, networks and volumes are removed on drop, or by `tests/containers/run` if the
+/// test is killed.
 #[derive(Debug)]
 pub struct Project {
     /// `docker compose`, or `docker-compose`.
@@ -38,8 +38,9 @@ const SECONDS: u64 = 30;
 impl Project {
     /// Copies the files of the nodes, without the balancer, and gives them a secret.
     pub fn prepare() -> Self {
-        let set =
-            |name: &str| std::env::var(name).unwrap_or_else(|_| panic!("{name} is not set: tests/docker sets it"));
+        let set = |name: &str| {
+            std::env::var(name).unwrap_or_else(|_| panic!("{name} is not set: tests/containers/run sets it"))
+        };
         let project = Self {
             compose: set("WEFT_COMPOSE").split(' ').map(str::to_owned).collect(),
             image: set("WEFT_IMAGE"),

@@ -1,4 +1,4 @@
-//! The ONVIF camera of `tests/cameras`, and what it reports.
+//! The ONVIF camera of `tests/kit/cameras`, and what it reports.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::process::Command;
@@ -23,7 +23,7 @@ pub struct OnvifCamera {
 }
 
 impl OnvifCamera {
-    /// Starts a camera on loopback, with habits from `tests/cameras/services.py`.
+    /// Starts a camera on loopback, with habits from `tests/kit/cameras/services.py`.
     pub fn start(habits: &[&str]) -> Self {
         Self::at([ports::tcp(), ports::tcp()].map(|port| (Ipv4Addr::LOCALHOST, port).into()), habits)
     }
@@ -32,7 +32,7 @@ impl OnvifCamera {
     pub fn at([address, rtsp]: [SocketAddr; 2], habits: &[&str]) -> Self {
         // Only the system's Python has GStreamer.
         let mut command = Command::new("/usr/bin/python3");
-        command.arg("-B").arg(rust_files::root().join("tests/cameras/camera.py"));
+        command.arg("-B").arg(rust_files::root().join("tests/kit/cameras/camera.py"));
         command.args([address.ip().to_string(), address.port().to_string(), rtsp.port().to_string()]).args(habits);
         let camera = Self { process: Process::start("the camera", command), address, rtsp };
         camera.wait("ready", 1);

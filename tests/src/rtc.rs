@@ -46,7 +46,7 @@ impl Aiortc {
 
     fn start(arguments: &[&str]) -> Self {
         let mut python = Command::new(tools::python());
-        python.arg(rust_files::root().join("tests/clients/rtc.py")).args(arguments);
+        python.arg(rust_files::root().join("tests/kit/clients/rtc.py")).args(arguments);
         Self { process: Process::start(format!("aiortc {}", arguments.join(" ")), python) }
     }
 

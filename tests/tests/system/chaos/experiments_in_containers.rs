@@ -1,4 +1,4 @@
-//! The Compose target, set up as `docs/operate/chaos.md` says. `tests/docker` runs it: it needs a container engine.
+//! The Compose target, set up as `docs/operate/chaos.md` says. It needs the engine of `tests/containers/run`.
 
 use weft_tests::chaos::ChaosTool;
 use weft_tests::compose::Project;
@@ -6,7 +6,7 @@ use weft_tests::deadline::Deadline;
 use weft_tests::sys::Signal;
 
 #[test]
-#[ignore = "needs a container engine: tests/docker runs it"]
+#[ignore = "needs a container engine: tests/containers/run runs it"]
 fn container_unpaused_when_tool_is_killed() {
     let _limit = Deadline::seconds(300);
     let (project, tool) = (Project::prepare(), ChaosTool::new(&[("WEFT_CHAOS_USER", "chaos:secret")]));

@@ -1,6 +1,6 @@
 //! Runs the nodes of `deploy/compose`: start the cluster, kill a node mid-stream, add a fourth node, shut down.
 //!
-//! This test needs a container engine, so `tests/docker` runs it.
+//! This test needs a container engine, so `tests/containers/run` runs it.
 
 use std::time::{Duration, Instant};
 
@@ -18,7 +18,7 @@ const MEDIA: Media = Media::new(Video::H264, Audio::Aac);
 const READY_WITHIN: Duration = Duration::from_secs(10);
 
 #[test]
-#[ignore = "needs a container engine: tests/docker runs it"]
+#[ignore = "needs a container engine: tests/containers/run runs it"]
 #[expect(clippy::print_stdout, reason = "prints measurements")]
 fn stream_survives_owner_container_kill() {
     let _limit = Deadline::seconds(480);

@@ -15,7 +15,7 @@ const FRAMES: u64 = 900;
 
 fn start(arguments: &[&str]) -> Aiortc {
     let mut python = Command::new(tools::python());
-    python.arg(rust_files::root().join("tests/clients/rtc_without_consent.py")).args(arguments);
+    python.arg(rust_files::root().join("tests/kit/clients/rtc_without_consent.py")).args(arguments);
     Aiortc { process: Process::start(format!("aiortc without checks {}", arguments.join(" ")), python) }
 }
 

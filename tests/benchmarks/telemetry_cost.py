@@ -1,4 +1,4 @@
-"""Measures the CPU cost of metrics and traces: python3 tests/telemetry_cost.py WEFT WEFT_CHAOS [CYCLES]
+"""Measures the CPU cost of metrics and traces: tests/benchmarks/run telemetry_cost WEFT WEFT_CHAOS [CYCLES]
 
 Two servers share one core and carry the same load at the same time, so a change in the machine's speed hits both. A cycle has three
 rounds: telemetry on in the first server, in the second, and in neither, which shows the method's own error.

@@ -1,4 +1,4 @@
-"""The unit tests of `proto`, which tests/platforms has built for each system."""
+"""The unit tests of `proto`, which tests/platforms/run has built for each system."""
 
 import re
 

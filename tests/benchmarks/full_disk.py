@@ -1,6 +1,6 @@
 """Records 200 Mbit/s beside 864,000 old segments, first with free space and then at `recordMinFree`.
 
-Usage: python3 tests/full_disk.py WEFT WEFT_CHAOS FOLDER
+Usage: tests/benchmarks/run full_disk WEFT WEFT_CHAOS FOLDER
 
 FOLDER needs a disk of its own with 10 GB and a million inodes, such as a tmpfs.
 """

@@ -1,4 +1,4 @@
-"""Compares elections with etcd's, both with default timings: python3 tests/elections.py WEFT load|failover
+"""Compares elections with etcd's, both with default timings: tests/benchmarks/run elections WEFT load|failover
 
 `load` counts the elections of two clusters of three that run side by side on overloaded cores.
 `failover` measures the time from the leader's death to the next write, while strace delays each fsync.

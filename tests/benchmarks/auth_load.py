@@ -1,4 +1,4 @@
-"""Measures a node with a hanging auth endpoint and with wrong passwords: python3 tests/auth_load.py WEFT
+"""Measures a node with a hanging auth endpoint and with wrong passwords: tests/benchmarks/run auth_load WEFT
 
 Each request is an RTSP `DESCRIBE` on a new connection, from an address in 127.0.0.0/8.
 """

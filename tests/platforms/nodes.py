@@ -16,7 +16,7 @@ from support import ROOT, Word, run, wait
 FFMPEG = ["ffmpeg", "-nostdin", "-v", "error"]
 TEST_STREAM = ["-re", "-f", "lavfi", "-i", "testsrc2=size=160x120:rate=15", "-f", "lavfi", "-i", "sine", "-c:a", "aac"]
 TEST_STREAM += ["-c:v", "libx264", "-preset", "ultrafast", "-tune", "zerolatency", "-pix_fmt", "yuv420p", "-g", "15"]
-WEBRTC_CLIENT = [ROOT / "tests/.venv/bin/python", ROOT / "tests/clients/rtc.py"]
+WEBRTC_CLIENT = [ROOT / "tests/.venv/bin/python", ROOT / "tests/kit/clients/rtc.py"]
 # The last three digits of each port.
 PORTS = {"rtsp": 554, "rtsps": 322, "rtp": 0, "rtcp": 1, "srtp": 4, "srtcp": 5, "rtmp": 935, "hls": 888, "webrtc": 889}
 PORTS |= {"webrtcLocalUDP": 189, "srt": 890, "playback": 996, "api": 997, "metrics": 998}

@@ -1,4 +1,4 @@
-"""Compares the packets that Weft and libsrt lose on a bad link: python3 tests/srt_loss.py WEFT [SEED...]
+"""Compares the packets that Weft and libsrt lose on a bad link: tests/benchmarks/run srt_loss WEFT [SEED...]
 
 For each seed, three links run side by side for 60 s: libsrt to libsrt, libsrt to Weft, and Weft to libsrt. Each drops 5 % of
 its datagrams and delays them by 50 ms, in both directions. The latency is 400 ms. All carry the same 2 Mbit/s stream. A loss

@@ -1,4 +1,4 @@
-"""Measures the listing of one hour among a million segments: python3 tests/listing_time.py WEFT
+"""Measures the listing of one hour among a million segments: tests/benchmarks/run listing_time WEFT
 
 The segments last 10 s, have a folder for each day, and are hard links to a few files. Each of 50 hours is listed twice:
 the first query reads the headers of its segments, and the second finds them in the index.

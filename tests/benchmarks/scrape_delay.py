@@ -1,4 +1,6 @@
-"""Measures join times under constant scrapes of 10,000 paths: python3 tests/scrape_delay.py WEFT [ROUNDS] [--apart]
+"""Measures join times under constant scrapes of 10,000 paths.
+
+Usage: tests/benchmarks/run scrape_delay WEFT [ROUNDS] [--apart]
 
 Three kinds of round alternate: an idle machine, a shell loop that keeps one core as busy as the scrapes do, and
 scrapes. The difference between the last two is the delay caused by rendering the page. The scraper stands in for a
