@@ -21,16 +21,15 @@ jobs:
       contents: read
     container:
       # Debian has the browsers as ordinary packages.
-      image: rust:1.95-bookworm
+      image: rust:1.95-trixie
       # The tests create namespaces.
       options: --privileged --shm-size 2g
     steps:
       - uses: actions/checkout@v7
         with:
           persist-credentials: false
-      - uses: mamba-org/setup-micromamba@v3
-        with:
-          init-shell: none
+      # The checkout belongs to the runner's user, and the job runs as root. Some tests change HOME, hence --system.
+      - run: git config --system --add safe.directory "$GITHUB_WORKSPACE"
       - run: rustup component add clippy rustfmt
       - run: .ci/run
       # The folders are named after tests, and an artifact's paths may not contain colons.

@@ -16,7 +16,7 @@ jobs:
       contents: read
     container:
       # Debian has the browsers as ordinary packages.
-      image: rust:1.95-bookworm
+      image: rust:1.95-trixie
       # The tests create namespaces and start a container engine.
       options: --privileged --shm-size 2g
     env:
@@ -29,6 +29,8 @@ jobs:
         with:
           persist-credentials: false
           fetch-depth: 0
+      # The checkout belongs to the runner's user, and the job runs as root. Some tests change HOME, hence --system.
+      - run: git config --system --add safe.directory "$GITHUB_WORKSPACE"
       - uses: mamba-org/setup-micromamba@v3
         with:
           init-shell: none

@@ -1,0 +1,27 @@
+"""The workflows and Dependabot's settings, as far as they can be checked without GitHub."""
+
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from harness import DEPLOY, attempt, load, run
+
+ROOT = DEPLOY.parent
+WORKFLOWS = sorted(ROOT.glob(".github/workflows/*.yml"))
+JOBS = {f"{file.stem}/{name}": job for file in WORKFLOWS for name, job in load(file)["jobs"].items()}
+CONTAINER_JOBS = {name: job for name, job in JOBS.items() if "container" in job}
+
+
+@pytest.mark.parametrize("job", CONTAINER_JOBS.values(), ids=list(CONTAINER_JOBS))
+def test_container_job_trusts_the_checkout(job: Any, tmp_path: Path) -> None:
+    run("git", "init", tmp_path)
+    # Git's own switch stands in for chown, which a user namespace does not allow.
+    variables = ["GIT_TEST_ASSUME_DIFFERENT_OWNER=1", f"GIT_CONFIG_SYSTEM={tmp_path}/system"]
+    in_job = ["env", f"--chdir={tmp_path}", f"GITHUB_WORKSPACE={tmp_path}", *variables]
+    assert "dubious ownership" in attempt(*in_job, "git", "ls-files").stderr
+
+    first_script = next(step["run"] for step in job["steps"] if "run" in step)
+    assert "safe.directory" in first_script
+    run(*in_job, "sh", "-ec", first_script)
+    run(*in_job, "HOME=/nonexistent", "git", "ls-files")
