@@ -3,6 +3,7 @@
 #     docker build -f deploy/Dockerfile -t weft .
 #     docker build -f deploy/Dockerfile --target ffmpeg -t weft:ffmpeg .
 #
+# It needs BuildKit, which is the default builder since Docker 23.
 # For both processors: docker buildx build --platform linux/amd64,linux/arm64 …
 # The base images can be overridden: --build-arg BUILD=registry.example/rust:1.95-bookworm
 
@@ -19,8 +20,10 @@ ARG BUILDARCH
 ARG TARGETARCH
 WORKDIR /src
 COPY . .
-RUN if [ "$TARGETARCH" = "$BUILDARCH" ]; then cargo build --release --locked --bin weft; \
-    else deploy/packaging/cross-compile "$TARGETARCH"; fi
+# Downloads and compiled crates stay in the builder's cache. Builds take turns, because Cargo's lock is outside of it.
+RUN --mount=type=cache,id=weft-registry,target=/usr/local/cargo/registry,sharing=locked \
+    --mount=type=cache,id=weft-build,target=/cache,sharing=locked \
+    deploy/packaging/image-build "$BUILDARCH" "$TARGETARCH"
 # A new volume inherits its mount point's owner, so create the folders for state and recordings here.
 RUN mkdir -p /state/weft/recordings
 
@@ -30,7 +33,7 @@ FROM ${FFMPEG_BASE} AS ffmpeg
 RUN apt-get update && apt-get install -y --no-install-recommends ca-certificates ffmpeg va-driver-all && rm -rf /var/lib/apt/lists/*
 ENV NVIDIA_DRIVER_CAPABILITIES=compute,video,utility
 # The rest repeats the stage below, because a stage has only one base.
-COPY --from=build /src/target/release/weft /usr/local/bin/weft
+COPY --from=build /weft /usr/local/bin/weft
 COPY --from=build --chown=10554:10554 /state/ /var/lib/
 USER 10554:10554
 WORKDIR /var/lib/weft
@@ -41,7 +44,7 @@ ENTRYPOINT ["weft"]
 
 # The last stage is the default.
 FROM ${BASE} AS minimal
-COPY --from=build /src/target/release/weft /usr/local/bin/weft
+COPY --from=build /weft /usr/local/bin/weft
 COPY --from=build --chown=10554:10554 /state/ /var/lib/
 # A fixed numeric id, so that host folders can be assigned to it.
 USER 10554:10554

@@ -7,21 +7,35 @@ from manual import Steps, sections
 from project import Project, wait
 
 
-def test_only_source_edits_rebuild(project: Project) -> None:
-    def build() -> str:
-        return project.run("docker build --quiet --network none --file deploy/Dockerfile --target build .")
+def build(project: Project) -> str:
+    """Builds the first stage as the image `stage`, and returns its layers."""
+    project.run("docker build --quiet --network none --file deploy/Dockerfile --target build --tag stage .")
+    return project.run("docker image inspect --format '{{.RootFS.Layers}}' stage")
 
+
+def test_only_source_edits_rebuild(project: Project) -> None:
     project.check_out()
-    first = build()
+    first = build(project)
     for name in [".env", "compose.yaml", "README.md", "deploy/compose/.env", "deploy/compose/weft.yml"]:
         project.append(name, "# edited\n")
-    assert build() == first
+    assert build(project) == first
     project.append("node/src/main.rs", "// edited\n")
-    assert build() != first
+    assert build(project) != first
 
     # The stand-in for Rust compiles nothing, so check that the workspace is complete.
-    project.run(f"docker cp $(docker create {first.strip()} sh):/src context")
+    project.run("docker cp $(docker create stage sh):/src context")
     project.run("cd context; cargo metadata --no-deps --offline --format-version 1; test -f deploy/weft.service")
+
+
+def test_rebuild_compiles_only_changes(project: Project) -> None:
+    project.check_out()
+    build(project)
+    # As in another clone: all files have new times, and one that differs is older than the previous build.
+    project.check_out()
+    project.append("node/src/main.rs", "// from another clone\n")
+    project.run("touch --date 2001-01-01 node/src/main.rs")
+    build(project)
+    assert project.run("docker cp $(docker create stage sh):/compiled - | tar -xO") == "./node/src/main.rs\n"
 
 
 def test_windows_checkout_keeps_lf(project: Project) -> None:
