@@ -5,14 +5,17 @@
 #
 # It needs BuildKit, which is the default builder since Docker 23.
 # For both processors: docker buildx build --platform linux/amd64,linux/arm64 …
-# The base images can be overridden: --build-arg BUILD=registry.example/rust:1.95-bookworm
+# The base images can be overridden: --build-arg BUILD=registry.example/rust:1.95-trixie
 
 # Provides Rust and a C compiler.
-ARG BUILD=rust:1.95-bookworm
+ARG BUILD=rust:1.95-trixie
 # Provides the C library of the same Debian release, without a shell or package manager.
-ARG BASE=gcr.io/distroless/cc-debian12
+ARG BASE=gcr.io/distroless/cc-debian13
 # Provides the same C library, a shell and apt.
-ARG FFMPEG_BASE=debian:bookworm-slim
+ARG FFMPEG_BASE=debian-slim
+
+# Dependabot reads no ARG. From this line it proposes the next Debian release, to which all three must then move.
+FROM debian:13-slim AS debian-slim
 
 # The compiler always runs natively. Emulating it would take hours.
 FROM --platform=${BUILDPLATFORM:-linux} ${BUILD} AS build

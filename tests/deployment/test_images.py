@@ -13,7 +13,7 @@ VERSION = load("helm/weft/Chart.yaml")["appVersion"]
 
 def stages() -> dict[str, list[str]]:
     """The Dockerfile's instructions by stage."""
-    _, *parts = re.split(r"^FROM .* AS (\w+)$", (DEPLOY / "Dockerfile").read_text(), flags=re.MULTILINE)
+    _, *parts = re.split(r"^FROM .* AS ([\w-]+)$", (DEPLOY / "Dockerfile").read_text(), flags=re.MULTILINE)
     bodies = [re.findall(r"^[A-Z].*", body, re.MULTILINE) for body in parts[1::2]]
     return dict(zip(parts[::2], bodies, strict=True))
 

@@ -1,5 +1,7 @@
 """The workflows and Dependabot's settings, as far as they can be checked without GitHub."""
 
+import re
+import tomllib
 from pathlib import Path
 from typing import Any
 
@@ -11,6 +13,9 @@ ROOT = DEPLOY.parent
 WORKFLOWS = sorted(ROOT.glob(".github/workflows/*.yml"))
 JOBS = {f"{file.stem}/{name}": job for file in WORKFLOWS for name, job in load(file)["jobs"].items()}
 CONTAINER_JOBS = {name: job for name, job in JOBS.items() if "container" in job}
+MANIFEST = tomllib.loads((ROOT / "Cargo.toml").read_text())["workspace"]
+DEBIAN = 13
+DEBIAN_NAME = "trixie"
 
 
 @pytest.mark.parametrize("job", CONTAINER_JOBS.values(), ids=list(CONTAINER_JOBS))
@@ -25,3 +30,12 @@ def test_container_job_trusts_the_checkout(job: Any, tmp_path: Path) -> None:
     assert "safe.directory" in first_script
     run(*in_job, "sh", "-ec", first_script)
     run(*in_job, "HOME=/nonexistent", "git", "ls-files")
+
+
+def test_bases_are_one_debian_release() -> None:
+    rust = f"rust:{MANIFEST['package']['rust-version']}-{DEBIAN_NAME}"
+    assert {job["container"]["image"] for job in CONTAINER_JOBS.values()} == {rust}
+
+    bases = re.findall(r"^(?:ARG \w+=|FROM )(\w\S*[:/]\S+)", (DEPLOY / "Dockerfile").read_text(), re.MULTILINE)
+    assert bases == [rust, f"gcr.io/distroless/cc-debian{DEBIAN}", f"debian:{DEBIAN}-slim"]
+    assert f'"debian-{DEBIAN}-amd64-*"' in (DEPLOY / "terraform/main.tf").read_text()
