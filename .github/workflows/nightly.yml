@@ -1,4 +1,4 @@
-# Runs both tiers of tests every night. CONTRIBUTING.md describes them.
+# Runs both tiers of tests every night, and checks the advisories. CONTRIBUTING.md describes them.
 name: nightly
 
 on:
@@ -46,3 +46,17 @@ jobs:
           name: logs
           path: logs.tar.gz
           if-no-files-found: ignore
+
+  # A job of its own, so that neither a new advisory nor a failed test hides the other.
+  advisories:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    permissions:
+      contents: read
+    steps:
+      - uses: actions/checkout@v7
+        with:
+          persist-credentials: false
+      # The latest version, because older ones reject advisories in newer formats.
+      - run: cargo install --locked cargo-deny
+      - run: cargo deny check advisories

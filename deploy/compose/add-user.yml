@@ -2,7 +2,7 @@
 
 services:
   add-user:
-    image: busybox:1.37
+    extends: {file: compose.images.yml, service: busybox}
     entrypoint: [sh, /add-user.sh]
     volumes: ["./add-user.sh:/add-user.sh:ro", "state-a:/state:ro"]
     read_only: true

@@ -33,7 +33,7 @@ services:
     networks: {default: {aliases: [all-nodes]}}
 
   balancer:
-    image: haproxy:3.2-alpine
+    extends: {file: compose.images.yml, service: haproxy}
     depends_on: [a, b, c]
     # Its log would hide the setup link. `docker compose logs balancer` shows it.
     attach: false

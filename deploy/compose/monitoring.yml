@@ -31,7 +31,7 @@ services:
 
   prometheus:
     <<: *tool
-    image: prom/prometheus:v3.5.0
+    extends: {file: compose.images.yml, service: prometheus}
     ports: ["127.0.0.1:9090:9090"]
     depends_on:
       prometheus-user: {condition: service_completed_successfully}
@@ -43,7 +43,7 @@ services:
 
   grafana:
     <<: *tool
-    image: grafana/grafana:12.1.0
+    extends: {file: compose.images.yml, service: grafana}
     ports: ["127.0.0.1:3000:3000"]
     environment:
       # Anonymous read-only access, with logins disabled.
@@ -62,14 +62,14 @@ services:
 
   collector:
     <<: *tool
-    image: otel/opentelemetry-collector:0.135.0
+    extends: {file: compose.images.yml, service: collector}
     command: [--config=/etc/otelcol/config.yaml]
     volumes: ["./monitoring/collector.yml:/etc/otelcol/config.yaml:ro"]
 
   # Keeps traces in memory.
   jaeger:
     <<: *tool
-    image: jaegertracing/jaeger:2.10.0
+    extends: {file: compose.images.yml, service: jaeger}
     ports: ["127.0.0.1:16686:16686"]
 
 volumes:

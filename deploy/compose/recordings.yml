@@ -17,7 +17,7 @@ services:
 
   # Prepares the folders of stopped nodes: `run --rm move-recordings a b c`.
   move-recordings:
-    image: busybox:1.37
+    extends: {file: compose.images.yml, service: busybox}
     profiles: [tools]
     entrypoint: [sh, /move-recordings.sh]
     volumes:

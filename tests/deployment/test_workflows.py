@@ -39,3 +39,30 @@ def test_bases_are_one_debian_release() -> None:
     bases = re.findall(r"^(?:ARG \w+=|FROM )(\w\S*[:/]\S+)", (DEPLOY / "Dockerfile").read_text(), re.MULTILINE)
     assert bases == [rust, f"gcr.io/distroless/cc-debian{DEBIAN}", f"debian:{DEBIAN}-slim"]
     assert f'"debian-{DEBIAN}-amd64-*"' in (DEPLOY / "terraform/main.tf").read_text()
+
+
+def test_nightly_checks_advisories() -> None:
+    assert {"run": "cargo deny check advisories"} in JOBS["nightly/advisories"]["steps"]
+
+
+def updates(ecosystem: str) -> Any:
+    entries = load(ROOT / ".github/dependabot.yml")["updates"]
+    return next(entry for entry in entries if entry["package-ecosystem"] == ecosystem)
+
+
+@pytest.mark.parametrize(("ecosystem", "lock"), [("cargo", "Cargo.lock"), ("npm", "package-lock.json")])
+def test_dependabot_sees_every_lock_file(ecosystem: str, lock: str) -> None:
+    # The checks have their own HOME and environment, so git does not know which repositories the user trusts.
+    files = run("git", "-c", f"safe.directory={ROOT}", "-C", ROOT, "ls-files", f"*{lock}").split()
+    assert set(updates(ecosystem)["directories"]) == {str(Path("/", file).parent) for file in files}
+
+
+def test_dependabot_skips_reviewed_pins() -> None:
+    versions = {name: one if isinstance(one, str) else one["version"] for name, one in MANIFEST["dependencies"].items()}
+    pinned = {name for name, version in versions.items() if version.startswith("=") and "openraft" not in name}
+    assert {rule["dependency-name"] for rule in updates("cargo")["ignore"]} == pinned
+
+
+def test_dependabot_sees_every_compose_image() -> None:
+    files = [file for file in DEPLOY.glob("compose/*.yml") if re.search(r"\bimage: \w", file.read_text())]
+    assert {file.name for file in files} == {"compose.images.yml", "docker-compose.yml"}
