@@ -1,11 +1,11 @@
 """The workflows and Dependabot's settings, as far as they can be checked without GitHub."""
 
 import re
-import tomllib
 from pathlib import Path
 from typing import Any
 
 import pytest
+import tomllib
 
 from harness import DEPLOY, attempt, load, run
 
