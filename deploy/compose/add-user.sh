@@ -10,7 +10,8 @@ permission=$2
 api() {
   route=$1
   shift
-  timeout 10 wget -q -O - --header "Authorization: Bearer $(cat /state/weft-data/api.token)" "$@" "http://a:9997/$route"
+  # BusyBox ignores no_proxy, and would send the token to a proxy from Docker's settings.
+  timeout 10 wget -Y off -q -O - --header "Authorization: Bearer $(cat /state/weft-data/api.token)" "$@" "http://a:9997/$route"
 }
 
 add_user() {

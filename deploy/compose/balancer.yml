@@ -49,7 +49,8 @@ services:
       - "${WEFT_BIND:-127.0.0.1}:7997:9997" # console and API
     volumes: ["./haproxy.cfg:/usr/local/etc/haproxy/haproxy.cfg:ro"]
     healthcheck:
-      test: [CMD, wget, -q, -O, /dev/null, "http://127.0.0.1:9997/ready"]
+      # -Y off, because BusyBox ignores no_proxy.
+      test: [CMD, wget, -Y, "off", -q, -O, /dev/null, "http://127.0.0.1:9997/ready"]
       interval: 2s
       start_period: 30s
     restart: unless-stopped

@@ -1,5 +1,6 @@
 """Properties of the Compose project that its page does not walk through."""
 
+import json
 from contextlib import closing
 
 from clients import Viewer, request
@@ -74,3 +75,14 @@ def test_balancer_serves_without_a_quorum(project: Project) -> None:
         with closing(Viewer(f"rtsp://127.0.0.1:{port}/demo")) as viewer:
             viewer.wait_for_video(grey=False)
     assert b"no quorum" in request(7997, "/ready")[1]
+
+
+def test_containers_bypass_the_clients_proxy(project: Project) -> None:
+    project.check_out()
+    # Docker passes these settings to every container. Nothing listens on that port.
+    proxy = {"httpProxy": "http://127.0.0.1:9", "noProxy": "127.0.0.1,a"}
+    project.run('cp -a "$DOCKER_CONFIG" client')
+    (project.top / "client/config.json").write_text(json.dumps({"proxies": {"default": proxy}}))
+    project.run("DOCKER_CONFIG=$PWD/client docker compose --profile demo up --wait")
+    assert "http_proxy=" in project.run("docker compose exec -T balancer env")
+    project.wait_for_standby()

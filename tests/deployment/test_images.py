@@ -61,3 +61,10 @@ def test_compose_passes_a_gpu(file: str, expected: str) -> None:
 def test_chart_passes_a_gpu() -> None:
     pod = render("StatefulSet", "--set=supplementalGroups={109},runtimeClassName=nvidia")["spec"]["template"]["spec"]
     assert pod["securityContext"]["supplementalGroups"] == [109] and pod["runtimeClassName"] == "nvidia"
+
+
+def test_wget_never_uses_a_proxy() -> None:
+    """BusyBox's wget ignores no_proxy, and Docker passes the client's proxy to every container."""
+    lines = run("grep", "--recursive", "--no-filename", "--word-regexp", "wget", DEPLOY).splitlines()
+    calls = [line for line in lines if not line.lstrip().startswith("#")]
+    assert calls and [call for call in calls if not re.search(r'wget,? -Y,? "?off\b', call)] == []
