@@ -43,6 +43,8 @@ pub mod raft;
 pub mod relay;
 #[cfg(test)]
 mod simulation;
+#[doc(hidden)]
+pub mod state_files;
 mod storage;
 pub mod stream;
 mod subscription;
@@ -66,7 +68,9 @@ pub fn draw_cluster_id() -> weft_proto::wire::hello::ClusterId {
     weft_proto::wire::hello::ClusterId(rand::random())
 }
 
-pub use storage::{DiskCondition, DiskFault, DiskFaultLease, DiskFaults, DiskReserve, NodeState, Storage};
+pub use storage::{
+    DiskCondition, DiskFault, DiskFaultLease, DiskFaults, DiskReserve, NodeState, ReadOnlyDisk, Storage,
+};
 pub use subscription::{ReaderHandle, Subscription};
 pub use track_watch::{TrackTolerance, map_tracks};
 

@@ -191,7 +191,7 @@ fn cluster_names_no_protocol() {
 /// Cargo enforces the layers between the crates of `node`. These are the layers within them.
 #[test]
 fn node_modules_use_only_lower_layers() {
-    assert_layers("node/base/src", &["clock exit rate text", "sys", "json"]);
+    assert_layers("node/base/src", &["clock exit rate text", "sys", "json unreadable", "state"]);
     assert_layers(
         "node/media/src",
         &["limits", "convert transcode", "egress filler ingress inspect rendition snapshot srtp"],
@@ -244,6 +244,7 @@ fn protocols_use_the_viewer_layer() {
 #[test]
 fn cluster_modules_use_only_lower_layers() {
     let layers = [
+        "state_files",
         "clock congestion failpoints limits message_log metrics sys task trace",
         "identity ownership stream topology",
         "absent_audio liveness mesh path placement track_watch",

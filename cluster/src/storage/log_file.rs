@@ -1,10 +1,14 @@
 //! The Raft log on disk: a redb file with one table for entries and one for metadata.
 
-use std::io;
+use std::fs::{self, File, TryLockError};
+use std::io::{self, Read as _};
 use std::path::Path;
 
-use redb::backends::FileBackend;
-use redb::{Database, DatabaseError, Durability, ReadableDatabase, ReadableTable, StorageError, TableDefinition};
+use redb::backends::{FileBackend, InMemoryBackend};
+use redb::{
+    Database, DatabaseError, Durability, ReadableDatabase, ReadableTable, StorageBackend as _, StorageError,
+    TableDefinition,
+};
 
 use super::LOST_LOG_ADVICE;
 use super::health::DiskHealth;
@@ -35,11 +39,38 @@ impl LogFile {
     pub(super) fn open(path: &Path) -> io::Result<Self> {
         let reserve = DiskReserve::in_folder(path.parent().unwrap_or(path));
         let open = || sys::private_file_options().read(true).write(true).create(true).truncate(false).open(path);
-        let file = FileBackend::new(reserve.retry(open)?).map_err(|error| opening(path, error))?;
+        let file = reserve.retry(open)?;
+        let is_new = file.metadata()?.len() == 0;
+        let file = FileBackend::new(file).map_err(|error| opening(path, error))?;
         let backend = ReserveBackend { file, reserve };
         let builder = Database::builder().set_cache_size(CACHE_BYTES).create_with_backend(backend);
-        let database = builder.map_err(|error| opening(path, error))?;
+        let database = builder.map_err(|error| opening(path, error)).inspect_err(|error| {
+            // A file that a full disk has left unfinished would look damaged at the next start.
+            if is_new && error.kind() != io::ErrorKind::ResourceBusy {
+                let _ = fs::remove_file(path);
+            }
+        })?;
         Ok(Self { database, deferred: None })
+    }
+
+    /// Reads the log without writing to its file. It works on a copy in memory, because redb must repair a file that was
+    /// not closed.
+    pub(super) fn read_copy(path: &Path) -> io::Result<DiskImage> {
+        let mut file = match File::open(path) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(DiskImage::default()),
+            file => file?,
+        };
+        if matches!(file.try_lock_shared(), Err(TryLockError::WouldBlock)) {
+            return Err(opening(path, DatabaseError::DatabaseAlreadyOpen));
+        }
+        let mut bytes = Vec::new();
+        file.read_to_end(&mut bytes)?;
+        let copy = InMemoryBackend::new();
+        copy.set_len(bytes.len() as u64)?;
+        copy.write(0, &bytes)?;
+        drop(bytes);
+        let builder = Database::builder().set_cache_size(CACHE_BYTES).create_with_backend(copy);
+        Self { database: builder.map_err(|error| opening(path, error))?, deferred: None }.load()
     }
 
     pub(super) fn load(&self) -> io::Result<DiskImage> {
@@ -168,6 +199,7 @@ fn opening(path: &Path, error: DatabaseError) -> io::Error {
             io::Error::new(io::ErrorKind::ResourceBusy, "another process uses this data folder")
         }
         other if is_damage(&other) => io::Error::other(format!("{}: {other}: {LOST_LOG_ADVICE}", path.display())),
+        DatabaseError::Storage(StorageError::Io(error)) => error,
         other => io::Error::other(format!("{}: {other}", path.display())),
     }
 }

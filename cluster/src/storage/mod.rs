@@ -4,6 +4,7 @@ mod durable_log;
 mod faults;
 mod health;
 mod log_file;
+mod read_only;
 mod reserve;
 mod set_aside;
 
@@ -24,10 +25,12 @@ use self::durable_log::DurableLog;
 use self::health::DiskHealth;
 use self::log_file::LogFile;
 use crate::raft::{Disk, DiskFailure, DiskImage, DiskLatency, Write, WriteCallback};
+use crate::state_files::{self, Durability, EDGE, LOG, LOG_USED, NODE, PROBE, VIEW};
 use crate::sys;
 
 pub use self::faults::{DiskFault, DiskFaultLease, DiskFaults};
 pub use self::health::DiskCondition;
+pub use self::read_only::ReadOnlyDisk;
 pub use self::reserve::DiskReserve;
 
 /// A node's identity, which persists across restarts.
@@ -66,16 +69,9 @@ enum Job {
     EraseLog(oneshot::Sender<io::Result<()>>),
     /// Replace an edge's view, and erase the log.
     View(Vec<u8>, WriteCallback),
+    /// Close the log, and exit.
+    Stop(oneshot::Sender<()>),
 }
-
-const STATE_FILE: &str = "node";
-const VIEW_FILE: &str = "view";
-/// Marks the data folder of an edge.
-pub(crate) const EDGE_FILE: &str = "edge";
-const PROBE_FILE: &str = "probe";
-const LOG_FILE: &str = "raft.redb";
-/// Exists once the log has been written, which tells a lost log from a new one.
-const LOG_MARKER: &str = "raft.used";
 
 /// The way out for a node whose log is lost or damaged.
 pub(crate) const LOST_LOG_ADVICE: &str = "remove this node with `weft cluster remove`, and join it again with a new data \
@@ -87,10 +83,11 @@ impl Storage {
     pub fn start(folder: &Path) -> io::Result<Self> {
         sys::create_private_folder(folder)?;
         let health = Arc::<DiskHealth>::default();
-        let log = match folder.join(EDGE_FILE).exists() {
-            true => DurableLog::open_or_discard(&folder.join(LOG_FILE), &health)?,
-            false => DurableLog::open(&folder.join(LOG_FILE), health.clone())?,
+        let log = match folder.join(EDGE).exists() {
+            true => DurableLog::open_or_discard(&folder.join(LOG), &health)?,
+            false => DurableLog::open(&folder.join(LOG), health.clone())?,
         };
+        sys::remove_drafts(folder, |name| state_files::ALL.iter().any(|entry| entry.name == name));
         DiskReserve::in_folder(folder).refill();
         let (jobs, queue) = mpsc::channel::<Job>();
         let folder: Arc<Path> = folder.into();
@@ -100,9 +97,17 @@ impl Storage {
         Ok(Self { jobs, folder, health })
     }
 
+    /// Finishes the queued writes and unlocks the folder. Other handles fail from then on.
+    pub async fn stop(self) {
+        let (done, stopped) = oneshot::channel();
+        let _ = self.jobs.send(Job::Stop(done));
+        // An error means that the thread has ended already.
+        let _ = stopped.await;
+    }
+
     /// Whether a node has stored its identity in a folder.
     pub fn has_node(folder: &Path) -> bool {
-        folder.join(STATE_FILE).exists()
+        folder.join(NODE).exists()
     }
 
     /// The data folder.
@@ -117,7 +122,7 @@ impl Storage {
 
     /// Whether a log has ever been written in this folder.
     pub(crate) fn has_had_log(&self) -> bool {
-        self.folder.join(LOG_MARKER).exists()
+        self.folder.join(LOG_USED).exists()
     }
 
     /// The handle for injecting disk faults.
@@ -133,12 +138,12 @@ impl Storage {
     /// Measures one durable write, for a node that writes nothing else. Blocks. It bypasses the storage thread, where it
     /// would delay votes and entries.
     pub fn probe(&self) {
-        let path = self.folder.join(PROBE_FILE);
+        let path = self.folder.join(PROBE);
         // A disk that fails is reported by the writes that matter.
         let _ = self.health.write(|| {
             let mut file = sys::private_file_options().write(true).create(true).truncate(true).open(&path)?;
             file.write_all(&[0])?;
-            file.sync_all()
+            sys::sync_file(&file)
         });
         let _ = fs::remove_file(path);
     }
@@ -153,32 +158,14 @@ impl Storage {
 
     /// Loads the node's state, increments its incarnation and stores it durably.
     pub async fn begin(&self, new_id: NodeId, wall_micros: u64) -> io::Result<NodeState> {
-        let is_lost = |error: &io::Error| matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::InvalidData);
-        let known = match self.recall() {
-            Ok(state) => state,
-            // An edge learns its id from its certificate, and the rest when it checks in.
-            Err(error) if is_lost(&error) && self.folder.join(EDGE_FILE).exists() => {
-                NodeState { id: new_id, incarnation: 0, epoch_base: 0, cluster: Some(ClusterId::NONE), founder: false }
-            }
-            Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                NodeState { id: new_id, incarnation: 0, epoch_base: 0, cluster: None, founder: false }
-            }
-            Err(error) => return Err(error),
-        };
-        let state = NodeState {
-            incarnation: known.incarnation + 1,
-            // Exceeds every epoch of the previous run, even if the wall clock has been set back.
-            epoch_base: wall_micros.max(known.epoch_base + EPOCHS_PER_START),
-            ..known
-        };
+        let state = next_start(&self.folder, new_id, wall_micros)?;
         self.remember(&state).await?;
         Ok(state)
     }
 
     /// Reads the node's stored state.
     pub fn recall(&self) -> io::Result<NodeState> {
-        let text = fs::read_to_string(self.folder.join(STATE_FILE))?;
-        parse(&text).ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, "node file is damaged"))
+        recall(&self.folder)
     }
 
     /// Stores the node's state durably. Blocks, so it must not be called inside a runtime.
@@ -203,8 +190,34 @@ impl Storage {
             let hex: String = bytes.iter().map(|byte| format!("{byte:02x}")).collect();
             text += &format!("cluster={hex}\n");
         }
-        self.replace(STATE_FILE, text.into_bytes())
+        self.replace(NODE, text.into_bytes())
     }
+}
+
+/// Reads the stored state of a node, and advances it by one start.
+fn next_start(folder: &Path, new_id: NodeId, wall_micros: u64) -> io::Result<NodeState> {
+    let is_lost = |error: &io::Error| matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::InvalidData);
+    let new = NodeState { id: new_id, incarnation: 0, epoch_base: 0, cluster: None, founder: false };
+    let known = match recall(folder) {
+        Ok(state) => state,
+        // An edge learns its id from its certificate, and the rest when it checks in.
+        Err(error) if is_lost(&error) && folder.join(EDGE).exists() => {
+            NodeState { cluster: Some(ClusterId::NONE), ..new }
+        }
+        Err(error) if error.kind() == io::ErrorKind::NotFound => new,
+        Err(error) => return Err(error),
+    };
+    Ok(NodeState {
+        incarnation: known.incarnation + 1,
+        // Exceeds every epoch of the previous run, even if the wall clock has been set back.
+        epoch_base: wall_micros.max(known.epoch_base + EPOCHS_PER_START),
+        ..known
+    })
+}
+
+fn recall(folder: &Path) -> io::Result<NodeState> {
+    let text = fs::read_to_string(folder.join(NODE))?;
+    parse(&text).ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, "node file is damaged"))
 }
 
 /// More epochs than a node can issue in one run: 100,000 per second for a year is 3.2e12.
@@ -218,7 +231,7 @@ const REFILL_INTERVAL: Duration = Duration::from_secs(5);
 
 fn run(folder: &Path, mut log: DurableLog, health: &DiskHealth, queue: &mpsc::Receiver<Job>) {
     let (reserve, mut refill_at, mut next) = (DiskReserve::in_folder(folder), Instant::now() + REFILL_INTERVAL, None);
-    let mut is_marked = folder.join(LOG_MARKER).exists();
+    let mut is_marked = folder.join(LOG_USED).exists();
     loop {
         // While the log is being rewritten, it needs the space itself.
         if log.retry_in().is_none() && Instant::now() >= refill_at {
@@ -240,7 +253,7 @@ fn run(folder: &Path, mut log: DurableLog, health: &DiskHealth, queue: &mpsc::Re
                 let _ = done.send(health.write(|| reserve.retry(|| write_durably(folder, &file, &bytes))));
             }
             Job::View(bytes, done) => {
-                let stored = health.write(|| reserve.retry(|| write_durably(folder, VIEW_FILE.as_ref(), &bytes)));
+                let stored = health.write(|| reserve.retry(|| write_durably(folder, VIEW, &bytes)));
                 done(stored.and_then(|()| log.erase()));
             }
             Job::CopyLog(file, done) => {
@@ -248,7 +261,12 @@ fn run(folder: &Path, mut log: DurableLog, health: &DiskHealth, queue: &mpsc::Re
             }
             Job::EraseLog(done) => {
                 is_marked = false;
-                let _ = done.send(remove_if_present(&folder.join(LOG_MARKER)).and_then(|()| log.erase()));
+                let _ = done.send(remove_if_present(&folder.join(LOG_USED)).and_then(|()| log.erase()));
+            }
+            Job::Stop(done) => {
+                drop(log);
+                let _ = done.send(());
+                return;
             }
             Job::Load(reply) => {
                 let _ = reply.send(log.load());
@@ -269,8 +287,7 @@ fn run(folder: &Path, mut log: DurableLog, health: &DiskHealth, queue: &mpsc::Re
                     }
                 }
                 log.commit(writes, waiting);
-                is_marked =
-                    is_marked || log.retry_in().is_none() && write_durably(folder, LOG_MARKER.as_ref(), &[]).is_ok();
+                is_marked = is_marked || log.retry_in().is_none() && write_durably(folder, LOG_USED, &[]).is_ok();
             }
         }
     }
@@ -302,7 +319,7 @@ impl Disk for Storage {
     }
 
     fn load_view(&self) -> Option<Vec<u8>> {
-        fs::read(self.folder.join(VIEW_FILE)).ok()
+        fs::read(self.folder.join(VIEW)).ok()
     }
 
     fn store_view(&self, view: Vec<u8>, done: WriteCallback) {
@@ -339,14 +356,8 @@ fn remove_if_present(file: &Path) -> io::Result<()> {
     }
 }
 
-fn write_durably(folder: &Path, file: &Path, bytes: &[u8]) -> io::Result<()> {
-    let target = folder.join(file);
-    let fresh = target.with_extension("new");
-    let mut out = sys::private_file_options().write(true).create(true).truncate(true).open(&fresh)?;
-    out.write_all(bytes)?;
-    out.sync_all()?;
-    drop(out);
-    sys::replace_file(&fresh, &target)
+fn write_durably(folder: &Path, file: impl AsRef<Path>, bytes: &[u8]) -> io::Result<()> {
+    sys::write_whole(&folder.join(file), bytes, sys::private_file_options(), Durability::Synced)
 }
 
 #[cfg(test)]
@@ -370,7 +381,7 @@ mod tests {
     #[tokio::test]
     async fn damaged_state_file_is_an_error() {
         let folder = tempfile::tempdir().unwrap();
-        fs::write(folder.path().join(STATE_FILE), "id=x\n").unwrap();
+        fs::write(folder.path().join(NODE), "id=x\n").unwrap();
         let storage = Storage::start(folder.path()).unwrap();
         assert_eq!(storage.begin(NodeId(2), 5).await.unwrap_err().kind(), io::ErrorKind::InvalidData);
     }

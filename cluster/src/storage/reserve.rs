@@ -12,10 +12,8 @@ use redb::backends::FileBackend;
 use redb::{BackendError, StorageBackend};
 use tracing::{debug, error};
 
-use super::LOG_FILE;
-use crate::sys;
-
-const RESERVE_FILE: &str = "reserve";
+use crate::state_files::{LOG, RESERVE};
+use crate::sys::{self, DiskSpace};
 
 /// The reserve holds this much, which is the largest configuration, plus a second copy of the log.
 const BASE_BYTES: u64 = 4 << 20;
@@ -56,14 +54,14 @@ impl DiskReserve {
     }
 
     fn try_refill(&self) -> io::Result<()> {
-        let (free, total) = sys::disk_space(&self.folder)?;
+        let DiskSpace { free_bytes, total_bytes } = sys::disk_space(&self.folder)?;
         let length = |name| fs::metadata(self.folder.join(name)).map_or(0, |metadata| metadata.len());
-        let wanted = (BASE_BYTES + length(LOG_FILE)).min(total / DISK_SHARE);
-        let missing = wanted.saturating_sub(length(RESERVE_FILE));
-        if missing == 0 || missing > free / 2 {
+        let wanted = (BASE_BYTES + length(LOG)).min(total_bytes / DISK_SHARE);
+        let missing = wanted.saturating_sub(length(RESERVE));
+        if missing == 0 || missing > free_bytes / 2 {
             return Ok(());
         }
-        let mut file = sys::private_file_options().append(true).create(true).open(self.folder.join(RESERVE_FILE))?;
+        let mut file = sys::private_file_options().append(true).create(true).open(self.folder.join(RESERVE))?;
         match sys::allocate(&file, wanted) {
             Err(error) if !is_full(&error) => io::copy(&mut io::repeat(0).take(missing), &mut file).map(drop),
             result => result,
@@ -73,7 +71,7 @@ impl DiskReserve {
     /// Returns whether any space was released.
     fn release(&self, bytes: u64) -> bool {
         let shrink = || {
-            let file = File::options().write(true).open(self.folder.join(RESERVE_FILE))?;
+            let file = File::options().write(true).open(self.folder.join(RESERVE))?;
             let length = file.metadata()?.len();
             file.set_len(length.saturating_sub(bytes))?;
             io::Result::Ok(length)
@@ -169,7 +167,7 @@ mod tests {
     fn full_disk_draws_on_the_reserve() {
         let folder = tempfile::tempdir().unwrap();
         let reserve = DiskReserve::in_folder(folder.path());
-        let length = || fs::metadata(folder.path().join(RESERVE_FILE)).unwrap().len();
+        let length = || fs::metadata(folder.path().join(RESERVE)).unwrap().len();
         let write_needing = |bytes| {
             reserve.retry(|| if BASE_BYTES - length() >= bytes { Ok(()) } else { Err(ErrorKind::StorageFull.into()) })
         };

@@ -5,7 +5,8 @@ use std::{fs, io};
 
 use tokio::sync::oneshot;
 
-use super::{Job, LOG_FILE, NodeState, STATE_FILE, Storage, gone, remove_if_present};
+use super::{Job, NodeState, Storage, gone, remove_if_present};
+use crate::state_files::{LOG, NODE, StateEntry};
 use crate::sys;
 
 impl Storage {
@@ -13,13 +14,13 @@ impl Storage {
     /// is a data folder of the former cluster. Raft must not be running.
     ///
     /// Nothing changes before the copy is complete. The log goes last, so an interrupted call is noticed and repeated.
-    pub(crate) async fn set_aside(&self, files: &[&str], next: &NodeState) -> io::Result<PathBuf> {
+    pub(crate) async fn set_aside(&self, files: &[StateEntry], next: &NodeState) -> io::Result<PathBuf> {
         let mut names = (1..).map(|number: u64| PathBuf::from(format!("former-cluster-{number}")));
         let name = names.find(|name| !self.folder.join(name).exists()).unwrap_or_default();
         let aside = self.folder.join(&name);
         sys::create_private_folder(&aside)?;
-        self.run_job(|done| Job::CopyLog(aside.join(LOG_FILE), done)).await?;
-        for file in files.iter().chain([&STATE_FILE]).filter(|file| self.folder.join(file).exists()) {
+        self.run_job(|done| Job::CopyLog(aside.join(LOG), done)).await?;
+        for file in files.iter().chain([&NODE]).filter(|file| self.folder.join(file).exists()) {
             self.replace(name.join(file), fs::read(self.folder.join(file))?).await.map_err(gone)??;
         }
 
@@ -43,6 +44,7 @@ mod tests {
     use super::*;
     use crate::ownership::NodeId;
     use crate::raft::{Disk as _, Write};
+    use crate::state_files::{JOIN_KEY, KEY};
 
     #[tokio::test]
     async fn former_cluster_stays_usable() {
@@ -50,15 +52,15 @@ mod tests {
         let storage = Storage::start(folder.path()).unwrap();
         let before = storage.begin(NodeId(1), 0).await.unwrap();
         storage.write(Write::Vote(vec![7]), Box::new(drop));
-        fs::write(folder.path().join("key"), "secret").unwrap();
+        fs::write(folder.path().join(KEY), "secret").unwrap();
         let next = NodeState { id: NodeId(2), ..before.clone() };
-        let aside = storage.set_aside(&["key", "absent"], &next).await.unwrap();
+        let aside = storage.set_aside(&[KEY, JOIN_KEY], &next).await.unwrap();
 
-        assert!(!storage.has_log().unwrap() && !storage.has_had_log() && !folder.path().join("key").exists());
+        assert!(!storage.has_log().unwrap() && !storage.has_had_log() && !folder.path().join(KEY).exists());
         assert_eq!(storage.recall().unwrap(), next);
         assert_ne!(storage.set_aside(&[], &next).await.unwrap(), aside);
         let former = Storage::start(&aside).unwrap();
         assert_eq!((former.recall().unwrap(), former.load().unwrap().vote), (before, Some(vec![7])));
-        assert_eq!(fs::read(aside.join("key")).unwrap(), b"secret");
+        assert_eq!(fs::read(aside.join(KEY)).unwrap(), b"secret");
     }
 }

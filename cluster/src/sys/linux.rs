@@ -19,6 +19,13 @@ pub(crate) fn allocate(file: &File, length: u64) -> io::Result<()> {
     Ok(rustix::fs::fallocate(file, rustix::fs::FallocateFlags::empty(), 0, length)?)
 }
 
+/// The unit in which a file system counts its blocks. `f_bsize` is only its preferred size of a write, which is 256 times
+/// as much on a folder that Docker Desktop shares.
+#[allow(clippy::unnecessary_cast, reason = "the type of the field differs between targets")]
+pub(super) const fn block_bytes(stat: &rustix::fs::StatFs) -> u64 {
+    stat.f_frsize as u64
+}
+
 /// Makes a TCP connection fail if sent data stays unacknowledged for this long.
 pub(super) fn set_user_timeout(socket: &Socket, timeout: Duration) -> io::Result<()> {
     if forces_fallbacks() { Ok(()) } else { socket.set_tcp_user_timeout(Some(timeout)) }

@@ -10,6 +10,7 @@ pub mod acl;
 mod fallback;
 #[cfg(target_os = "linux")]
 mod linux;
+mod replace;
 #[cfg(unix)]
 mod unix;
 #[cfg(windows)]
@@ -25,10 +26,20 @@ use socket2::Socket;
 pub use self::fallback::*;
 #[cfg(target_os = "linux")]
 pub use self::linux::*;
+pub use self::replace::*;
 #[cfg(unix)]
 pub use self::unix::*;
 #[cfg(windows)]
 pub use self::windows::*;
+
+/// The size of a file system.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct DiskSpace {
+    /// What an unprivileged user may still write.
+    pub free_bytes: u64,
+    /// The capacity.
+    pub total_bytes: u64,
+}
 
 /// Every system grants a socket buffer of this size.
 const BUFFER_BYTES_MIN: usize = 64 << 10;
@@ -42,6 +53,12 @@ pub fn forces_fallbacks() -> bool {
 /// Whether each thread should bind its own socket to a port, because the kernel spreads the peers over them.
 pub fn spreads_peers() -> bool {
     SPREADS_PEERS && !forces_fallbacks()
+}
+
+/// Whether the standard library's `sync_all` works on every file system. Where it may not, other libraries must leave
+/// syncing to [`sync_file`].
+pub fn can_always_sync_all() -> bool {
+    !cfg!(target_os = "macos") && !forces_fallbacks()
 }
 
 /// Asks for a receive buffer of this size. The system may grant less.

@@ -12,6 +12,7 @@ use windows_sys::Win32::Foundation::{ERROR_ACCESS_DENIED, ERROR_SHARING_VIOLATIO
 use windows_sys::Win32::Networking::WinSock::{SIO_UDP_CONNRESET, SIO_UDP_NETRESET, SOCKET, WSAIoctl};
 use windows_sys::Win32::Storage::FileSystem::GetDiskFreeSpaceExW;
 
+use super::DiskSpace;
 use super::acl::{self, check, wide};
 
 /// Creates a directory and its parents. Only this user, administrators and the system can access it and its files.
@@ -31,6 +32,16 @@ pub fn create_private_folder(folder: &Path) -> io::Result<()> {
 /// Returns options that create a file with the permissions of its folder.
 pub fn private_file_options() -> OpenOptions {
     OpenOptions::new()
+}
+
+/// Waits until a file that is open for writing is on its disk.
+pub fn sync_file(file: &File) -> io::Result<()> {
+    file.sync_all()
+}
+
+/// Does nothing, because a folder cannot be synced.
+pub const fn sync_folder(_: &Path) -> io::Result<()> {
+    Ok(())
 }
 
 /// Atomically replaces `target` with `fresh`, which must have been synced.
@@ -54,14 +65,14 @@ pub fn replace_file(fresh: &Path, target: &Path) -> io::Result<()> {
 /// The pauses double from 1 ms and add up to a second.
 const RENAME_RETRIES: u32 = 10;
 
-/// Returns the available and the total bytes of the file system that holds the folder `path`.
-pub fn disk_space(path: &Path) -> io::Result<(u64, u64)> {
+/// Measures the file system that holds the folder `path`.
+pub fn disk_space(path: &Path) -> io::Result<DiskSpace> {
     let (mut free, mut total) = (0, 0);
     // The name of a network share must end with a backslash.
     let path = wide(std::path::absolute(path)?.join(""));
     // SAFETY: the path is terminated, and the other pointers are null or valid for the call.
     check(unsafe { GetDiskFreeSpaceExW(path.as_ptr(), &raw mut free, &raw mut total, null_mut()) })?;
-    Ok((free, total))
+    Ok(DiskSpace { free_bytes: free, total_bytes: total })
 }
 
 /// Not supported; see [`super::SPREADS_PEERS`].

@@ -1,47 +1,46 @@
-//! Reads and replaces small JSON files. Blocks.
+//! Reads and replaces the small JSON files that lie beside recordings. For those in the data folder, see
+//! [`state`](crate::state). Blocks.
 
-use std::fs::{self, File};
-use std::io::{self, ErrorKind, Read as _, Write as _};
+use std::fs::File;
+use std::io::{self, ErrorKind, Read as _};
 use std::path::Path;
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use uuid::Uuid;
+use weft_cluster::state_files::Durability;
 
 use crate::sys::{self, ReadAccess};
+use crate::unreadable::is_absent;
 
 /// The most that is read of a file.
 pub const FILE_BYTES_MAX: u64 = 64 << 20;
 
 /// Returns `None` if there is no such file. Invalid content is [`ErrorKind::InvalidData`].
 pub fn read<T: DeserializeOwned>(file: &Path) -> io::Result<Option<T>> {
+    read_bytes(file)?.map(|bytes| parse(&bytes)).transpose()
+}
+
+/// Returns `None` if there is no such file.
+pub(crate) fn read_bytes(file: &Path) -> io::Result<Option<Vec<u8>>> {
     let mut bytes = Vec::new();
     match File::open(file) {
-        Ok(file) => file.take(FILE_BYTES_MAX).read_to_end(&mut bytes)?,
-        Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) => return Ok(None),
-        Err(error) => return Err(error),
+        Err(_) if is_absent(file) => return Ok(None),
+        opened => opened?.take(FILE_BYTES_MAX).read_to_end(&mut bytes)?,
     };
-    parse(&bytes).map(Some)
+    Ok(Some(bytes))
 }
 
 /// Accepts a byte order mark, which editors on Windows add.
 pub fn parse<T: DeserializeOwned>(bytes: &[u8]) -> io::Result<T> {
     let text = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(bytes);
-    serde_json::from_slice(text).map_err(|error| io::Error::new(ErrorKind::InvalidData, error))
-}
-
-/// Like [`replace`], with a value.
-pub fn write(file: &Path, value: &impl Serialize, access: ReadAccess) -> io::Result<()> {
-    replace(file, &serde_json::to_vec(value)?, access)
+    serde_json::from_slice(text).map_err(|error| {
+        // The parser's own message might quote a secret.
+        let message = format!("it is damaged at line {}, column {}", error.line(), error.column());
+        io::Error::new(ErrorKind::InvalidData, message)
+    })
 }
 
 /// Replaces a file durably, whole or not at all. Other nodes may do the same in a shared folder.
-pub fn replace(file: &Path, bytes: &[u8], access: ReadAccess) -> io::Result<()> {
-    let fresh = file.with_extension(Uuid::new_v4().simple().to_string());
-    let write = || {
-        let mut created = sys::fs::file_for(access).create_new(true).open(&fresh)?;
-        created.write_all(bytes)?;
-        created.sync_all()
-    };
-    write().and_then(|()| fs::rename(&fresh, file)).inspect_err(|_| drop(fs::remove_file(&fresh)))
+pub fn write(file: &Path, value: &impl Serialize, access: ReadAccess) -> io::Result<()> {
+    weft_cluster::sys::write_whole(file, &serde_json::to_vec(value)?, sys::fs::file_for(access), Durability::Synced)
 }

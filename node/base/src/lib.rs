@@ -1,4 +1,4 @@
-//! Time, text, JSON files, exit codes and operating system calls, for all crates of a node.
+//! Time, text, state files, exit codes and operating system calls, for all crates of a node.
 //!
 //! Start with [`sys`]: it holds all code that differs between Linux and Windows.
 
@@ -6,5 +6,7 @@ pub mod clock;
 pub mod exit;
 pub mod json;
 pub mod rate;
+pub mod state;
 pub mod sys;
 pub mod text;
+pub mod unreadable;

@@ -32,9 +32,10 @@ pub(crate) fn meaning(variable: &str, value: &str, paths: &[&str]) -> EnvMapping
     if variable == "WEFT_API" {
         return if value.contains("://") { EnvMapping::None } else { EnvMapping::Ignored(API_HINT.to_owned()) };
     }
-    // `WEFT_JOIN` is the flag `--join`; the others are flags of the admin commands and of `weft-chaos`.
+    // These stand for flags: of a node, of the admin commands, and of `weft-chaos`.
+    let is_of_a_node = matches!(variable, "WEFT_JOIN" | "WEFT_EPHEMERAL");
     let is_of_a_client = variable.starts_with("WEFT_API_") || variable.starts_with("WEFT_CHAOS_");
-    if variable == "WEFT_JOIN" || is_of_a_client || is_kubernetes(name) {
+    if is_of_a_node || is_of_a_client || is_kubernetes(name) {
         return EnvMapping::None;
     }
     if let Some(key) = dotted(name, paths) {

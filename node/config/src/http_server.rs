@@ -26,9 +26,11 @@ impl HttpServerConfig {
     pub fn of(set: &KeySet, switch: &str, name: &'static str) -> Self {
         let key = |suffix| keys::GLOBAL.find(&format!("{switch}{suffix}")).expect("a key of `http_server!`").name;
         let plain = Listener::at(set.address(key("Address")), key("Address"), name);
+        // Nobody has asked for a server that is only on by default, and MediaMTX would not open its port.
+        let is_optional = !set.is_set(switch) && !set.is_set(key("Address"));
         Self {
             enabled: set.bool(switch),
-            listener: Listener { is_encrypted: set.bool(key("Encryption")), ..plain },
+            listener: Listener { is_encrypted: set.bool(key("Encryption")), is_optional, ..plain },
             allow_origins: set.texts(key("AllowOrigins")),
             certificate: CertificateFiles::of(set, key("Encryption"), [key("ServerCert"), key("ServerKey")]),
             trusted_proxies: TrustedProxies::of(set, key("TrustedProxies")),

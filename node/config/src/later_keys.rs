@@ -13,7 +13,11 @@ use super::tree::{YamlEntry, YamlNode, YamlValue};
 const GUARDED_WORDS: [&str; 7] = ["auth", "user", "pass", "ips", "allow", "encryption", "record"];
 
 /// The warning for an unknown key that may be ignored; `None` if the key is an error.
-pub(super) fn warning(name: &str, origin: &Origin) -> Option<Problem> {
+pub(super) fn warning(name: &str, origin: &Origin, value: &YamlNode) -> Option<Problem> {
+    // MediaMTX has no sections besides those for paths, and one of another server may hold its passwords.
+    if matches!(value.body, YamlValue::Map(_)) {
+        return None;
+    }
     let Origin::File(file, _) = origin else { return None };
     let folded = name.to_lowercase();
     let is_ignored = file.name.file_name()?.eq_ignore_ascii_case("mediamtx.yml")
@@ -30,7 +34,7 @@ pub(super) fn without_ignored_fields(key: &Key, node: &Arc<YamlNode>, warnings: 
         name if key.name.starts_with("auth") || fields.contains(&name) => false,
         // It applies only to a MoQ destination, which gets its own warning.
         "moqTransport" if key.name == "forward" => true,
-        name => warning(name, &field.origin).map(|warning| warnings.push(warning)).is_some(),
+        name => warning(name, &field.origin, &field.value).map(|warning| warnings.push(warning)).is_some(),
     };
     let entry = |item: &Arc<YamlNode>| match &item.body {
         YamlValue::Map(entries) => {

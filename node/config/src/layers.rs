@@ -167,7 +167,7 @@ impl Layers {
             return;
         }
         let hint = misplaced::hint(level, name, node);
-        match later_keys::warning(name, origin).filter(|_| hint.is_empty()) {
+        match later_keys::warning(name, origin, node).filter(|_| hint.is_empty()) {
             Some(warning) => self.warnings.push(warning),
             None => self.problem(origin, format!("unknown key `{name}`{hint}")),
         }

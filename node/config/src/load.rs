@@ -1,16 +1,18 @@
 //! Finds the file, applies the environment and command line, and returns the configuration or all its errors.
 
 use std::collections::BTreeMap;
+use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use weft_base::sys::fs::config_search;
+use weft_base::unreadable::{self, is_absent};
 
 use super::auth::Action;
 use super::encoding::DecodedText;
 use super::error::{ConfigErrors, Location, Origin, Problem, SourceFile};
 use super::layers::{KeyLevel, Layers};
-use super::model::Config;
+use super::model::{Config, Mode};
 use super::settings::FlatSettings;
 use super::shared::KeyValues;
 use super::{build, compatibility, encoding, env, rules, tree};
@@ -20,7 +22,7 @@ use super::{build, compatibility, encoding, env, rules, tree};
 pub struct LoadSource {
     /// The file that the user named; it must exist.
     pub file: Option<PathBuf>,
-    /// The paths to try if no file was named. The first that exists is used.
+    /// The paths to try if no file was named. The first that may exist is used, so one in a closed folder is an error.
     pub search: Vec<PathBuf>,
     /// Environment variables; unrelated ones are ignored.
     pub environment: Vec<(String, String)>,
@@ -28,6 +30,8 @@ pub struct LoadSource {
     pub overrides: Vec<Override>,
     /// Node-local keys that were set through the API.
     pub edits: KeyValues,
+    /// Whether the node runs without a data folder.
+    pub is_ephemeral: bool,
 }
 
 /// A flag that sets a key.
@@ -98,9 +102,9 @@ impl Config {
     /// Reads files, so it must not run on a worker thread.
     pub fn load(source: &LoadSource) -> Result<LoadedConfig, ConfigErrors> {
         let mut layers = Layers::default();
-        let file = source.file.clone().or_else(|| source.search.iter().find(|path| path.exists()).cloned());
+        let file = source.file.clone().or_else(|| source.search.iter().find(|path| !is_absent(path)).cloned());
         if let Some(path) = &file {
-            apply_file(&mut layers, path);
+            apply_file(&mut layers, path, source.file.is_none());
         }
         apply_environment(&mut layers, &source.environment);
         for Override { flag, change } in &source.overrides {
@@ -116,7 +120,13 @@ impl Config {
             layers.beneath.insert(key.clone(), beneath);
             layers.apply_json(KeyLevel::Global, key, &Origin::Edit, value);
         }
-        finish(layers, file)
+        let loaded = finish(layers, file)?;
+        if source.is_ephemeral && loaded.config.mode != Mode::Standalone {
+            let message = "an ephemeral node cannot be in a cluster: remove --ephemeral and WEFT_EPHEMERAL, or add \
+                           `--mode standalone`";
+            return Err(ConfigErrors(vec![Problem::new(&Origin::Default, message)]));
+        }
+        Ok(loaded)
     }
 }
 
@@ -176,11 +186,17 @@ fn sort(problems: &mut Vec<Problem>) {
     problems.dedup();
 }
 
-fn apply_file(layers: &mut Layers, path: &Path) {
+fn apply_file(layers: &mut Layers, path: &Path, was_searched: bool) {
     match encoding::read(path) {
         Ok(saved) => apply_text(layers, path, saved),
         Err(error) => {
-            let message = format!("cannot read configuration file {}: {error}", path.display());
+            let mut message = match error.kind() {
+                ErrorKind::PermissionDenied => unreadable::explain("read configuration file", path, &error),
+                _ => format!("cannot read configuration file {}: {error}", path.display()),
+            };
+            if was_searched {
+                message += "; to do without it, name another file with --config";
+            }
             layers.problem(&Origin::Default, message);
         }
     }

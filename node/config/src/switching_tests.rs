@@ -71,6 +71,8 @@ fn mistakes_and_guards_stay_errors() {
         "paths: {a: {url: 'rtsp://h/x'}}",
         "yard: {source: publisher}",
         "cluster: {dashboardTheme: dark}",
+        "stream: {publish_key: secret}",
+        "paths: {a: {ingest: {key: secret}}}",
         "authInternalUsers: [{user: any, expiresAfter: 1d}]",
     ];
     for text in guarded.map(|name| format!("{name}: x")).iter().map(String::as_str).chain(others) {

@@ -49,5 +49,5 @@ mod write;
 pub use self::amount::Amount;
 pub use self::backup::RepairOutcome;
 pub use self::bucket::restore_registry;
-pub use self::local::has_footage;
+pub use self::local::{footage_folders, has_footage};
 pub use self::service::{Recording, StorageCommandError};

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use bytes::Bytes;
 use tempfile::TempDir;
+use weft_base::state::DataFolder;
 use weft_base::sys::time_zone::offset_seconds;
 use weft_config::upload::UploadTarget;
 use weft_media::testing::cam;
@@ -42,8 +43,11 @@ impl Disk {
         let node = TestNode::start(&format!("{defaults}\n{paths}"));
         // Starting a node pauses the clock, which must be running again before a test starts the next one.
         tokio::time::resume();
-        let files =
-            Arc::new(LocalFiles::load(node.services.config.clone(), folder.path(), Arc::new(Problems::new("a"))));
+        let files = Arc::new(LocalFiles::load(
+            node.services.config.clone(),
+            &DataFolder::at(folder.path()),
+            Arc::new(Problems::new("a")),
+        ));
         let metrics = Arc::new(RecordMetrics::new());
         let context = Arc::new(WriteContext::new(files.clone(), metrics, node.services.hooks.clone()));
         Self { node, folder, context, holder: Box::new(LocalHolder::new(files)) }

@@ -1,26 +1,15 @@
-//! Starts the authenticator, logs a summary of the access rules, and offers to create an administrator.
+//! Logs a summary of the access rules, and offers to create an administrator.
 
 use std::io::{IsTerminal as _, Write as _, stderr};
 use std::net::IpAddr;
-use std::sync::Arc;
 
-use tracing::{debug, info, warn};
+use tracing::{info, warn};
 use weft_admin::api::{SETUP_LINK_LIFETIME, SetupLink};
 use weft_config::auth::AuthMethod;
 use weft_config::network::is_public;
 use weft_config::{Config, Mode};
-use weft_serve::auth::{Action, AuthManager, local_token};
-use weft_serve::io::worker::admission::Admission;
+use weft_serve::auth::Action;
 use weft_serve::server::Sockets;
-use weft_serve::uplink::Uplink;
-
-/// Creates the node's authenticator.
-pub(super) fn start(config: &Config, admission: Arc<Admission>, uplink: Uplink) -> Arc<AuthManager> {
-    // Startup already warns about an unwritable data folder.
-    let token = local_token::load_or_create(&config.data_dir)
-        .inspect_err(|error| debug!("cannot write {}: {error}", local_token::FILE));
-    Arc::new(AuthManager::with_uplink(config.auth.clone(), admission, token.ok(), uplink))
-}
 
 /// Prints a setup link if nobody can log in to the API. Whoever reads it can take the node over, so it bypasses the log.
 /// Output that is not a terminal may be collected, and gets it only from a node that has nothing yet, and never

@@ -4,29 +4,20 @@
 //! Nothing waits for this, and nothing passes through Raft. News is repeated for the nodes that have missed it.
 
 use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, interval, sleep};
-use tracing::warn;
-use weft_base::json;
-use weft_base::sys::ReadAccess;
+use weft_base::state::StateFile;
+use weft_base::state::files::{CAMERA_EVENTS, CAMERA_STREAMS};
 use weft_cluster::membership::Cluster;
 use weft_cluster::ownership::NodeId;
-use weft_cluster::task::{spawn_blocking, spawn_local};
+use weft_cluster::task::spawn_local;
 use weft_proto::id::PathName;
 use weft_serve::camera::{SavedStream, WorkingEvents};
 use weft_serve::logins::{LoginLedger, LoginReport};
 use weft_serve::session::Services;
-
-/// The file in the data folder with the paths whose events have worked.
-const HISTORY_FILE: &str = "camera-events.json";
-
-/// The file in the data folder with the last stream that worked for each path.
-const STREAMS_FILE: &str = "camera-streams.json";
 
 const LOGINS_REPEAT_INTERVAL: Duration = Duration::from_secs(10);
 const HISTORY_REPEAT_INTERVAL: Duration = Duration::from_secs(120);
@@ -51,18 +42,15 @@ pub(super) enum CameraNewsQuery {
 
 /// Starts the tasks on this thread.
 pub(super) fn start(services: &Arc<Services>, cluster: &Cluster) {
-    let data_dir = services.config.load().data_dir.clone();
-    for entry in
-        load::<WorkingEvents>(&data_dir.join(HISTORY_FILE), "paths are not recorded for events that are down already")
-    {
+    let events_file = StateFile::<Vec<WorkingEvents>>::new(&services.data_folder, CAMERA_EVENTS);
+    for entry in events_file.load().unwrap_or_default() {
         services.cameras.history.add(&entry);
     }
-    for stream in
-        load::<SavedStream>(&data_dir.join(STREAMS_FILE), "cameras whose ONVIF service is down are not pulled")
-    {
+    let streams_file = StateFile::<Vec<SavedStream>>::new(&services.data_folder, CAMERA_STREAMS);
+    for stream in streams_file.load().unwrap_or_default() {
         services.cameras.streams.add(&stream);
     }
-    spawn_local(keep_history(services.clone(), cluster.clone(), data_dir));
+    spawn_local(keep_history(services.clone(), cluster.clone(), events_file, streams_file));
     if cluster.identity().is_some() {
         spawn_local(share_logins(cluster.clone()));
     }
@@ -131,7 +119,12 @@ async fn share_logins(cluster: Cluster) {
 }
 
 /// Saves the event history and the streams when they change, and sends the part about this node's paths.
-async fn keep_history(services: Arc<Services>, cluster: Cluster, data_dir: PathBuf) {
+async fn keep_history(
+    services: Arc<Services>,
+    cluster: Cluster,
+    events_file: StateFile<Vec<WorkingEvents>>,
+    streams_file: StateFile<Vec<SavedStream>>,
+) {
     let cameras = &services.cameras;
     let is_own = |path: &str| PathName::new(path).is_ok_and(|path| services.fabric.is_online_here(&path));
     let mut sent_at = Instant::now();
@@ -152,10 +145,10 @@ async fn keep_history(services: Arc<Services>, cluster: Cluster, data_dir: PathB
         let own: Vec<SavedStream> = streams.iter().filter(|stream| is_own(&stream.path)).cloned().collect();
         send(&cluster, own, |stream| &stream.path, CameraNewsQuery::CameraStreams);
         if has_new_events {
-            save(&data_dir.join(HISTORY_FILE), entries, "a restart forgets which cameras have had events").await;
+            let _ = events_file.save_in_background(&entries).await;
         }
         if has_new_streams {
-            save(&data_dir.join(STREAMS_FILE), streams, "a restart forgets the cameras' streams").await;
+            let _ = streams_file.save_in_background(&streams).await;
         }
     }
 }
@@ -190,23 +183,4 @@ fn recipients(cluster: &Cluster, path: &str) -> Vec<NodeId> {
         |node: &NodeId| state.is_core(cluster.id()) && state.is_core(*node) || rule.permits_path(&state, *node, &path);
     let others = state.members().iter().filter(|(node, member)| *node != cluster.id() && member.is_serving());
     others.map(|(node, _)| node).filter(is_concerned).collect()
-}
-
-/// Reads a file's entries. A failure is logged with its `consequence`.
-fn load<T: DeserializeOwned>(file: &Path, consequence: &str) -> Vec<T> {
-    match json::read(file) {
-        Ok(entries) => entries.unwrap_or_default(),
-        Err(error) => {
-            warn!("cannot read {}: {error}: {consequence}", file.display());
-            Vec::new()
-        }
-    }
-}
-
-/// Replaces a file's entries. A failure is logged with its `consequence`.
-async fn save<T: Serialize + Send + 'static>(file: &Path, entries: Vec<T>, consequence: &str) {
-    let target = file.to_owned();
-    if let Ok(Err(error)) = spawn_blocking(move || json::write(&target, &entries, ReadAccess::Owner)).await {
-        warn!("cannot write {}: {error}: {consequence}", file.display());
-    }
 }

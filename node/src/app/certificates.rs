@@ -2,9 +2,10 @@
 
 use std::collections::BTreeSet;
 use std::fmt;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use weft_admin::acme;
+use weft_base::state::DataFolder;
 use weft_config::{Config, pem};
 use x509_parser::prelude::{FromDer as _, X509Certificate};
 use x509_parser::time::ASN1Time;
@@ -22,7 +23,7 @@ pub(crate) enum Validity {
 
 /// Judges the configured certificates, the ACME one in the data `folder`, and those in `more_files`. Skips unreadable files,
 /// which loading the configuration reports. Blocks.
-pub(crate) fn check(config: &Config, folder: &Path, more_files: Vec<PathBuf>) -> Vec<(String, Validity)> {
+pub(crate) fn check(config: &Config, folder: &DataFolder, more_files: Vec<PathBuf>) -> Vec<(String, Validity)> {
     let configured = config.declarations().filter_map(|declared| Some(declared.certificate?.files[0].clone()));
     let files: BTreeSet<PathBuf> = configured.chain(more_files).collect();
     let leaf_of =

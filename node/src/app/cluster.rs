@@ -8,6 +8,7 @@ use tokio::sync::oneshot;
 use tracing::error;
 use weft_base::sys::machine;
 use weft_base::sys::ports::{self, IpProtocol};
+use weft_base::unreadable;
 use weft_cluster::liveness::LivenessTimings;
 use weft_cluster::membership::{
     AdaptiveTimings, BootstrapMode, BootstrapOptions, BootstrapProgress, Cluster, ClusterConfig, EdgeOptions,
@@ -16,7 +17,7 @@ use weft_cluster::membership::{
 use weft_cluster::mesh::EdgeLine;
 use weft_cluster::mesh::faults::Faults;
 use weft_cluster::ownership::MemberInfo;
-use weft_cluster::raft::{Disk, MemoryDisk, Observer, RaftTimings};
+use weft_cluster::raft::{Disk, Observer, RaftTimings};
 use weft_cluster::relay::{RelayConfig, Relays};
 use weft_cluster::{Clock, Fabric, NodeState, Storage};
 use weft_config::{BootstrapConfig, ClusterTimings, Config, Mode};
@@ -64,6 +65,7 @@ pub(super) fn bootstrap_options(
 pub(super) async fn start(
     config: &Config,
     bootstrap: BootstrapOptions,
+    disk: Arc<dyn Disk>,
     clock: Clock,
     events: Arc<dyn OwnershipEvents>,
     observer: Arc<dyn Observer>,
@@ -71,10 +73,6 @@ pub(super) async fn start(
     let BootstrapOptions { mode, state, storage, .. } = &bootstrap;
     check_role(config, mode, state).map_err(|error| StartError::Cluster(error.into()))?;
     let alone = matches!(mode, BootstrapMode::Alone) && state.cluster.is_none();
-    let disk: Arc<dyn Disk> = match storage {
-        Some(storage) => Arc::new(storage.clone()),
-        None => Arc::new(MemoryDisk),
-    };
     let member = MemberConfig {
         id: state.id,
         facts: facts(config),
@@ -209,9 +207,8 @@ pub(super) fn mode(config: &Config) -> Result<BootstrapMode, StartError> {
 
 /// Reads the secret shared by the nodes that bootstrap a cluster.
 pub(crate) fn secret(bootstrap: &BootstrapConfig) -> Result<Vec<u8>, String> {
-    let file = bootstrap.secret_file.display();
-    let secret = std::fs::read(&bootstrap.secret_file);
-    let secret = secret.map_err(|error| format!("cannot read the cluster's secret {file}: {error}"))?;
+    let file = &bootstrap.secret_file;
+    let secret = std::fs::read(file).map_err(|error| unreadable::explain("read the cluster's secret", file, &error))?;
     Ok(secret.trim_ascii().to_vec())
 }
 

@@ -1,9 +1,7 @@
 //! Assembles and runs the API server.
 
 use std::future::Future;
-use std::io::Write as _;
 use std::net::SocketAddr;
-use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Instant;
@@ -14,10 +12,11 @@ use axum::extract::ConnectInfo;
 use hyper::body::Incoming;
 use hyper::{Request, Response};
 use tower::ServiceExt as _;
-use tracing::debug;
 use weft_admin::api::{Console, FaultSource, RouterOptions, SetupLink, WaitReason, router, waiting};
 use weft_admin::problems::ProblemBoard;
-use weft_base::sys::{self, machine};
+use weft_base::state::StateFile;
+use weft_base::state::files::API_ADDRESS;
+use weft_base::sys::machine;
 use weft_config::Config;
 use weft_recording::Recording;
 use weft_serve::auth::AuthManager;
@@ -28,9 +27,6 @@ use weft_serve::server::{Generation, ServerError, Sockets};
 
 use super::configuration::ConfigManager;
 use super::{api, cameras, cluster_api, faults, peer_queries, routing};
-
-/// The file in the data folder that holds the API's address. Admin commands send the folder's token only there.
-pub(crate) const API_ADDRESS_FILE: &str = "api.address";
 
 /// The API's backends and its authenticator.
 #[derive(Clone)]
@@ -53,7 +49,7 @@ pub(super) struct ApiServer {
     answers: ApiBackends,
     console: Arc<Console>,
     sockets: Sockets,
-    address_file: PathBuf,
+    address_file: StateFile<[u8]>,
     /// Separate from the media servers' limits, so that media clients cannot lock the operator out.
     admission: Arc<Admission>,
     _generation: Generation,
@@ -100,7 +96,7 @@ impl ApiServer {
     pub(super) fn start(config: &Config, answers: ApiBackends, console: Arc<Console>, mut sockets: Sockets) -> Self {
         let admission = Arc::new(Admission::with_address_max(HALF_OPEN_API_ADDRESS_MAX));
         let generation = serve(config, &answers, &console, &mut sockets, &admission);
-        let address_file = config.data_dir.join(API_ADDRESS_FILE);
+        let address_file = StateFile::new(&answers.node.services.data_folder, API_ADDRESS);
         record_address(&address_file, &sockets);
         Self { answers, console, sockets, address_file, admission, _generation: generation }
     }
@@ -181,11 +177,8 @@ fn accept(router: Router, admission: Arc<Admission>, config: &Config, sockets: &
     generation
 }
 
-fn record_address(file: &Path, sockets: &Sockets) {
+/// Admin commands send the data folder's token only to this address.
+fn record_address(file: &StateFile<[u8]>, sockets: &Sockets) {
     let address = sockets.local_addr("apiAddress").map(|address| format!("{address}\n")).unwrap_or_default();
-    let opened = sys::fs::private_file().create(true).truncate(true).open(file);
-    // Startup already warns about an unwritable data folder.
-    if let Err(error) = opened.and_then(|mut opened| opened.write_all(address.as_bytes())) {
-        debug!("cannot write {}: {error}", file.display());
-    }
+    file.save(address.as_bytes());
 }

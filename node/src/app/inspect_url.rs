@@ -147,6 +147,7 @@ fn services(config: &Config) -> Arc<Services> {
     let fabric = Fabric::start(FabricConfig { node: String::new(), claimant, budget_bytes: 256 << 20, policy, clock });
     let hooks = Hooks::new(shared.clone(), "", actix_rt::Arbiter::current(), None);
     Arc::new(Services {
+        data_folder: weft_base::state::DataFolder::default(),
         transcoders: weft_media::transcode::Transcoders::new(fabric.clone(), shared.clone()),
         fabric,
         authenticator: Arc::new(AuthManager::new(config.auth.clone(), Arc::default(), None)),

@@ -5,13 +5,14 @@
 //! serves alone, and restarts when they come.
 
 use std::io;
-use std::path::Path;
 use std::time::Duration;
 
 use tokio::sync::watch;
 use tokio::time::timeout;
 use tracing::{error, info};
 use weft_base::exit::Exit;
+use weft_base::state::files::AWAITS_PEERS;
+use weft_base::state::{DataFolder, StateFile};
 use weft_base::sys;
 use weft_cluster::membership::{BootstrapMode, BootstrapOptions, PeerSearch, set_cluster_aside};
 use weft_cluster::{Clock, Storage};
@@ -20,10 +21,6 @@ use weft_recording::has_footage;
 
 use super::configuration::has_only_file;
 use super::{Node, StartError, cluster};
-
-/// Exists in the data folder from the start of the wait. Footage from after that does not count, or nodes that record while
-/// they wait would each keep a cluster.
-const MARKER: &str = "awaits-peers";
 
 /// The marker's content once the peers are there. They may be restarting too, so the next start does not look again.
 const FOUND: &[u8] = b"found";
@@ -37,7 +34,6 @@ const FORMATION_MAX: Duration = Duration::from_secs(15);
 /// A search for peers beside a node that serves alone.
 pub(super) struct PeerWait {
     search: PeerSearch,
-    storage: Storage,
 }
 
 /// How a node starts.
@@ -54,14 +50,15 @@ pub(super) enum StartMode {
 /// `revision` follows the node's configuration. Blocks, before anything else runs on this thread.
 pub(super) async fn prepare(
     loaded: &LoadedConfig,
+    folder: &DataFolder,
     options: &mut BootstrapOptions,
     clock: Clock,
     revision: watch::Receiver<u64>,
 ) -> Result<StartMode, StartError> {
     let Some(storage) = options.storage.clone() else { return Ok(StartMode::Configured) };
     let failed = |error| StartError::data(&loaded.config.data_dir, error);
-    let marker = std::fs::read(options.folder.join(MARKER)).ok();
-    let has_waited = marker.is_some() && expects_peers(options);
+    let mark = marker(folder).read().map_err(StartError::State)?;
+    let has_waited = mark.is_some() && expects_peers(options);
     // The last start has set the log aside, and then no cluster has formed.
     let has_failed_to_form = has_waited && options.state.cluster.is_none() && !storage.has_log().map_err(failed)?;
     let is_unused = has_failed_to_form || is_unused(loaded, options, has_waited);
@@ -69,17 +66,15 @@ pub(super) async fn prepare(
         if is_unused {
             set_aside(&storage, options).await.map_err(failed)?;
         }
-        if marker.is_some() {
-            std::fs::remove_file(options.folder.join(MARKER)).map_err(failed)?;
-        }
+        marker(folder).remove().map_err(failed)?;
         return Ok(StartMode::Configured);
     }
 
-    mark(&storage, b"").await?;
-    if marker.as_deref() != Some(FOUND) {
+    marker(folder).write(b"").map_err(failed)?;
+    if mark.as_deref() != Some(FOUND) {
         let has_changes = move || *revision.borrow() > 0;
         let search = options.look_for_peers(cluster::facts(&loaded.config), clock, has_changes).map_err(failed)?;
-        let mut wait = PeerWait { search, storage: storage.clone() };
+        let mut wait = PeerWait { search };
         let Ok(found) = timeout(FIRST_LOOK, wait.search()).await else {
             // Without cluster keys, the node leaves the cluster port to the search.
             if options.state.cluster.is_some() || has_failed_to_form {
@@ -110,7 +105,7 @@ impl StartMode {
     /// Waits for `joining`. If this node has served alone, and its peers have gone again, it restarts to serve alone.
     pub(super) async fn join<T>(
         &self,
-        folder: &Path,
+        folder: &DataFolder,
         joining: impl Future<Output = Result<T, StartError>>,
     ) -> Result<T, StartError> {
         if !matches!(self, Self::WithPeers) {
@@ -121,7 +116,7 @@ impl StartMode {
             return Err(StartError::Cluster(format!("the cluster has not formed in time: {next}")));
         };
         let joined = joined?;
-        std::fs::remove_file(folder.join(MARKER)).map_err(|error| StartError::data(folder, error))?;
+        marker(folder).remove().map_err(StartError::State)?;
         Ok(joined)
     }
 
@@ -140,9 +135,10 @@ async fn set_aside(storage: &Storage, options: &mut BootstrapOptions) -> io::Res
     Ok(())
 }
 
-async fn mark(storage: &Storage, content: &[u8]) -> Result<(), StartError> {
-    let written = storage.replace(MARKER, content.to_vec()).await.map_err(io::Error::other).flatten();
-    written.map_err(|error| StartError::data(storage.folder(), error))
+/// Exists from the start of the wait. Footage from after that does not count, or nodes that record while they wait would
+/// each keep a cluster.
+fn marker(folder: &DataFolder) -> StateFile<[u8]> {
+    StateFile::new(folder, AWAITS_PEERS)
 }
 
 impl PeerWait {
@@ -155,9 +151,10 @@ impl PeerWait {
 
 impl Node {
     /// Stops a node that has served alone, so that its next start enters the cluster.
-    pub(super) async fn restart_for_peers(self, mut search: Result<(), StartError>) -> Exit {
-        if let (Ok(()), StartMode::Alone(wait)) = (&search, &self.start_mode) {
-            search = mark(&wait.storage, FOUND).await;
+    pub(super) async fn restart_for_peers(self, search: Result<(), StartError>) -> Exit {
+        if search.is_ok() {
+            // Without this mark, the next start only looks for the peers again.
+            let _ = marker(&self.data_folder).save_in_background(FOUND).await;
         }
         match search {
             Ok(()) if sys::restart_on_exit() => info!("the bootstrap peers are there: restarting as a cluster node"),

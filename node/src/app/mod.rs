@@ -35,6 +35,7 @@ mod sites;
 mod sources;
 mod start;
 mod startup_log;
+mod storage;
 mod watch;
 
 use std::io;
@@ -48,6 +49,7 @@ use tracing::{error, info, warn};
 use weft_admin::acme::AcmeService;
 use weft_admin::metrics::MetricsServer;
 use weft_base::exit::Exit;
+use weft_base::state::DataFolder;
 use weft_base::sys::{machine, service, signal};
 use weft_cluster::Fabric;
 use weft_cluster::membership::{Cluster, MemberExit};
@@ -67,7 +69,6 @@ use weft_serve::server::{RunningServer, ServerError};
 pub(crate) use self::access::summary as access_summary;
 pub(crate) use self::cluster::secret;
 pub(crate) use self::configuration::{restore_file, restore_storages, stored_config};
-pub(crate) use self::control::API_ADDRESS_FILE;
 pub(crate) use self::inspect_url::inspect_source;
 pub(crate) use self::preflight::{doubtful, missing};
 pub(crate) use self::problems::machine::FREE_BYTES_MIN;
@@ -112,20 +113,29 @@ enum StartError {
     Server(#[from] ServerError),
     #[error("data folder {folder}: {error}")]
     Data { folder: String, error: io::Error },
+    #[error(
+        "another process uses the data folder {0}: stop it, give this node its own folder with --data, or run it without \
+         one with --ephemeral"
+    )]
+    Locked(String),
+    /// The error names the file and the remedy.
+    #[error(transparent)]
+    State(io::Error),
     #[error("{0}")]
     Cluster(String),
 }
 
 impl StartError {
     fn data(folder: &Path, error: io::Error) -> Self {
-        Self::Data { folder: folder.display().to_string(), error }
+        let folder = folder.display().to_string();
+        if error.kind() == io::ErrorKind::ResourceBusy { Self::Locked(folder) } else { Self::Data { folder, error } }
     }
 
     const fn exit(&self) -> Exit {
         match self {
             Self::Server(ServerError::Bind(BindError::Taken { .. })) => Exit::PortTaken,
             Self::Server(ServerError::Bind(_)) | Self::Cluster(_) => Exit::Failure,
-            Self::Data { .. } => Exit::DataFolder,
+            Self::Data { .. } | Self::Locked(_) | Self::State(_) => Exit::DataFolder,
             Self::Server(_) => Exit::Configuration,
         }
     }
@@ -144,6 +154,7 @@ struct Node {
     newcomer: NewcomerGuard,
     start_mode: lone_node::StartMode,
     source: LoadSource,
+    data_folder: DataFolder,
     /// A reload that relaxes access, delayed in case the file is incomplete.
     delayed_reload: Option<reload::DelayedReload>,
     /// Why the latest reload has changed nothing.

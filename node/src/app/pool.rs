@@ -8,6 +8,8 @@ use std::time::Duration;
 
 use tokio::sync::oneshot;
 use tracing::debug;
+use weft_base::state::DataFolder;
+use weft_base::state::files::POOL;
 use weft_cluster::membership::{Cluster, MemberExit};
 use weft_cluster::ownership::NodeId;
 use weft_cluster::{NodeState, Storage};
@@ -21,14 +23,17 @@ const EXIT_POLL_INTERVAL: Duration = Duration::from_secs(1);
 static OPEN_FILE: OnceLock<File> = OnceLock::new();
 
 /// Returns a new identity. The data folder is only for the files with which local commands reach the API.
-pub(super) fn node_state(folder: &Path) -> Result<NodeState, StartError> {
+pub(super) fn node_state(data_folder: &DataFolder, folder: &Path) -> Result<NodeState, StartError> {
     if Storage::has_node(folder) {
         let error = io::Error::other("it belongs to a node that is not a pool node: choose another with `--data`");
         return Err(StartError::data(folder, error));
     }
-    match weft_cluster::sys::create_private_folder(folder).and_then(|()| File::create(folder.join("pool"))) {
+    match weft_cluster::sys::create_private_folder(folder).and_then(|()| File::create(folder.join(POOL))) {
         Ok(file) => drop(OPEN_FILE.set(file)),
-        Err(error) => debug!(%error, "running without a data folder"),
+        Err(error) => {
+            debug!(%error, "running without a data folder");
+            data_folder.discard_writes();
+        }
     }
     let id = NodeId::in_pool(uuid::Uuid::new_v4().as_fields().0);
     Ok(NodeState { id, incarnation: 1, epoch_base: 0, cluster: None, founder: false })

@@ -1,30 +1,30 @@
 //! Starts a node: binds its ports, joins its cluster, then wires fabric, protocol servers and API.
 
-use std::io;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use tokio::sync::watch;
-use tracing::{info, warn};
+use tracing::info;
 use weft_admin::acme::AcmeService;
 use weft_admin::metrics::{MetricSources, MetricsServer, ScrapeHandler};
 use weft_admin::problems::ProblemBoard;
+use weft_base::state::DataFolder;
 use weft_base::sys::machine;
 use weft_cluster::membership::{BootstrapProgress, Cluster, OwnershipHistory};
 use weft_cluster::mesh::faults::Faults;
-use weft_cluster::ownership::{NodeId, OwnershipClient as _};
+use weft_cluster::ownership::OwnershipClient as _;
 use weft_cluster::task::spawn_local;
-use weft_cluster::{Clock, Fabric, FabricConfig, NodeState, Storage};
+use weft_cluster::{Clock, Fabric, FabricConfig, Storage};
 use weft_config::policy::ConfigPolicy;
-use weft_config::{Config, LoadSource, LoadedConfig, Mode};
+use weft_config::{Config, LoadSource, LoadedConfig};
 use weft_media::convert::Conversions;
 use weft_media::rendition::Renditions;
 use weft_media::transcode::Transcoders;
 use weft_recording::Recording;
 use weft_recording::playback::{PageServer, PlaybackHandler, PlaybackServer};
 use weft_serve::audit::AuditTrail;
-use weft_serve::auth::AuthManager;
+use weft_serve::auth::{AuthManager, local_token};
 use weft_serve::forward::{ForwardRegistry, Forwarder};
 use weft_serve::hooks::HookAuthenticator;
 use weft_serve::http::{HealthProbes, PlaybackLink, PlayerLink};
@@ -40,9 +40,10 @@ use weft_serve::uplink::Uplink;
 
 use super::configuration::{self, CommitObserver, ConfigManager, DeferredOwnershipEvents, NewcomerGuard};
 use super::servers::PROTOCOLS;
+use super::storage::NodeStorage;
 use super::{
     Node, StartError, access, api, cameras, cluster, cluster_api, control, faults, hooks, load, lone_node, moves,
-    offers, peer_queries, problems, routing, sources,
+    offers, peer_queries, problems, routing, sources, storage,
 };
 
 impl Node {
@@ -51,11 +52,13 @@ impl Node {
         mut source: LoadSource,
         levels: LogLevels,
     ) -> Result<Self, StartError> {
-        let loaded = configuration::read(loaded, &mut source);
+        // The stored edits may move or close ports, so they are read before any is bound.
+        let data_folder = storage::find_folder(&loaded.config, &source)?;
+        let loaded = configuration::read(loaded, &mut source, &data_folder).map_err(StartError::State)?;
         let config = &loaded.config;
         let cores = || std::thread::available_parallelism().map_or(1, usize::from);
         let workers = config.workers.unwrap_or_else(cores).max(1);
-        let mut acme = AcmeService::bind(config)?;
+        let mut acme = AcmeService::bind(config, &data_folder)?;
         let sockets = PROTOCOLS.iter().map(|protocol| protocol.bind(config, &acme.unbound(), workers));
         let sockets = sockets.collect::<Result<Vec<_>, _>>()?;
         let api_sockets = control::bind(config, &acme.unbound())?;
@@ -63,21 +66,23 @@ impl Node {
         let playback_sockets = PlaybackServer::bind(config, &acme.unbound())?;
 
         let clock = Clock::start();
-        let (state, data_folder) = node_state(config, clock).await?;
-        log_start(config, &state);
-        let disk = data_folder.as_ref().map(Storage::faults).unwrap_or_default();
+        let NodeStorage { state, disk: log_disk, writer, problem: unwritable } =
+            storage::open(config, &data_folder, clock).await?;
+        info!(id = %state.id, incarnation = state.incarnation, "node starting");
+        let local_token = local_token::load_or_create(&data_folder).map_err(StartError::State)?;
+        let disk = writer.as_ref().map(Storage::faults).unwrap_or_default();
         let [(revision, in_force), (agreed_tx, agreed)] = [watch::channel(0), watch::channel(0)];
         let host = Arc::new(DeferredOwnershipEvents::new(agreed.clone(), in_force));
         let history = Arc::new(OwnershipHistory::new(clock));
         let observer = Arc::new(CommitObserver { history: history.clone(), revision: agreed_tx.clone() });
         let chaos = config.chaos.then(|| Faults::new(clock));
-        let mut bootstrap = cluster::bootstrap_options(config, state, data_folder.clone(), chaos.clone())?;
-        let start_mode = lone_node::prepare(&loaded, &mut bootstrap, clock, agreed.clone()).await?;
-        let newcomer = NewcomerGuard::start(&bootstrap, &loaded).await;
+        let mut bootstrap = cluster::bootstrap_options(config, state, writer.clone(), chaos.clone())?;
+        let start_mode = lone_node::prepare(&loaded, &data_folder, &mut bootstrap, clock, agreed.clone()).await?;
+        let newcomer = NewcomerGuard::start(&bootstrap, &loaded, &data_folder);
         let mut newcomer = newcomer.map_err(|error| StartError::data(&config.data_dir, error))?;
         let progress = bootstrap.progress.clone();
-        let joining = cluster::start(config, bootstrap, clock, host.clone(), observer);
-        let joining = start_mode.join(&config.data_dir, joining);
+        let joining = cluster::start(config, bootstrap, log_disk, clock, host.clone(), observer);
+        let joining = start_mode.join(&data_folder, joining);
         let (cluster, ended) = answering_probes(joining, config, &api_sockets, progress.clone()).await?;
         let traces = Traces::start(&cluster::name(config), &cluster);
 
@@ -87,7 +92,7 @@ impl Node {
         levels.set(config.log.level);
         sockets.iter().chain([&api_sockets, &metrics_sockets, &playback_sockets]).for_each(Sockets::announce);
         let policy = Arc::new(ConfigPolicy::new(config.clone()));
-        let (services, auth) = start_services(config, &policy, &cluster, clock);
+        let (services, auth) = start_services(config, &policy, &cluster, &data_folder, local_token, clock);
         let fabric = services.fabric.clone();
         host.set(fabric.host());
         let pool = WorkerPool::start(workers);
@@ -173,7 +178,8 @@ impl Node {
         problems::start(problems::CheckedParts {
             board: board.clone(),
             cluster: cluster.clone(),
-            storage: data_folder,
+            storage: writer,
+            unwritable,
             services: services.clone(),
             policy: policy.clone(),
             configuration: configuration.clone(),
@@ -222,6 +228,7 @@ impl Node {
             newcomer,
             start_mode,
             source,
+            data_folder,
             delayed_reload: None,
             reload_failure,
             levels,
@@ -242,17 +249,6 @@ impl Node {
             cluster,
             ended,
         })
-    }
-}
-
-fn log_start(config: &Config, state: &NodeState) {
-    info!(id = %state.id, incarnation = state.incarnation, "node starting");
-    if !matches!(config.mode, Mode::Standalone | Mode::Pool) && machine::is_ephemeral(&config.data_dir) {
-        warn!(
-            folder = %config.data_dir.display(),
-            "the data folder is not on a volume and is lost with this container: mount a volume, or the node joins \
-             its cluster as a new member each time"
-        );
     }
 }
 
@@ -277,6 +273,8 @@ fn start_services(
     config: &Config,
     policy: &Arc<ConfigPolicy>,
     cluster: &Cluster,
+    data_folder: &DataFolder,
+    local_token: Option<String>,
     clock: Clock,
 ) -> (Arc<Services>, Arc<AuthManager>) {
     let budget = config.stream.log_budget.of(machine::memory_bytes());
@@ -288,7 +286,8 @@ fn start_services(
         clock,
     });
     let admission = Arc::default();
-    let auth = access::start(config, Arc::clone(&admission), Uplink::new(cluster.clone()));
+    let uplink = Uplink::new(cluster.clone());
+    let auth = Arc::new(AuthManager::with_uplink(config.auth.clone(), Arc::clone(&admission), local_token, uplink));
     let hooks = hooks::start(policy.config.clone(), &fabric, cluster);
     let services = Services {
         audit: AuditTrail::new(fabric.node(), hooks.clone()),
@@ -297,6 +296,7 @@ fn start_services(
         authenticator: Arc::new(HookAuthenticator::new(hooks.clone(), auth.clone())),
         hooks,
         config: policy.config.clone(),
+        data_folder: data_folder.clone(),
         admission,
         faults: config.chaos.then(|| Faults::new(clock)),
         probes: HealthProbes::default(),
@@ -319,33 +319,3 @@ const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Delay before probes are served. A standalone or rejoining node becomes a member sooner than this.
 const PROBE_DELAY: Duration = Duration::from_millis(500);
-
-/// Records this start on disk. If the folder is read-only, the node runs without persistent state.
-async fn node_state(config: &Config, clock: Clock) -> Result<(NodeState, Option<Storage>), StartError> {
-    let folder = &config.data_dir;
-    if config.mode == Mode::Pool {
-        return Ok((super::pool::node_state(folder)?, None));
-    }
-    let wall_micros = u64::try_from(clock.wall().unix_micros()).unwrap_or(0);
-    // Half of a random UUID has 61 random bits, which is plenty to distinguish 64 nodes.
-    let new_id = NodeId(uuid::Uuid::new_v4().as_u64_pair().1);
-    let begun = match Storage::start(folder) {
-        Ok(storage) => storage.begin(new_id, wall_micros).await.map(|state| (state, storage)),
-        Err(error) => Err(error),
-    };
-    match begun {
-        Ok((state, storage)) => Ok((state, Some(storage))),
-        Err(error) if is_read_only(&error) => {
-            warn!("data folder {} cannot be written ({error}): state is kept in memory only", folder.display());
-            let state =
-                NodeState { id: new_id, incarnation: 1, epoch_base: wall_micros, cluster: None, founder: false };
-            Ok((state, None))
-        }
-        Err(error) => Err(StartError::data(folder, error)),
-    }
-}
-
-/// Whether an error means that the data folder may not be written.
-pub(super) fn is_read_only(error: &io::Error) -> bool {
-    matches!(error.kind(), io::ErrorKind::PermissionDenied | io::ErrorKind::ReadOnlyFilesystem)
-}

@@ -289,6 +289,15 @@ fn port_number(text: &str) -> Result<u16, String> {
     text.parse().map_err(|_| "a port is a number from 0 to 65535".to_owned())
 }
 
+/// Compose sets a variable that has no value to the empty text.
+fn switch(text: &str) -> Result<bool, String> {
+    match text.to_ascii_lowercase().as_str() {
+        "1" | "yes" | "true" | "on" => Ok(true),
+        "" | "0" | "no" | "false" | "off" => Ok(false),
+        _ => Err("expected 1 or 0".to_owned()),
+    }
+}
+
 fn number(text: &str) -> Result<u64, String> {
     text.parse().map_err(|_| "expected a whole number".to_owned())
 }
@@ -371,6 +380,9 @@ pub(super) struct ServeArgs {
     /// Where the node keeps its state [default: weft-data]
     #[arg(long, value_name = "DIR", global = true)]
     data: Option<String>,
+    /// Run a standalone node without a data folder, as test suites do: API changes end with the process
+    #[arg(long, env = "WEFT_EPHEMERAL", value_parser = switch)]
+    ephemeral: bool,
     /// standalone, cluster, witness, edge or pool [default: cluster with a `cluster` section or --join, else standalone]
     #[arg(long, value_name = "MODE")]
     mode: Option<String>,
@@ -447,6 +459,7 @@ pub(super) fn understand(matches: &ArgMatches) -> Result<(Cli, LoadSource), clap
     let cli = Cli::from_arg_matches(matches)?;
     let mut source = LoadSource::standard();
     source.file = cli.serve.config.clone().or_else(|| cli.serve.file.clone());
+    source.is_ephemeral = cli.serve.ephemeral;
     source.overrides = overrides(&cli.serve, matches);
     Ok((cli, source))
 }

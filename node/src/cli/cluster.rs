@@ -199,6 +199,6 @@ fn backup(client: &ApiClient, file: &Path) -> Result<String, String> {
     };
     let out = weft_base::sys::fs::private_file().create_new(true).open(file);
     let mut out = out.map_err(cannot)?;
-    out.write_all(&bytes).and_then(|()| out.sync_all()).map_err(cannot)?;
+    out.write_all(&bytes).and_then(|()| weft_base::sys::fs::sync_file(&out)).map_err(cannot)?;
     Ok(format!("{} bytes written to {}", bytes.len(), file.display()))
 }

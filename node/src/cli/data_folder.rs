@@ -4,7 +4,9 @@ use std::path::Path;
 use std::{fs, io};
 
 use weft_base::exit::Exit;
+use weft_base::state::DataFolder;
 use weft_base::text::count;
+use weft_base::unreadable;
 use weft_cluster::membership::{is_edge_folder, levels, set_cluster_aside};
 use weft_cluster::ownership::{MemberInfo, NodeId, State};
 use weft_cluster::raft::{Disk, begin_alone, read_backup, replay_log};
@@ -24,8 +26,12 @@ pub(super) fn offline(source: &LoadSource, work: impl FnOnce(&LoadedConfig) -> R
 }
 
 fn open(config: &Config) -> Result<Storage, String> {
-    let folder = config.data_dir.display();
-    Storage::start(&config.data_dir).map_err(|error| format!("data folder {folder}: {error}; stop the node first"))
+    let folder = &config.data_dir;
+    DataFolder::at(folder).check().map_err(|error| error.to_string())?;
+    Storage::start(folder).map_err(|error| match error.kind() {
+        io::ErrorKind::ResourceBusy => format!("data folder {}: {error}; stop the node first", folder.display()),
+        _ => unreadable::explain("use the data folder", folder, &error),
+    })
 }
 
 /// Returns the current time in microseconds, as the base for new epochs.
@@ -43,7 +49,7 @@ pub(super) fn restore(loaded: &LoadedConfig, file: &Path) -> Result<String, Stri
     if storage.recall().is_ok() {
         return Err(format!("{} already holds a node's data: restore into a new folder", config.data_dir.display()));
     }
-    restore_storages(&bytes, &config.data_dir)
+    restore_storages(&bytes, &DataFolder::at(&config.data_dir))
         .map_err(|error| format!("cannot restore the list of storages: {error}"))?;
     let node = draw_id();
     begin(&storage, &state, node, (0, 0), None)?;

@@ -5,11 +5,11 @@ use std::path::PathBuf;
 
 use axum::http::HeaderValue;
 use url::{Host, Url};
+use weft_base::state::files::{API_ADDRESS, API_TOKEN};
 use weft_base::sys::fs::data_search;
 use weft_config::{Config, LoadSource};
 
 use super::credentials::{bearer, only_line};
-use crate::app::API_ADDRESS_FILE;
 
 /// Returns a URL's address if it is certainly local. Names are not resolved, because a later lookup might differ.
 pub(super) fn address(url: &Url) -> Option<SocketAddr> {
@@ -28,9 +28,9 @@ pub(super) fn address(url: &Url) -> Option<SocketAddr> {
 pub(super) fn tokens(url: &Url, source: &LoadSource) -> Vec<HeaderValue> {
     let Some(asked) = address(url) else { return Vec::new() };
     let token = |folder: PathBuf| {
-        let listens: SocketAddr = only_line(&folder.join(API_ADDRESS_FILE)).ok()?.parse().ok()?;
+        let listens: SocketAddr = only_line(&folder.join(API_ADDRESS)).ok()?.parse().ok()?;
         let is_asked = listens == asked || listens.ip().is_unspecified() && listens.port() == asked.port();
-        bearer(&only_line(&folder.join(weft_serve::auth::local_token::FILE)).ok()?).ok().filter(|_| is_asked)
+        bearer(&only_line(&folder.join(API_TOKEN)).ok()?).ok().filter(|_| is_asked)
     };
     let mut tokens: Vec<HeaderValue> = folders(source).into_iter().filter_map(token).collect();
     tokens.dedup();
@@ -58,7 +58,7 @@ mod tests {
     #[test]
     fn token_is_sent_only_to_its_node() {
         let folder = tempfile::tempdir().unwrap();
-        for (name, text) in [("weft.yml", "dataDir: ."), (API_ADDRESS_FILE, "[::]:7\n"), ("api.token", "x\n")] {
+        for (name, text) in [("weft.yml", "dataDir: ."), (API_ADDRESS.name, "[::]:7\n"), ("api.token", "x\n")] {
             std::fs::write(folder.path().join(name), text).unwrap();
         }
         let sent = |url: &str| tokens(&url.parse().unwrap(), &LoadSource::file(folder.path().join("weft.yml")));

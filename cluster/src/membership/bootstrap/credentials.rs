@@ -10,9 +10,7 @@ use super::files::{self, IdentityFiles};
 use super::{BootstrapError, BootstrapMode, BootstrapNotice, BootstrapOptions};
 use crate::identity::{Authority, AuthoritySeed, TlsIdentity};
 use crate::ownership::MemberInfo;
-
-/// Has a digest of the secret from which the CA derives. It spares each start the slow derivation.
-const SECRET_DIGEST: &str = "secret.digest";
+use crate::state_files::SECRET_DIGEST;
 
 impl BootstrapOptions {
     pub(super) async fn check_credentials(

@@ -12,20 +12,11 @@ use weft_proto::wire::entry::NodeId;
 use super::BootstrapError;
 use crate::identity::{Authority, AuthoritySeed, CaCertificate, Leaf, LeafKey, TlsIdentity};
 use crate::mesh::JoinedCluster;
-use crate::storage::{EDGE_FILE, NodeState, Storage};
+use crate::state_files::{
+    AUTHORITY, AUTHORITY_KEY, CERTIFICATE, EDGE, EXTRA_AUTHORITIES, JOIN_KEY, KEY, MEMBERS, PAIR, StateEntry,
+};
+use crate::storage::{NodeState, Storage};
 
-const AUTHORITY: &str = "ca.pem";
-const AUTHORITY_KEY: &str = "ca.key";
-/// Additional CAs trusted during a key rotation.
-const EXTRA_AUTHORITIES: &str = "ca.also.pem";
-const CERTIFICATE: &str = "node.pem";
-const KEY: &str = "node.key";
-/// The latest certificate and key in one file. Written first, because the two separate files cannot be replaced
-/// atomically.
-const PAIR: &str = "node.pair";
-const MEMBERS: &str = "members";
-/// The key of a pending join request.
-const JOIN_KEY: &str = "join.key";
 /// A node's credentials and their storage.
 pub(in crate::membership) struct IdentityFiles {
     pub(in crate::membership) current: TlsIdentity,
@@ -237,7 +228,7 @@ fn also(folder: &Path) -> Result<Vec<CaCertificate>, BootstrapError> {
 
 /// Whether a data folder belongs to a node that joined as an edge.
 pub fn is_edge_folder(folder: &Path) -> bool {
-    folder.join(EDGE_FILE).exists()
+    folder.join(EDGE).exists()
 }
 
 /// Sets the log and the keys of a data folder aside, so that it belongs to no cluster, and stores `state`. Returns the
@@ -253,15 +244,15 @@ pub async fn set_cluster_aside(storage: &Storage, state: &mut NodeState) -> io::
 /// Marks the data folder as that of an edge, with the mark of the last token that it has tried, or unmarks it.
 pub(super) async fn set_edge(storage: &Storage, token: Option<String>) -> io::Result<()> {
     match (token, is_edge_folder(storage.folder())) {
-        (Some(token), _) => write(storage, EDGE_FILE, token).await,
-        (None, true) => fs::remove_file(storage.folder().join(EDGE_FILE)),
+        (Some(token), _) => write(storage, EDGE, token).await,
+        (None, true) => fs::remove_file(storage.folder().join(EDGE)),
         (None, false) => Ok(()),
     }
 }
 
 /// Whether this is the mark of the last token that an edge has tried.
 pub(super) fn has_tried(folder: &Path, token: &str) -> bool {
-    fs::read_to_string(folder.join(EDGE_FILE)).is_ok_and(|tried| tried == token)
+    fs::read_to_string(folder.join(EDGE)).is_ok_and(|tried| tried == token)
 }
 
 /// Returns the node that the stored certificate belongs to.
@@ -333,6 +324,6 @@ pub(super) fn members(folder: &Path) -> Vec<(NodeId, String)> {
     text.lines().filter_map(member).collect()
 }
 
-async fn write(storage: &Storage, file: &str, text: String) -> io::Result<()> {
+async fn write(storage: &Storage, file: StateEntry, text: String) -> io::Result<()> {
     storage.replace(file, text.into_bytes()).await.map_err(io::Error::other)?
 }

@@ -9,7 +9,7 @@ use tracing::info;
 use weft_config::acme::AcmeConfig;
 
 use super::client::AuthorityClient;
-use super::{AcmeError, AcmeState, store};
+use super::{AcmeError, AcmeState};
 
 /// An account as stored and sent to other nodes. No `Debug`, because it holds the key.
 #[derive(Clone, Serialize, Deserialize)]
@@ -87,7 +87,7 @@ impl AcmeState {
 
     async fn save_account(&self, account: StoredAccount) {
         self.account.replace(Some(account.clone()));
-        self.store.write(store::ACCOUNT, &account).await;
+        let _ = self.store.account.save_in_background(&account).await;
     }
 }
 

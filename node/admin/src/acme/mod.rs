@@ -15,13 +15,13 @@ mod renewal;
 mod store;
 
 use std::cell::RefCell;
-use std::path::Path;
 use std::rc::Rc;
 use std::sync::Arc;
 
 use rustls::pki_types::CertificateDer;
 use tokio::task::JoinHandle;
 use tracing::error;
+use weft_base::state::DataFolder;
 use weft_cluster::membership::Cluster;
 use weft_cluster::task::spawn_local;
 use weft_config::Config;
@@ -55,16 +55,16 @@ pub struct AcmeState {
 }
 
 /// Reads the ACME certificate stored in a data folder.
-pub fn stored_certificate(folder: &Path) -> Option<CertificateDer<'static>> {
-    AcmeStore::in_folder(folder).read::<IssuedCertificate>(store::CERTIFICATE)?.leaf()
+pub fn stored_certificate(folder: &DataFolder) -> Option<CertificateDer<'static>> {
+    AcmeStore::in_folder(folder).certificate.read().ok()??.leaf()
 }
 
 impl AcmeService {
     /// Binds the listener and loads the stored certificate. Nothing is ordered before [`Self::start`].
-    pub fn bind(config: &Config) -> Result<Self, ServerError> {
+    pub fn bind(config: &Config, folder: &DataFolder) -> Result<Self, ServerError> {
         let state = Rc::new(AcmeState {
             managed: Arc::default(),
-            store: AcmeStore::in_folder(&config.data_dir),
+            store: AcmeStore::in_folder(folder),
             issued: RefCell::default(),
             account: RefCell::default(),
             history: RefCell::default(),
@@ -123,12 +123,12 @@ impl AcmeState {
     fn restore(&self, config: &AcmeConfig) {
         self.set_phase(config, RenewalPhase::Waiting);
         if self.account.borrow().is_none() {
-            self.account.replace(self.store.read(store::ACCOUNT));
+            self.account.replace(self.store.account.load());
         }
         if self.history.borrow().is_none() {
-            self.history.replace(self.store.read(store::FAILURES));
+            self.history.replace(self.store.failures.load());
         }
-        let load = || self.store.read(store::CERTIFICATE).is_some_and(|stored| self.install(stored).is_ok());
+        let load = || self.store.certificate.load().is_some_and(|stored| self.install(stored).is_ok());
         if self.issued.borrow().is_some() {
             return;
         }
@@ -168,7 +168,7 @@ impl AcmeState {
         change(&mut history);
         if history != before {
             self.history.replace(Some(history.clone()));
-            self.store.write(store::FAILURES, &history).await;
+            let _ = self.store.failures.save_in_background(&history).await;
         }
         history
     }

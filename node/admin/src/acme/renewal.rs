@@ -16,7 +16,7 @@ use super::certificate::{CertificateSpec, IssuedCertificate};
 use super::client::AuthorityClient;
 use super::peers::{self, CertificateReport, RenewalPhase};
 use super::rate_limit::OrderHistory;
-use super::{AcmeError, AcmeState, order, store};
+use super::{AcmeError, AcmeState, order};
 
 /// The wall clock may be set, or the machine suspended, during a longer sleep.
 const SLEEP_MAX: Duration = Duration::from_secs(600);
@@ -156,7 +156,7 @@ async fn order_and_adopt(state: &AcmeState, config: &AcmeConfig, cluster: &Clust
 /// new order.
 async fn adopt(state: &AcmeState, issued: IssuedCertificate, from: &str) -> Result<(), AcmeError> {
     state.install(issued.clone())?;
-    state.store.write(store::CERTIFICATE, &issued).await;
+    let _ = state.store.certificate.save_in_background(&issued).await;
     info!(expires = issued.expires().map(rfc3339), "ACME certificate received from {from}");
     issued.due_in(SystemTime::now()).map(drop).ok_or(AcmeError::AlreadyDue)
 }

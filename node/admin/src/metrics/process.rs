@@ -38,7 +38,7 @@ pub(super) fn disk_figures(sources: &MetricSources) -> Vec<(&'static str, &'stat
     let free_bytes = |folder: &Path| resources::volume(folder).ok().map(|volume| volume.free_bytes);
     // Recorders measure their own disks, so that a hung network mount cannot block a scrape.
     let (least_free, stopped) = sources.recording.disk_status();
-    let data_free = free_bytes(&sources.services.config.load().data_dir);
+    let data_free = sources.services.data_folder.path().and_then(free_bytes);
     let record_free = least_free.or_else(|| free_bytes(Path::new(".")));
     let all = [
         ("weft_data_free_bytes", "Free space on the disk of the data folder.", data_free),

@@ -56,6 +56,7 @@ codes! {
     DiskHung = "diskHung", Error, Local, 0, "Disk hung";
     DiskSlow = "diskSlow", Warning, Local, 0, "Disk slow";
     DiskAlmostFull = "diskAlmostFull", Warning, Local, 0, "Disk almost full";
+    StateUnusable = "stateUnusable", Warning, Local, 0, "File of the data folder unusable";
     CertificateInvalid = "certificateInvalid", Error, Local, 0, "Certificate not valid";
     CertificateExpiring = "certificateExpiring", Warning, Local, 0, "Certificate expiring";
     ClockWrong = "clockWrong", Warning, Local, 4, "Clock differs";

@@ -6,7 +6,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use super::os::service as os;
 pub use super::os::service::{
-    LOG_HINT, RIGHTS_HINT, ensure_removable, prepare, register, start, state, stop, unregister, write_config,
+    LOG_HINT, RIGHTS_HINT, ensure_removable, give_to_service, prepare, register, start, state, stop, unregister,
+    write_config,
 };
 use crate::exit::Exit;
 
@@ -28,6 +29,11 @@ impl ServiceLayout {
     /// The locations on this machine.
     pub fn standard() -> io::Result<Self> {
         os::layout()
+    }
+
+    /// The service's data folder.
+    pub fn data_folder(&self) -> PathBuf {
+        self.home.join("data")
     }
 }
 

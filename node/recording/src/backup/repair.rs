@@ -224,7 +224,7 @@ impl RepairDownload {
             return Ok(false);
         }
         self.file.set_modified(local.modified)?;
-        self.file.sync_all()?;
+        sys::fs::sync_file(&self.file)?;
         fs::rename(&self.name, &local.summary.file).map(|()| true)
     }
 }

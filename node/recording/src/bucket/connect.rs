@@ -11,6 +11,7 @@ use object_store::path::Path;
 use object_store::prefix::PrefixStore;
 use object_store::{ClientConfigKey, RetryConfig};
 use weft_base::json;
+use weft_cluster::sys::can_always_sync_all;
 use weft_config::upload::{BucketLocation, UploadTarget};
 
 use super::listing::Lister;
@@ -45,15 +46,17 @@ pub(super) fn connect(
             Err(io::Error::other("the folder does not exist: create it, or mount it, on a node that is not an edge"))
         }
         UploadTarget::Folder(folder) => {
-            let objects = LocalFileSystem::new_with_prefix(folder)?.with_fsync(true).with_automatic_cleanup(true);
-            Ok(DirectStore { objects: Box::new(objects), lister: Lister::Folder(folder.clone()) })
+            let objects = LocalFileSystem::new_with_prefix(folder)?.with_automatic_cleanup(true);
+            let unsynced = (!can_always_sync_all()).then(|| objects.clone());
+            let objects = Box::new(objects.with_fsync(unsynced.is_none()));
+            Ok(DirectStore { objects, lister: Lister::Folder(folder.clone()), unsynced })
         }
         UploadTarget::Bucket(location) => {
             let prefix = Path::parse(&location.prefix).map_err(io::Error::other)?;
             let client = builder(location, may_ask_instance)?.with_http_connector(ObservingConnector(facts)).build()?;
             let root = if location.prefix.is_empty() { String::new() } else { format!("{prefix}/") };
             let objects = Box::new(PrefixStore::new(client.clone(), prefix));
-            Ok(DirectStore { objects, lister: Lister::Bucket(client, root) })
+            Ok(DirectStore { objects, lister: Lister::Bucket(client, root), unsynced: None })
         }
     }
 }

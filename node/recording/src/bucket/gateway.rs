@@ -160,7 +160,7 @@ mod tests {
         let config =
             Arc::new(weft_config::testing::config(&format!("paths: {{door: {{recordUploadPath: '{storage}'}}}}")));
         disk.context.files.config.store(config.clone());
-        let buckets = Buckets::load(Arc::new(Alone), disk.context.files.clone(), disk.folder.path());
+        let buckets = Buckets::load(Arc::new(Alone), disk.context.files.clone());
         for (scope, is_served) in
             [(PathScope::none().clone(), false), (PathScope::parse(&["door".into()]).unwrap(), true)]
         {

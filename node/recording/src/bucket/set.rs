@@ -2,14 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
-use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
 use parking_lot::{Mutex, MutexGuard};
 use tracing::warn;
 use weft_base::json;
-use weft_base::sys::ReadAccess;
+use weft_base::state::files::STORAGES;
+use weft_base::state::{DataFolder, StateFile};
 use weft_config::Config;
 use weft_config::upload::UploadTarget;
 
@@ -21,13 +21,11 @@ use super::{Bucket, Claim, Installation, StorageRegistry};
 use crate::local::LocalFiles;
 use crate::problems::{ProblemKind, Problems};
 
-const REGISTRY_FILE: &str = "storages.json";
-
 pub(crate) struct Buckets {
     open: Mutex<OpenBuckets>,
     pub(super) shared: Arc<BucketContext>,
     pub(super) intake: UploadIntake,
-    file: PathBuf,
+    file: StateFile<StorageRegistry>,
     /// The content of the file. Locked while that is written.
     saved: Mutex<Arc<StorageRegistry>>,
     /// The storages that are down on all core nodes before this one.
@@ -56,11 +54,9 @@ pub(super) struct BucketContext {
 
 impl Buckets {
     /// Reads the registry. Blocks.
-    pub(crate) fn load(installation: Arc<dyn Installation>, files: Arc<LocalFiles>, data_dir: &Path) -> Self {
-        let file = data_dir.join(REGISTRY_FILE);
-        let stored = json::read(&file)
-            .inspect_err(|error| warn!("cannot read {}: {error}: earlier storages are forgotten", file.display()));
-        let stored: Arc<StorageRegistry> = Arc::new(stored.ok().flatten().unwrap_or_default());
+    pub(crate) fn load(installation: Arc<dyn Installation>, files: Arc<LocalFiles>) -> Self {
+        let file = StateFile::<StorageRegistry>::new(&files.data_folder, STORAGES);
+        let stored = Arc::new(file.load().unwrap_or_default());
         let config = files.config.load_full();
         let shared = Arc::new(BucketContext {
             thread: StorageThread::default(),
@@ -159,10 +155,9 @@ impl Buckets {
     pub(super) fn save(&self) {
         let mut saved = self.saved.lock();
         let registry = self.registry();
-        let subject = self.file.display().to_string();
-        let written = json::write(&self.file, &registry, ReadAccess::Owner).map(|()| *saved = registry);
-        let failure = written.err().map(|error| format!("cannot write {subject}: {error}"));
-        self.shared.problems.update(ProblemKind::Bookkeeping, &subject, failure);
+        if self.file.save(&registry) {
+            *saved = registry;
+        }
     }
 
     /// Locks the open storages, and adapts them to the present configuration.
@@ -223,6 +218,6 @@ impl OpenBuckets {
 }
 
 /// Writes the registry of second storages from a backup into a data folder. Blocks.
-pub fn restore_registry(registry: &[u8], data_dir: &Path) -> io::Result<()> {
-    json::write(&data_dir.join(REGISTRY_FILE), &json::parse::<StorageRegistry>(registry)?, ReadAccess::Owner)
+pub fn restore_registry(registry: &[u8], folder: &DataFolder) -> io::Result<()> {
+    StateFile::new(folder, STORAGES).write(&json::parse::<StorageRegistry>(registry)?)
 }

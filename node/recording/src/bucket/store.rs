@@ -9,10 +9,12 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
+use object_store::local::LocalFileSystem;
 use object_store::path::Path;
 use object_store::{GetOptions, MultipartUpload, ObjectStore, ObjectStoreExt as _};
 use tokio::sync::mpsc;
 use tokio::time::timeout;
+use weft_base::sys;
 use weft_cluster::task::spawn_blocking;
 use weft_proto::wire::storage::{Claim, RawListing};
 
@@ -68,6 +70,8 @@ pub(super) enum ObjectContent {
 pub(super) struct DirectStore {
     pub(super) objects: Box<dyn ObjectStore>,
     pub(super) lister: Lister,
+    /// Set for a folder whose files the library does not sync, because its way of syncing fails on shares under macOS.
+    pub(super) unsynced: Option<LocalFileSystem>,
 }
 
 impl From<Vec<u8>> for ObjectContent {
@@ -138,22 +142,37 @@ impl Store for DirectStore {
         Ok(timeout(SHORT_TIMEOUT, object.bytes()).await??)
     }
 
-    async fn put(&self, key: &str, length: u64, mut content: ObjectContent) -> io::Result<()> {
+    async fn put(&self, key: &str, length: u64, content: ObjectContent) -> io::Result<()> {
         let path = object_path(key)?;
+        self.write_object(&path, length, content).await?;
+        let Some(folder) = &self.unsynced else { return Ok(()) };
+        let file = folder.path_to_filesystem(&path)?;
+        let depth = path.parts().count();
+        spawn_blocking(move || {
+            sys::fs::sync_file(&File::options().write(true).open(&file)?)?;
+            // Any of the key's folders may be new.
+            file.ancestors().skip(1).take(depth).try_for_each(sys::fs::sync_folder)
+        })
+        .await?
+    }
+
+    async fn delete(&self, key: &str) -> io::Result<()> {
+        Ok(self.objects.delete(&object_path(key)?).await?)
+    }
+}
+
+impl DirectStore {
+    async fn write_object(&self, path: &Path, length: u64, mut content: ObjectContent) -> io::Result<()> {
         if length <= PART_BYTES_MIN {
-            return Ok(self.objects.put(&path, content.read(0..length).await?.into()).await.map(drop)?);
+            return Ok(self.objects.put(path, content.read(0..length).await?.into()).await.map(drop)?);
         }
-        let mut upload = self.objects.put_multipart(&path).await?;
+        let mut upload = self.objects.put_multipart(path).await?;
         let sent = put_parts(upload.as_mut(), content, length).await;
         if sent.is_err() {
             // If this fails too, the parts remain until a lifecycle rule of the bucket removes them.
             let _ = timeout(SHORT_TIMEOUT, upload.abort()).await;
         }
         sent
-    }
-
-    async fn delete(&self, key: &str) -> io::Result<()> {
-        Ok(self.objects.delete(&object_path(key)?).await?)
     }
 }
 

@@ -81,8 +81,11 @@ impl Evacuations {
             self.on_disk(&incoming, move |it| it.open()?.write_all(&bytes)).await?;
         }
         let retention = self.retention.clone();
-        self.on_disk(&incoming, move |it| if offset < total { it.open()?.sync_all() } else { it.install(&retention) })
-            .await?;
+        self.on_disk(
+            &incoming,
+            move |it| if offset < total { sys::fs::sync_file(&it.open()?) } else { it.install(&retention) },
+        )
+        .await?;
         Ok(offset)
     }
 
@@ -157,7 +160,7 @@ impl IncomingSegment {
         }
         let file = self.open()?;
         file.set_modified(from_unix_micros(*modified_micros))?;
-        file.sync_all()?;
+        sys::fs::sync_file(&file)?;
         drop(file);
         files.set_fallback(&self.template, &self.partial, self.segment.is_fallback)?;
         let (name, start) = free_name(self.names())?;

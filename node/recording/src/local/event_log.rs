@@ -9,6 +9,8 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use weft_base::state::DataFolder;
+use weft_base::state::files::EVENTS;
 use weft_base::sys::{self, ReadAccess};
 use weft_config::users::id_of;
 use weft_proto::id::PathName;
@@ -23,12 +25,12 @@ const READ_DAYS_MAX: i64 = 34;
 /// The events of all paths.
 #[derive(Clone)]
 pub(crate) struct EventLog {
-    folder: PathBuf,
+    data_folder: DataFolder,
 }
 
 impl EventLog {
-    pub(crate) fn new(data_dir: &Path) -> Self {
-        Self { folder: data_dir.join("events") }
+    pub(crate) fn new(data_folder: &DataFolder) -> Self {
+        Self { data_folder: data_folder.clone() }
     }
 
     /// Notes an event as it stands at `now`. Old days are dropped by their number, so that a wrong clock costs only one.
@@ -39,7 +41,8 @@ impl EventLog {
         now: i64,
         retention: Option<Duration>,
     ) -> io::Result<()> {
-        let folder = self.folder_of(path);
+        let Some(root) = self.data_folder.writable(EVENTS) else { return Ok(()) };
+        let folder = folder_of(&root, path);
         let file = folder.join(now.div_euclid(DAY_MICROS).to_string());
         if !file.exists() {
             sys::fs::create_folders(&folder, ReadAccess::Owner)?;
@@ -61,12 +64,14 @@ impl EventLog {
 
     /// The events that overlap an interval, oldest first.
     pub(crate) fn within(&self, path: &PathName, interval: &Range<i64>) -> Vec<Range<i64>> {
+        let Some(root) = self.data_folder.path() else { return Vec::new() };
+        let folder = folder_of(&root.join(EVENTS), path);
         // A request can reach a day back, and a day ahead.
         let first = interval.start.div_euclid(DAY_MICROS) - 1;
         let last = (interval.end.div_euclid(DAY_MICROS) + 1).min(first + READ_DAYS_MAX);
         let mut events: Vec<Range<i64>> = Vec::new();
         for day in first..=last {
-            let text = fs::read_to_string(self.folder_of(path).join(day.to_string())).unwrap_or_default();
+            let text = fs::read_to_string(folder.join(day.to_string())).unwrap_or_default();
             for dates in text.lines().filter_map(parse_line) {
                 match events.last_mut().filter(|last| dates.start <= last.end && dates.end >= last.start) {
                     Some(last) => *last = last.start.min(dates.start)..dates.end,
@@ -77,11 +82,11 @@ impl EventLog {
         events.retain(|event| event.start < interval.end && event.end >= interval.start);
         events
     }
+}
 
-    /// A hash avoids the limits of file systems on length and case.
-    fn folder_of(&self, path: &PathName) -> PathBuf {
-        self.folder.join(id_of(path.as_str()).to_string())
-    }
+/// A hash avoids the limits of file systems on length and case.
+fn folder_of(root: &Path, path: &PathName) -> PathBuf {
+    root.join(id_of(path.as_str()).to_string())
 }
 
 /// Further words are ignored. Only a whole line has one.
@@ -100,7 +105,7 @@ mod tests {
     #[test]
     fn later_requests_move_the_end() {
         let folder = tempfile::tempdir().unwrap();
-        let log = EventLog::new(folder.path());
+        let log = EventLog::new(&DataFolder::at(folder.path()));
         let midnight = 100 * DAY_MICROS;
         for (dates, now) in [(-50..-40, -45), (-10..5, -5), (-9..30, 2), (-10..20, 20), (60..70, 65)] {
             log.note(&cam(), &(midnight + dates.start..midnight + dates.end), midnight + now, None).unwrap();
@@ -113,7 +118,7 @@ mod tests {
     #[test]
     fn old_days_are_dropped_by_their_number() {
         let folder = tempfile::tempdir().unwrap();
-        let log = EventLog::new(folder.path());
+        let log = EventLog::new(&DataFolder::at(folder.path()));
         for now in [1, 2, 3, 4, 9000].map(|day| day * DAY_MICROS) {
             log.note(&cam(), &(now..now + 1), now, Some(Duration::from_secs(2 * 86_400))).unwrap();
         }

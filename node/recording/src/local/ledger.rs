@@ -4,25 +4,21 @@
 //! storage is down. The file is not synced: a confirmation that is lost is only obtained again.
 
 use std::collections::{HashMap, HashSet};
-use std::fs::{self, File};
+use std::fs::File;
 use std::io::Write as _;
-use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use aws_lc_rs::digest::{SHA256, digest};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
-use tracing::debug;
-use weft_base::json;
-use weft_base::sys::ReadAccess;
+use weft_base::state::files::UPLOADS;
+use weft_base::state::{DataFolder, StateFile};
 use weft_proto::id::PathName;
 
 use crate::limits::RECORDING_LISTING_LIFETIME;
 
 /// An uploaded file is kept this long, until every node's listing shows its object.
 const VISIBLE_AFTER: Duration = RECORDING_LISTING_LIFETIME.saturating_add(Duration::from_secs(2));
-
-const FILE: &str = "uploads";
 
 /// Begins the file. Each record after it has an [`UploadId`] and the code of its [`Safety`], or zero to revoke it.
 const MAGIC: &[u8] = b"weft-uploads-1\n";
@@ -59,7 +55,7 @@ pub(crate) struct Confirmation {
 }
 
 struct LedgerFile {
-    name: PathBuf,
+    file: StateFile<[u8]>,
     /// `None` if the file must be rewritten.
     open: Option<File>,
     records: usize,
@@ -67,9 +63,9 @@ struct LedgerFile {
 
 impl UploadLedger {
     /// Blocks.
-    pub(super) fn load(data_dir: &Path) -> Self {
-        let name = data_dir.join(FILE);
-        let bytes = fs::read(&name).unwrap_or_default();
+    pub(super) fn load(folder: &DataFolder) -> Self {
+        let file = StateFile::<[u8]>::new(folder, UPLOADS);
+        let bytes = file.load().unwrap_or_default();
         let mut safe = HashMap::new();
         for [id @ .., code] in bytes.strip_prefix(MAGIC).unwrap_or_default().as_chunks::<RECORD_BYTES>().0 {
             match [Safety::Stored, Safety::Redundant].into_iter().find(|safety| *safety as u8 == *code) {
@@ -81,7 +77,7 @@ impl UploadLedger {
             finished: Mutex::default(),
             has_finished: Notify::new(),
             safe: Mutex::new(safe),
-            journal: Mutex::new(LedgerFile { name, open: None, records: 0 }),
+            journal: Mutex::new(LedgerFile { file, open: None, records: 0 }),
             running: Mutex::default(),
         }
     }
@@ -182,14 +178,11 @@ impl UploadLedger {
         let records: Vec<_> = self.safe.lock().iter().map(|(id, known)| record(*id, Some(known.safety))).collect();
         journal.open = None;
         journal.records = records.len();
-        let written = json::replace(&journal.name, &[MAGIC, records.as_flattened()].concat(), ReadAccess::Owner);
-        match written.and_then(|()| File::options().append(true).open(&journal.name)) {
-            Ok(file) => journal.open = Some(file),
-            Err(error) => {
-                debug!("cannot save the confirmed uploads: {error}");
-                // The old file may confirm what has since been revoked.
-                let _ = fs::remove_file(&journal.name);
-            }
+        if journal.file.save(&[MAGIC, records.as_flattened()].concat()) {
+            journal.open = journal.file.open_to_append();
+        } else {
+            // The old file may confirm what has since been revoked.
+            let _ = journal.file.remove();
         }
     }
 }
@@ -207,18 +200,18 @@ mod tests {
     #[test]
     fn confirmations_survive_a_restart() {
         let folder = tempfile::tempdir().unwrap();
-        let ledger = UploadLedger::load(folder.path());
+        let ledger = UploadLedger::load(&DataFolder::at(folder.path()));
         for (file, safety) in [("1", Safety::Stored), ("2", Safety::Redundant), ("3", Safety::Stored)] {
             ledger.set(UploadLedger::id("nas", file), Some(safety));
         }
         ledger.add_finished("nas", &cam(), "3");
-        File::options().append(true).open(folder.path().join(FILE)).unwrap().write_all(b"torn").unwrap();
+        File::options().append(true).open(folder.path().join(UPLOADS)).unwrap().write_all(b"torn").unwrap();
 
-        let ledger = UploadLedger::load(folder.path());
+        let ledger = UploadLedger::load(&DataFolder::at(folder.path()));
         let known = ["1", "2", "3"].map(|file| ledger.safety("nas", file));
         assert_eq!(known, [Some(Safety::Stored), Some(Safety::Redundant), None]);
         assert_eq!(ledger.safety("other", "1"), None);
         ledger.retain(&HashSet::new(), Instant::now());
-        assert_eq!(fs::read(folder.path().join(FILE)).unwrap(), MAGIC);
+        assert_eq!(std::fs::read(folder.path().join(UPLOADS)).unwrap(), MAGIC);
     }
 }

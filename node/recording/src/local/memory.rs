@@ -1,24 +1,18 @@
 //! Stores the known locations of a node's recordings in its data folder. Blocks.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::path::PathBuf;
 
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
-use weft_base::json;
-use weft_base::sys::ReadAccess;
-
-use crate::problems::{ProblemKind, Problems};
-
-const FILE: &str = "recordings.json";
+use weft_base::state::files::RECORDING_PLACES;
+use weft_base::state::{DataFolder, StateFile};
 
 pub(crate) struct NodeMemory {
-    file: PathBuf,
+    file: StateFile<KnownPlaces>,
     content: Mutex<KnownPlaces>,
     /// The content of the file. Locked while that is written.
     saved: Mutex<KnownPlaces>,
-    problems: Arc<Problems>,
 }
 
 /// The content of the file.
@@ -36,13 +30,10 @@ pub(crate) struct KnownPlaces {
 }
 
 impl NodeMemory {
-    pub(super) fn load(data_dir: &Path, problems: Arc<Problems>) -> Self {
-        let file = data_dir.join(FILE);
-        let read = json::read(&file).inspect_err(|error| {
-            tracing::warn!("cannot read {}: {error}: earlier places of recordings are forgotten", file.display());
-        });
-        let content: KnownPlaces = read.ok().flatten().unwrap_or_default();
-        Self { file, saved: Mutex::new(content.clone()), content: Mutex::new(content), problems }
+    pub(super) fn load(folder: &DataFolder) -> Self {
+        let file = StateFile::<KnownPlaces>::new(folder, RECORDING_PLACES);
+        let content = file.load().unwrap_or_default();
+        Self { file, saved: Mutex::new(content.clone()), content: Mutex::new(content) }
     }
 
     /// Does not block.
@@ -55,12 +46,8 @@ impl NodeMemory {
         let mut saved = self.saved.lock();
         change(&mut self.content.lock());
         let content = self.read(Clone::clone);
-        if content == *saved {
-            return;
+        if content != *saved && self.file.save(&content) {
+            *saved = content;
         }
-        let subject = self.file.display().to_string();
-        let written = json::write(&self.file, &content, ReadAccess::Owner).map(|()| *saved = content);
-        let failure = written.err().map(|error| format!("cannot write {subject}: {error}"));
-        self.problems.update(ProblemKind::Bookkeeping, &subject, failure);
     }
 }

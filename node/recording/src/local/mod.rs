@@ -33,13 +33,14 @@ mod segment;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::io;
-use std::path::Path;
+use std::path::{Component, Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Instant;
 
 use arc_swap::ArcSwap;
 use parking_lot::Mutex;
+use weft_base::state::DataFolder;
 use weft_config::Config;
 use weft_proto::id::PathName;
 use weft_proto::recording::FileTemplate;
@@ -60,6 +61,7 @@ use crate::problems::Problems;
 
 /// The index and state of this node's own files. Its methods block.
 pub(crate) struct LocalFiles {
+    pub(crate) data_folder: DataFolder,
     pub(crate) config: Arc<ArcSwap<Config>>,
     pub(crate) index: SegmentIndex,
     pub(crate) ledger: UploadLedger,
@@ -90,21 +92,44 @@ pub(crate) struct BegunFile {
 
 /// Whether a node that has not started yet has recordings, on its disks or in a second storage. Blocks.
 pub fn has_footage(config: &Config) -> bool {
-    let shared = Arc::new(config.clone());
-    let files = LocalFiles::load(Arc::new(ArcSwap::new(shared.clone())), &config.data_dir, Arc::new(Problems::new("")));
+    let (files, places) = files_at_rest(config);
     // A remembered place counts even if its disk is not mounted now.
     let is_remembered = files.memory.read(|known| !known.record_paths.is_empty() || !known.uploaded_to.is_empty());
-    is_remembered || !files.paths(&files.current_places(&shared)).is_empty()
+    is_remembered || !files.paths(&places).is_empty()
+}
+
+/// The outermost folders in which a node that does not run has recordings. They are relative where `recordPath` is. Blocks.
+pub fn footage_folders(config: &Config) -> Vec<PathBuf> {
+    let (files, places) = files_at_rest(config);
+    let mut roots = BTreeSet::<PathBuf>::new();
+    for place in &places.all {
+        if !files.paths_in(&places, place).is_empty() {
+            let root = place.template.root(None).folder;
+            roots.insert(Path::new(&root).components().filter(|part| *part != Component::CurDir).collect());
+        }
+    }
+    let is_nested =
+        |root: &Path| root.ancestors().skip(1).any(|outer| outer.file_name().is_some() && roots.contains(outer));
+    roots.iter().filter(|root| !is_nested(root)).cloned().collect()
+}
+
+fn files_at_rest(config: &Config) -> (LocalFiles, Arc<Places>) {
+    let shared = Arc::new(config.clone());
+    let folder = DataFolder::at(&config.data_dir);
+    let files = LocalFiles::load(Arc::new(ArcSwap::new(shared.clone())), &folder, Arc::new(Problems::new("")));
+    let places = files.current_places(&shared);
+    (files, places)
 }
 
 impl LocalFiles {
     /// Reads what the data folder has about recordings.
-    pub(crate) fn load(config: Arc<ArcSwap<Config>>, data_dir: &Path, problems: Arc<Problems>) -> Self {
+    pub(crate) fn load(config: Arc<ArcSwap<Config>>, data_folder: &DataFolder, problems: Arc<Problems>) -> Self {
         Self {
             config,
             index: SegmentIndex::default(),
-            ledger: UploadLedger::load(data_dir),
-            memory: NodeMemory::load(data_dir, problems.clone()),
+            ledger: UploadLedger::load(data_folder),
+            memory: NodeMemory::load(data_folder),
+            data_folder: data_folder.clone(),
             problems,
             open: Mutex::default(),
             begun: Mutex::default(),

@@ -36,7 +36,7 @@ mod timekeeper;
 mod upload_model_test;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -93,14 +93,9 @@ enum Release {
 
 impl Retention {
     /// Reads the log of the clock. Blocks.
-    pub(crate) fn load(
-        files: Arc<LocalFiles>,
-        buckets: Arc<Buckets>,
-        metrics: Arc<RecordMetrics>,
-        data_dir: &Path,
-    ) -> Self {
+    pub(crate) fn load(files: Arc<LocalFiles>, buckets: Arc<Buckets>, metrics: Arc<RecordMetrics>) -> Self {
         Self {
-            timekeeper: Timekeeper::load(data_dir, files.problems.clone()),
+            timekeeper: Timekeeper::load(&files.data_folder, files.problems.clone()),
             revision: AtomicU64::new(0),
             surveys: Mutex::new(SurveyState::new(files.config.load_full())),
             has_surveyed: watch::Sender::new(false),

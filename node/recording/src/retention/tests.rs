@@ -1,6 +1,7 @@
 //! Rounds on files in a temporary folder.
 
 use std::fs;
+use std::path::Path;
 use std::time::{Duration, SystemTime};
 
 use weft_base::sys::fs::symlink;
@@ -29,8 +30,8 @@ impl Disk {
     /// The retention of a process that has just started.
     fn retention(&self) -> Arc<Retention> {
         let files = self.context.files.clone();
-        let buckets = Arc::new(Buckets::load(Arc::new(Alone), files.clone(), self.folder.path()));
-        Arc::new(Retention::load(files, buckets, self.context.metrics.clone(), self.folder.path()))
+        let buckets = Arc::new(Buckets::load(Arc::new(Alone), files.clone()));
+        Arc::new(Retention::load(files, buckets, self.context.metrics.clone()))
     }
 
     /// Runs a round `seconds` after [`START`], in a process that has just started.

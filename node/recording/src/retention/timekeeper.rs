@@ -1,20 +1,17 @@
 //! Keeps the [log of the clock](super::clock) in the data folder, and feeds it with this node's clocks.
 
-use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
 use parking_lot::Mutex;
 use tracing::warn;
 use weft_base::clock::unix_micros;
-use weft_base::json;
-use weft_base::sys::ReadAccess;
+use weft_base::state::files::RECORDING_CLOCK;
+use weft_base::state::{DataFolder, StateFile};
 use weft_base::text::length;
 
 use super::clock::{ClockLog, ClockView, EARLIEST_MICROS, Opinion, SAVE_EVERY_SECONDS, SlowInterval};
 use crate::problems::{ProblemKind, Problems};
-
-const FILE: &str = "recording-clock.json";
 
 /// A node that is killed loses this much of its log, which is well below the pause that looks like a jump.
 const SAVE_EVERY: Duration = Duration::from_secs(SAVE_EVERY_SECONDS as u64);
@@ -26,7 +23,7 @@ const PEERS_SETTLE_TIME: Duration = Duration::from_secs(10);
 const LOGGED_STEP_MIN: Duration = Duration::from_secs(60);
 
 pub(super) struct Timekeeper {
-    file: PathBuf,
+    file: StateFile<ClockLog>,
     state: Mutex<TimekeeperState>,
     problems: Arc<Problems>,
 }
@@ -45,11 +42,9 @@ struct TimekeeperState {
 
 impl Timekeeper {
     /// Blocks.
-    pub(super) fn load(data_dir: &Path, problems: Arc<Problems>) -> Self {
-        let file = data_dir.join(FILE);
-        let stored =
-            json::read::<ClockLog>(&file).inspect_err(|error| warn!("cannot read {}: {error}", file.display()));
-        let mut log = stored.ok().flatten();
+    pub(super) fn load(folder: &DataFolder, problems: Arc<Problems>) -> Self {
+        let file = StateFile::<ClockLog>::new(folder, RECORDING_CLOCK);
+        let mut log = file.load();
         let now = unix_micros(SystemTime::now());
         if let Some(jump) = log.as_mut().and_then(|log| log.resume(now)) {
             report_jump(jump, "since this node last ran");
@@ -135,13 +130,7 @@ impl Timekeeper {
     /// Blocks.
     pub(super) fn save(&self) {
         self.state.lock().saved_at = Some(Instant::now());
-        let subject = self.file.display().to_string();
-        let failure = json::write(&self.file, &self.read().log, ReadAccess::Owner).err();
-        self.problems.update(
-            ProblemKind::Bookkeeping,
-            &subject,
-            failure.map(|error| format!("cannot write {subject}: {error}")),
-        );
+        self.file.save(&self.read().log);
     }
 }
 

@@ -50,14 +50,13 @@ impl Recording {
     /// Starts all tasks. Call it on the control thread, after the fabric's relays have started. `revision` is that of
     /// the configuration.
     pub fn start(services: &Services, cluster: &Cluster, revision: u64) -> Arc<Self> {
-        let Services { config, fabric, hooks, .. } = services;
-        let data_dir = config.load().data_dir.clone();
+        let Services { config, data_folder, fabric, hooks, .. } = services;
         let thread = Arbiter::new().handle();
         let metrics = Arc::new(RecordMetrics::new());
         let problems = Arc::new(Problems::new(fabric.node()));
-        let files = Arc::new(LocalFiles::load(config.clone(), &data_dir, problems));
+        let files = Arc::new(LocalFiles::load(config.clone(), data_folder, problems));
         let installation = ThisInstallation { files: files.clone(), fabric: fabric.clone(), cluster: cluster.clone() };
-        let buckets = Arc::new(Buckets::load(Arc::new(installation), files.clone(), &data_dir));
+        let buckets = Arc::new(Buckets::load(Arc::new(installation), files.clone()));
         let context = Arc::new(WriteContext::new(files.clone(), metrics.clone(), hooks.clone()));
         let archive = Archive {
             local: LocalHolder::new(files.clone()),
@@ -65,13 +64,13 @@ impl Recording {
             recorders: Recorders::start(services, context.clone(), thread.clone()),
             fabric: fabric.clone(),
             cluster: cluster.clone(),
-            events: crate::local::EventLog::new(&data_dir),
-            saved_events: Arc::new(SavedEvents::load(&data_dir)),
+            events: crate::local::EventLog::new(data_folder),
+            saved_events: Arc::new(SavedEvents::load(data_folder)),
             damage: Arc::default(),
             edge_paths: Arc::default(),
         };
         archive.resume_events();
-        let retention = Arc::new(Retention::load(files.clone(), buckets, metrics, &data_dir));
+        let retention = Arc::new(Retention::load(files.clone(), buckets, metrics));
         retention.set_revision(revision);
         let status = StatusReporter::new(archive.clone(), retention.clone());
         let evacuations = Arc::new(Evacuations::new(archive.clone(), retention.clone()));

@@ -5,11 +5,13 @@
 
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Write as _};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use tracing::{debug, info, warn};
 use uuid::Uuid;
+use weft_base::state::DataFolder;
+use weft_base::state::files::OPEN_SEGMENTS;
 use weft_base::sys;
 use weft_cluster::task::spawn_blocking;
 use weft_proto::id::PathName;
@@ -19,16 +21,13 @@ use super::WriteContext;
 use super::writer::complete_mp4;
 use crate::files::SegmentReader;
 
-/// The folder of the markers, in the data folder.
-const MARKERS: &str = "open-segments";
-
 /// A file that names an open segment: the path, a line feed, and the segment's file name. Removed when dropped.
 pub(super) struct OpenMarker(PathBuf);
 
 impl OpenMarker {
     /// Returns `None` if the data folder cannot be written. Recording does not depend on it.
-    pub(super) fn create(data_dir: &Path, path: &PathName, file: &str) -> Option<Self> {
-        let folder = data_dir.join(MARKERS);
+    pub(super) fn create(data_folder: &DataFolder, path: &PathName, file: &str) -> Option<Self> {
+        let folder = data_folder.writable(OPEN_SEGMENTS)?;
         // Usually it exists.
         let _ = fs::create_dir(&folder);
         let marker = Self(folder.join(Uuid::new_v4().to_string()));
@@ -47,7 +46,9 @@ impl Drop for OpenMarker {
 
 /// Starts completing the segments of the previous process. Call it before any recorder starts.
 pub(super) fn start(context: Arc<WriteContext>) {
-    let entries = fs::read_dir(context.files.config.load().data_dir.join(MARKERS)).into_iter().flatten().flatten();
+    // Markers that cannot be removed would run their hooks at every start.
+    let Some(folder) = context.files.data_folder.writable(OPEN_SEGMENTS) else { return };
+    let entries = fs::read_dir(folder).into_iter().flatten().flatten();
     let markers: Vec<PathBuf> = entries.map(|entry| entry.path()).collect();
     if !markers.is_empty() {
         spawn_blocking(move || markers.into_iter().for_each(|name| recover(&OpenMarker(name), &context)));

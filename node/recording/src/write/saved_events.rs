@@ -2,15 +2,13 @@
 
 use std::collections::BTreeMap;
 use std::ops::Range;
-use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::sync::Notify;
-use tracing::warn;
-use weft_base::json;
-use weft_base::sys::ReadAccess;
+use weft_base::state::files::RUNNING_EVENTS;
+use weft_base::state::{DataFolder, StateFile};
 use weft_cluster::task::spawn_blocking;
 use weft_proto::id::PathName;
 use weft_proto::wire::recording::{EventStart, EventStatus};
@@ -20,7 +18,7 @@ const REMAINING_MICROS_MIN: i64 = 15_000_000;
 
 /// The events that a restart must resume, by path. All times are Unix microseconds.
 pub(crate) struct SavedEvents {
-    file: PathBuf,
+    file: StateFile<BTreeMap<String, SavedEvent>>,
     events: Mutex<BTreeMap<String, SavedEvent>>,
     has_changed: Notify,
 }
@@ -34,13 +32,9 @@ struct SavedEvent {
 
 impl SavedEvents {
     /// Reads the file. Blocks.
-    pub(crate) fn load(data_dir: &Path) -> Self {
-        let file = data_dir.join("running-events.json");
-        let events: Option<BTreeMap<String, SavedEvent>> = json::read(&file).unwrap_or_else(|error| {
-            warn!("cannot read {}: {error}: events from before the restart are not recorded", file.display());
-            None
-        });
-        Self { file, events: Mutex::new(events.unwrap_or_default()), has_changed: Notify::new() }
+    pub(crate) fn load(folder: &DataFolder) -> Self {
+        let file = StateFile::<BTreeMap<_, _>>::new(folder, RUNNING_EVENTS);
+        Self { events: Mutex::new(file.load().unwrap_or_default()), file, has_changed: Notify::new() }
     }
 
     /// Returns the requests that resume the events which are running at `now`.
@@ -87,9 +81,7 @@ impl SavedEvents {
 
     fn save(&self) {
         let events = self.events.lock().clone();
-        if let Err(error) = json::write(&self.file, &events, ReadAccess::Owner) {
-            warn!("cannot write {}: {error}: a restart forgets the latest events", self.file.display());
-        }
+        self.file.save(&events);
     }
 }
 
@@ -104,13 +96,13 @@ mod tests {
     #[test]
     fn only_running_events_are_resumed() {
         let folder = tempfile::tempdir().unwrap();
-        let saved = SavedEvents::load(folder.path());
+        let saved = SavedEvents::load(&DataFolder::at(folder.path()));
         let note = |end: i64, now: i64| {
             let status = EventStatus { dates: 100 * SECOND..end * SECOND, is_protected: true, is_recording: true };
             saved.note(&cam(), &status, now * SECOND);
             saved.save();
         };
-        let resumed = |now: i64| SavedEvents::load(folder.path()).running(now * SECOND);
+        let resumed = |now: i64| SavedEvents::load(&DataFolder::at(folder.path())).running(now * SECOND);
         note(200, 100);
         let rest = EventStart { before_micros: Some(0), after_micros: 50_000_000, is_protected: true };
         assert_eq!(resumed(150), [(cam(), rest)]);

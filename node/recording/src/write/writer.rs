@@ -172,7 +172,7 @@ impl SegmentWriter {
             index.add_part(offset, bytes);
         }
         if open.duration_micros.replace(duration_micros).is_none() {
-            open.marker = OpenMarker::create(&self.context.files.config.load().data_dir, &self.path, &open.name);
+            open.marker = OpenMarker::create(&self.context.files.data_folder, &self.path, &open.name);
             debug!(path = %self.path, file = open.name, "segment created");
             if !self.is_copy {
                 self.context.hooks.segment_created(&self.path, &file_names::native(&open.name));

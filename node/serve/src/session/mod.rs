@@ -52,6 +52,8 @@ pub struct Services {
     pub authenticator: Arc<dyn Authenticator>,
     /// The current configuration.
     pub config: Arc<ArcSwap<Config>>,
+    /// Where the node keeps its state.
+    pub data_folder: weft_base::state::DataFolder,
     /// Connection limits, shared by all protocols.
     pub admission: Arc<Admission>,
     /// Commands and webhooks for events.

@@ -93,6 +93,7 @@ impl TestNode {
         let backend = Arc::<TestBackend>::default();
         let hooks = crate::hooks::Hooks::new(config.clone(), "a", actix_rt::Arbiter::current(), None);
         let services = Services {
+            data_folder: weft_base::state::DataFolder::default(),
             renditions: weft_media::rendition::Renditions::new(fabric.clock()),
             transcoders: weft_media::transcode::Transcoders::new(fabric.clone(), config.clone()),
             fabric,

@@ -3,10 +3,11 @@
 //! They follow the state, where older releases ignore them.
 
 use std::io;
-use std::path::Path;
 use std::sync::Arc;
 
 use weft_admin::api::WriteRequest;
+use weft_base::state::DataFolder;
+use weft_base::state::files::{Backup, STORAGES};
 use weft_cluster::Clock;
 use weft_cluster::ownership::{Entry, EntryResponse, State};
 use weft_config::{Edit, EffectiveConfig, LoadedConfig, RevisionInfo, SharedConfig};
@@ -15,38 +16,44 @@ use weft_proto::wire::SCALE_LEVEL;
 use super::commit_plan::{CommitPlan, CommitStep, PlanBasis, RequestedChange};
 use super::stored::stored_config;
 
-/// Precedes the keys, which are JSON and so contain no zero byte. A zero also ends the optional parts of the state.
-const FILE_MARK: &[u8] = b"\0weft file 1\n";
+/// The first line of the section with the keys of the file.
+const FILE_SECTION: Backup = Backup::Section("weft file 1");
 
-/// Precedes the registry of second storages, which comes before the file.
-const STORAGES_MARK: &[u8] = b"\0weft storages 1\n";
-
-/// Appends the registry of second storages. Without it, the footage in earlier ones would vanish.
+/// Appends the registry of second storages, before the file. Without it, the footage in earlier ones would vanish.
 pub(in crate::app) fn append_storages(backup: &mut Vec<u8>, registry: &[u8]) {
-    backup.extend([STORAGES_MARK, registry].concat());
+    append_section(backup, STORAGES.backup, registry);
 }
 
 /// Writes that registry into a new data folder.
-pub(crate) fn restore_storages(backup: &[u8], data_dir: &Path) -> io::Result<()> {
-    section(backup, STORAGES_MARK).map_or(Ok(()), |registry| weft_recording::restore_registry(registry, data_dir))
+pub(crate) fn restore_storages(backup: &[u8], folder: &DataFolder) -> io::Result<()> {
+    section(backup, STORAGES.backup).map_or(Ok(()), |registry| weft_recording::restore_registry(registry, folder))
 }
 
-fn section<'a>(backup: &'a [u8], mark: &[u8]) -> Option<&'a [u8]> {
-    backup.rsplit(|byte| *byte == 0).take(2).find_map(|section| section.strip_prefix(&mark[1..]))
+/// Sections are JSON, and so contain no zero byte. A zero also ends the optional parts of the state.
+fn append_section(backup: &mut Vec<u8>, kind: Backup, json: &[u8]) {
+    if let Backup::Section(line) = kind {
+        backup.extend(format!("\0{line}\n").as_bytes());
+        backup.extend(json);
+    }
+}
+
+fn section(backup: &[u8], kind: Backup) -> Option<&[u8]> {
+    let Backup::Section(line) = kind else { return None };
+    let mut sections = backup.rsplit(|byte| *byte == 0).take(2);
+    sections.find_map(|section| section.strip_prefix(line.as_bytes())?.strip_prefix(b"\n"))
 }
 
 /// Appends the node's file to a backup, if the file is in effect.
 pub(in crate::app) fn append_file(backup: &mut Vec<u8>, config: &EffectiveConfig) {
     if config.document.whole.is_none() {
-        backup.extend(FILE_MARK);
         // Cannot fail: all map keys are strings.
-        backup.extend(serde_json::to_vec(&config.local.shared).unwrap_or_default());
+        append_section(backup, FILE_SECTION, &serde_json::to_vec(&config.local.shared).unwrap_or_default());
     }
 }
 
 /// Adds to a restored state what the file in its backup had, and the `loaded` one lacks. Returns whether there was any.
 pub(crate) fn restore_file(backup: &[u8], state: &mut State, loaded: &LoadedConfig) -> Result<bool, String> {
-    let Some(json) = section(backup, FILE_MARK) else { return Ok(false) };
+    let Some(json) = section(backup, FILE_SECTION) else { return Ok(false) };
     let earlier: SharedConfig = serde_json::from_slice(json).map_err(|_| "the backup is damaged")?;
     let config = Arc::new(stored_config(state, loaded).ok_or("the backup needs a newer version of Weft")?);
     // Users and links must not end because the new file lacks what they were based on.

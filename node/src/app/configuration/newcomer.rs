@@ -4,31 +4,34 @@
 //! file does, so that an administrator can open the cluster later.
 
 use std::io;
-use std::path::PathBuf;
 
 use tracing::warn;
+use weft_base::state::files::NEWCOMER;
+use weft_base::state::{DataFolder, StateFile};
 use weft_cluster::membership::{BootstrapMode, BootstrapOptions};
 use weft_cluster::task::spawn_blocking;
 use weft_config::auth::{Action, JoinPrecaution};
 use weft_config::{EffectiveConfig, LoadedConfig, LocalConfig};
 use weft_recording::has_footage;
 
-/// Exists in the data folder while the guard applies.
-const MARKER: &str = "newcomer";
-
 /// The marker's content if the node had footage when it joined.
 const WITH_FOOTAGE: &[u8] = b"footage";
 
 pub(in crate::app) struct NewcomerGuard {
-    /// The marker's path, while the guard applies.
-    marker: Option<PathBuf>,
+    /// Exists in the data folder while the guard applies.
+    marker: Option<StateFile<[u8]>>,
     joins_as_core: bool,
     has_brought_footage: bool,
 }
 
 impl NewcomerGuard {
-    /// Call it before the node joins.
-    pub(in crate::app) async fn start(options: &BootstrapOptions, loaded: &LoadedConfig) -> io::Result<Self> {
+    /// Call it before the node joins. Blocks.
+    pub(in crate::app) fn start(
+        options: &BootstrapOptions,
+        loaded: &LoadedConfig,
+        folder: &DataFolder,
+    ) -> io::Result<Self> {
+        let marker = StateFile::<[u8]>::new(folder, NEWCOMER);
         let joins_as_core = match &options.mode {
             BootstrapMode::Token(token) => !token.is_edge,
             BootstrapMode::Bootstrap { .. } => true,
@@ -40,12 +43,11 @@ impl NewcomerGuard {
             && !LocalConfig::of(loaded).restricted.is_empty()
             && !storage.has_log()?
         {
-            let content = if has_footage(&loaded.config) { WITH_FOOTAGE.to_vec() } else { Vec::new() };
-            storage.replace(MARKER, content).await.map_err(io::Error::other)??;
+            marker.write(if has_footage(&loaded.config) { WITH_FOOTAGE } else { b"" })?;
         }
-        let marker = options.folder.join(MARKER);
-        let has_brought_footage = std::fs::read(&marker).is_ok_and(|content| content == WITH_FOOTAGE);
-        Ok(Self { marker: marker.exists().then_some(marker), joins_as_core, has_brought_footage })
+        let content = marker.read()?;
+        let has_brought_footage = content.as_deref() == Some(WITH_FOOTAGE);
+        Ok(Self { marker: content.is_some().then_some(marker), joins_as_core, has_brought_footage })
     }
 
     /// Restricts a configuration that may take effect.
@@ -69,7 +71,9 @@ impl NewcomerGuard {
             && let Some(marker) = self.marker.take()
         {
             spawn_blocking(move || {
-                std::fs::remove_file(&marker).inspect_err(|error| warn!("cannot remove {}: {error}", marker.display()))
+                marker
+                    .remove()
+                    .inspect_err(|error| warn!("cannot remove `{}` from the data folder: {error}", NEWCOMER.name))
             });
         }
     }

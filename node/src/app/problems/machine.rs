@@ -7,6 +7,7 @@ use std::time::Duration;
 use arc_swap::ArcSwap;
 use tokio::time::sleep;
 use weft_admin::problems::{ProblemCode, ProblemFinding, SubjectKind};
+use weft_base::state::{DataFolder, StateFault};
 use weft_base::sys::resources;
 use weft_base::text::{length, size};
 use weft_cluster::limits::DISK_HUNG_AFTER;
@@ -41,8 +42,20 @@ pub(super) fn disk(node: &str, condition: &DiskCondition) -> Option<ProblemFindi
     Some(ProblemFinding::new(code, SubjectKind::Node, node, cause, remedy))
 }
 
+/// Lists the files of the data folder whose latest read or write has failed.
+pub(super) fn state_files(folder: &DataFolder) -> impl Iterator<Item = ProblemFinding> {
+    folder.faults().into_iter().map(|StateFault { path, cause, remedy, .. }| {
+        ProblemFinding::new(ProblemCode::StateUnusable, SubjectKind::File, path.display().to_string(), cause, remedy)
+    })
+}
+
 /// Spawns the work that touches the disk on this thread. It is apart from the other checks, because it can hang.
-pub(super) fn start(node: String, config: Arc<ArcSwap<Config>>, storage: Option<Storage>) -> SharedFindings {
+pub(super) fn start(
+    node: String,
+    config: Arc<ArcSwap<Config>>,
+    folder: DataFolder,
+    storage: Option<Storage>,
+) -> SharedFindings {
     if let Some(storage) = storage {
         spawn_local(probe_disk(storage));
     }
@@ -52,8 +65,9 @@ pub(super) fn start(node: String, config: Arc<ArcSwap<Config>>, storage: Option<
         loop {
             let node = node.clone();
             let config = config.load_full();
+            let folder = folder.clone();
             // A panic has been logged.
-            shared.set(spawn_blocking(move || survey(&node, &config)).await.unwrap_or_default());
+            shared.set(spawn_blocking(move || survey(&node, &config, &folder)).await.unwrap_or_default());
             sleep(SURVEY_INTERVAL).await;
         }
     });
@@ -73,17 +87,17 @@ async fn probe_disk(storage: Storage) {
 }
 
 /// Blocks.
-fn survey(node: &str, config: &Config) -> Vec<ProblemFinding> {
+fn survey(node: &str, config: &Config, folder: &DataFolder) -> Vec<ProblemFinding> {
     let mut findings = Vec::new();
     if config.mode != Mode::Pool
-        && let Ok(volume) = resources::volume(&config.data_dir)
+        && let Some(Ok(volume)) = folder.path().map(resources::volume)
         && volume.free_bytes < FREE_BYTES_MIN
     {
         let cause = format!("the disk of the data folder has {} free", size(volume.free_bytes));
         let remedy = format!("keep at least {} free", size(FREE_BYTES_MIN));
         findings.push(ProblemFinding::new(ProblemCode::DiskAlmostFull, SubjectKind::Node, node, cause, remedy));
     }
-    for (name, validity) in certificates::check(config, &config.data_dir, Vec::new()) {
+    for (name, validity) in certificates::check(config, folder, Vec::new()) {
         let code = match validity {
             Validity::Valid { .. } => continue,
             Validity::Expiring { .. } => ProblemCode::CertificateExpiring,

@@ -5,7 +5,7 @@
 //! |---|---|
 //! | `members`, `links`, `peers` | The members and the quorum; the links between them; the configured peers |
 //! | `unconnected` | How the address of an absent member responds |
-//! | `machine` | The data folder's disk, and certificates |
+//! | `machine` | The data folder's disk and files, and certificates |
 //! | `settings`, `file_access` | The configuration and its file; the users of that file |
 //! | `sources`, `placement` | The sources on this node; those that no node runs |
 //! | `publishers` | The named paths whose publisher is absent |
@@ -80,8 +80,10 @@ impl SharedFindings {
 pub(super) struct CheckedParts {
     pub(super) board: Arc<ProblemBoard>,
     pub(super) cluster: Cluster,
-    /// `None` if the data folder is read-only.
+    /// `None` if the node writes no log.
     pub(super) storage: Option<Storage>,
+    /// Set if the data folder could not be written at the start.
+    pub(super) unwritable: Option<ProblemFinding>,
     pub(super) services: Arc<Services>,
     pub(super) policy: Arc<ConfigPolicy>,
     pub(super) configuration: Arc<ConfigManager>,
@@ -112,10 +114,15 @@ pub(super) fn start(parts: CheckedParts) {
     let node = parts.services.fabric.node().to_owned();
     let config = parts.services.config.clone();
     let checker = Checker {
-        machine: machine::start(node.clone(), config.clone(), parts.storage.clone()),
+        machine: machine::start(
+            node.clone(),
+            config.clone(),
+            parts.services.data_folder.clone(),
+            parts.storage.clone(),
+        ),
         peers: peers::start(&parts.cluster, config),
         symptoms: unconnected::start(&parts.cluster),
-        settings: SettingsCheck::new(&parts.cluster, parts.storage.clone()),
+        settings: SettingsCheck::new(&parts.cluster, &parts.services.data_folder),
         placement: PlacementCheck::default(),
         publishers: PublisherCheck::default(),
         tracker: ProblemTracker::new(node),
@@ -172,6 +179,8 @@ impl Checker {
             findings.extend(members.quorum());
         }
         findings.extend(disk);
+        findings.extend(self.parts.unwritable.clone());
+        findings.extend(machine::state_files(&services.data_folder));
         findings.extend(self.machine.get());
         findings.extend(self.peers.get());
         findings.extend(self.parts.bootstrap.notice().map(|notice| peers::describe_notice(node, notice)));

@@ -4,7 +4,8 @@ use std::path::Path;
 use std::sync::{Arc, Weak};
 
 use weft_admin::problems::{ProblemCode, ProblemFinding, SubjectKind};
-use weft_cluster::Storage;
+use weft_base::state::files::FILE_ACCESS;
+use weft_base::state::{DataFolder, StateFile};
 use weft_cluster::membership::Cluster;
 use weft_config::EffectiveConfig;
 use weft_config::auth::Action;
@@ -16,12 +17,9 @@ use crate::app::configuration::lacks_a_file;
 /// The most keys or users that a cause names.
 const NAMED_MAX: usize = 5;
 
-/// The data folder's record of [`AppliedAccess`].
-const APPLIED_FILE: &str = "file-access.json";
-
 /// Keeps its findings until the configuration changes.
 pub(super) struct SettingsCheck {
-    storage: Option<Storage>,
+    file: StateFile<AppliedAccess>,
     /// The cluster's id as text; `None` on a standalone node.
     cluster: Option<String>,
     is_edge: bool,
@@ -32,13 +30,13 @@ pub(super) struct SettingsCheck {
 
 impl SettingsCheck {
     /// Reads a small file of the data folder.
-    pub(super) fn new(cluster: &Cluster, storage: Option<Storage>) -> Self {
-        let stored = storage.as_ref().and_then(|storage| std::fs::read(storage.folder().join(APPLIED_FILE)).ok());
+    pub(super) fn new(cluster: &Cluster, folder: &DataFolder) -> Self {
+        let file = StateFile::<AppliedAccess>::new(folder, FILE_ACCESS);
         Self {
-            storage,
             cluster: cluster.mesh().map(|mesh| u128::from_be_bytes(mesh.cluster().0).to_string()),
             is_edge: cluster.is_edge(),
-            applied: stored.and_then(|bytes| serde_json::from_slice(&bytes).ok()).unwrap_or_default(),
+            applied: file.load().unwrap_or_default(),
+            file,
             checked: Weak::new(),
             findings: Vec::new(),
         }
@@ -63,11 +61,9 @@ impl SettingsCheck {
         let before = self.applied.clone();
         let mut pending =
             self.applied.update(&config.local.shared.global, &config.shared.global, self.cluster.as_deref());
-        if let Some(storage) = &self.storage
-            && self.applied != before
-        {
+        if self.applied != before {
             // Without the record, the next start compares the file with the settings alone.
-            drop(storage.replace(APPLIED_FILE, serde_json::to_vec(&self.applied).unwrap_or_default()));
+            drop(self.file.save_in_background(&self.applied));
         }
         let unknown = config.document.edits.users.iter().flat_map(|users| users.of_unknown_origin());
         pending.extend(unknown.map(weft_config::users::describe));

@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use weft_base::state::DataFolder;
 use weft_config::Config;
 
 use super::{CheckStatus, Diagnosis, data_folder, or_ok};
@@ -18,5 +19,8 @@ pub(super) fn check(config: &Config, folder: &Path) -> Vec<Diagnosis> {
         };
         (status, format!("{name} {validity}: {}", validity.remedy()))
     };
-    or_ok(certificates::check(config, folder, stored).into_iter().map(diagnose).collect(), "none are in use".into())
+    or_ok(
+        certificates::check(config, &DataFolder::at(folder), stored).into_iter().map(diagnose).collect(),
+        "none are in use".into(),
+    )
 }

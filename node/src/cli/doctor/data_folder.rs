@@ -5,6 +5,7 @@ use std::io::{self, Write as _};
 use std::path::{Path, PathBuf, absolute};
 use std::time::{Duration, Instant};
 
+use weft_base::state::DataFolder;
 use weft_base::sys::fs::private_file;
 use weft_base::sys::{machine, resources};
 
@@ -14,6 +15,9 @@ use crate::cli::table::bytes;
 
 pub(super) fn check(folder: &Path) -> Vec<Diagnosis> {
     let folder = absolute(folder).unwrap_or_else(|_| folder.to_owned());
+    if let Err(error) = DataFolder::at(&folder).check() {
+        return vec![(CheckStatus::Error, error.to_string())];
+    }
     // The node creates a missing folder, so check its closest existing ancestor.
     let (name, existing) = (folder.display(), folder.ancestors().find(|folder| folder.exists()).unwrap_or(&folder));
     let (sync, volume) = match time_a_sync(existing).and_then(|sync| Ok((sync, resources::volume(existing)?))) {

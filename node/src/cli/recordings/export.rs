@@ -139,7 +139,7 @@ fn save(api: &ApiClient, server: &Url, target: &str, args: &ExportArgs) -> Resul
         bar.advance(bytes.len() as u64);
         Ok(())
     });
-    let synced = downloaded.and_then(|_| file.sync_all().map_err(unwritable));
+    let synced = downloaded.and_then(|_| weft_base::sys::fs::sync_file(&file).map_err(unwritable));
     drop(file);
     let saved = synced.and_then(|()| fs::rename(&partial, &args.output).map_err(unwritable));
     if saved.is_err() {

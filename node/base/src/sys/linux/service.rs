@@ -52,6 +52,12 @@ pub fn write_config(file: &Path, contents: &[u8]) -> io::Result<()> {
     fs::set_permissions(file, fs::Permissions::from_mode(0o640))
 }
 
+/// Makes the service the owner of a folder and all that is in it.
+pub fn give_to_service(folder: &Path) -> io::Result<()> {
+    // With the dot, `chown` follows the link by which systemd replaces the folder, and no other.
+    run("chown", &["-R", &format!("{NAME}:"), &folder.join(".").to_string_lossy()]).map(drop)
+}
+
 /// Installs the unit and enables it. A unit with other contents is kept as `weft.service.old`.
 pub fn register(layout: &ServiceLayout) -> io::Result<()> {
     fs::set_permissions(&layout.program, fs::Permissions::from_mode(0o755))?;

@@ -31,6 +31,11 @@ pub fn write_config(_: &Path, _: &[u8]) -> io::Result<()> {
 }
 
 /// Always fails.
+pub fn give_to_service(_: &Path) -> io::Result<()> {
+    refuse()
+}
+
+/// Always fails.
 pub fn state() -> io::Result<ServiceState> {
     Err(refusal())
 }

@@ -7,7 +7,7 @@ pub use std::os::unix::fs::symlink;
 use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 
-pub use weft_cluster::sys::replace_file;
+pub use weft_cluster::sys::{replace_file, sync_file, sync_folder};
 
 use crate::sys::ReadAccess;
 

@@ -1,5 +1,6 @@
 //! The code that Linux and macOS share.
 
+pub mod account;
 pub mod event_log;
 pub mod fs;
 pub mod local_socket;

@@ -1,9 +1,11 @@
 //! The limits and disks of this machine, for `weft doctor`.
 
-use std::fs::{self, File};
+use std::fs;
 use std::io;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
+
+use weft_cluster::sys::{DiskSpace, disk_space};
 
 pub use super::native::resources::{HAS_KERNEL_LIMITS, descriptor_limit, sysctl};
 use super::native::resources::{is_in_memory, is_on_network, open_files};
@@ -23,14 +25,8 @@ pub fn is_world_readable(path: &Path) -> bool {
 }
 
 /// The volume of a folder.
-#[allow(clippy::unnecessary_cast, reason = "the types of the fields differ between targets")]
 pub fn volume(folder: &Path) -> io::Result<Volume> {
-    // In a 32-bit process, libc's `fstatfs` fails on a disk with more than 2^32 blocks.
-    let stat = rustix::fs::fstatfs(File::open(folder)?)?;
-    Ok(Volume {
-        free_bytes: (stat.f_bavail as u64).saturating_mul(stat.f_bsize as u64),
-        total_bytes: (stat.f_blocks as u64).saturating_mul(stat.f_bsize as u64),
-        is_in_memory: is_in_memory(&stat),
-        is_on_network: is_on_network(&stat),
-    })
+    let DiskSpace { free_bytes, total_bytes } = disk_space(folder)?;
+    let stat = rustix::fs::statfs(folder)?;
+    Ok(Volume { free_bytes, total_bytes, is_in_memory: is_in_memory(&stat), is_on_network: is_on_network(&stat) })
 }

@@ -7,7 +7,7 @@ use std::os::windows::io::AsRawHandle as _;
 use std::path::{Path, PathBuf};
 
 use weft_cluster::sys::acl::{self, check};
-pub use weft_cluster::sys::replace_file;
+pub use weft_cluster::sys::{replace_file, sync_file, sync_folder};
 use windows_sys::Win32::Foundation::ERROR_SHARING_VIOLATION;
 use windows_sys::Win32::Storage::FileSystem::{
     BY_HANDLE_FILE_INFORMATION, FILE_FLAG_BACKUP_SEMANTICS, FILE_STANDARD_INFO, FileStandardInfo,

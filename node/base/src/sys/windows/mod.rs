@@ -1,5 +1,6 @@
 //! The Windows implementation.
 
+pub mod account;
 pub mod event_log;
 pub mod firewall;
 pub mod fs;

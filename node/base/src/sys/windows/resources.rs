@@ -5,7 +5,7 @@ use std::io;
 use std::os::windows::fs::OpenOptionsExt as _;
 use std::path::{Component, Path, Prefix};
 
-use weft_cluster::sys::{acl, disk_space};
+use weft_cluster::sys::{DiskSpace, acl, disk_space};
 use windows_sys::Win32::Storage::FileSystem::{FILE_SHARE_DELETE, FILE_SHARE_READ};
 
 use super::fs::is_in_use;
@@ -34,7 +34,7 @@ pub fn is_world_readable(path: &Path) -> bool {
 
 /// The volume of a folder.
 pub fn volume(folder: &Path) -> io::Result<Volume> {
-    let (free_bytes, total_bytes) = disk_space(folder)?;
+    let DiskSpace { free_bytes, total_bytes } = disk_space(folder)?;
     // The canonical name of a mapped drive is that of its share.
     let is_share = |part: Component<'_>| matches!(part, Component::Prefix(prefix) if matches!(prefix.kind(), Prefix::VerbatimUNC(..)));
     let is_on_network = folder.canonicalize().is_ok_and(|real| real.components().next().is_some_and(is_share));

@@ -64,6 +64,11 @@ pub fn write_config(file: &Path, contents: &[u8]) -> io::Result<()> {
     fs::write(file, contents)
 }
 
+/// Does nothing, because new files inherit the permissions of the service's folder.
+pub const fn give_to_service(_: &Path) -> io::Result<()> {
+    Ok(())
+}
+
 /// Creates the service, unless it exists. An existing one keeps its account and settings.
 pub fn register(layout: &ServiceLayout) -> io::Result<()> {
     event_log::register_source()?;
@@ -77,7 +82,7 @@ pub fn register(layout: &ServiceLayout) -> io::Result<()> {
         start_type: ServiceStartType::AutoStart,
         error_control: ServiceErrorControl::Normal,
         executable_path: layout.program.clone(),
-        launch_arguments: vec!["--data".into(), layout.home.join("data").into(), "service".into(), "run".into()],
+        launch_arguments: vec!["--data".into(), layout.data_folder().into(), "service".into(), "run".into()],
         dependencies: Vec::new(),
         account_name: Some(ACCOUNT.into()),
         account_password: None,

@@ -1,5 +1,7 @@
 //! `weft service`: installs and controls the service. The system's part is in [`sys::service`](service).
 
+mod adoption;
+
 use std::fs;
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
@@ -9,10 +11,12 @@ use std::time::{Duration, Instant};
 use clap::Subcommand;
 use serde_json::json;
 use weft_base::exit::Exit;
-use weft_base::sys::fs::replace_file;
+use weft_base::state::DataFolder;
+use weft_base::sys::fs::{replace_file, sync_file};
 use weft_base::sys::service::{self, LOG_HINT, RIGHTS_HINT, ServiceLayout, ServiceState};
-use weft_config::{Config, LoadSource};
+use weft_config::{Config, ConfigErrors, LoadSource};
 
+use self::adoption::Adoption;
 use super::{complain, refuse, say};
 
 /// Subcommands of `weft service`.
@@ -20,7 +24,8 @@ use super::{complain, refuse, say};
 pub(super) enum ServiceCommand {
     /// Install this program as a service that starts with the machine, or upgrade the service to it
     ///
-    /// With --config, that file is checked and becomes the service's configuration.
+    /// With --config, that file is checked and becomes the service's configuration. A new service also gets the
+    /// configuration file, users, cameras and footage of a node that has run in this folder.
     Install,
     /// Stop and remove the service, but keep its program, configuration, data and recordings
     Uninstall,
@@ -71,9 +76,17 @@ fn install(source: &LoadSource) -> io::Result<Exit> {
         complain(&format!("the service does not keep {flag}: put the setting in a file, and pass that with --config"));
         return Ok(Exit::Configuration);
     }
-    // Check the file that this version will get, before a running service is touched.
+    if source.is_ephemeral {
+        complain("the service does not keep --ephemeral: put WEFT_EPHEMERAL=1 into its environment");
+        return Ok(Exit::Configuration);
+    }
     let layout = ServiceLayout::standard()?;
-    let file = source.file.as_ref().or(Some(&layout.config).filter(|file| file.exists()));
+    let Inheritance { file: new_file, adoption } = match inheritance(source, &layout)? {
+        Ok(inheritance) => inheritance,
+        Err(errors) => return Ok(refuse(&errors)),
+    };
+    // Check the file that this version will get, before a running service is touched.
+    let file = new_file.as_ref().or(Some(&layout.config).filter(|file| file.exists()));
     if let Some(Err(errors)) = file.map(|file| Config::load(&LoadSource::file(file))) {
         return Ok(refuse(&errors));
     }
@@ -85,8 +98,11 @@ fn install(source: &LoadSource) -> io::Result<Exit> {
         stop()?;
     }
     staged.map_or(Ok(()), |fresh| replace_file(&fresh, &layout.program)).map_err(in_context)?;
-    if let Some(file) = &source.file {
+    if let Some(file) = &new_file {
         install_config(file, &layout.config)?;
+    }
+    if let Some(adoption) = adoption {
+        adoption.carry_out(&layout)?;
     }
     service::register(&layout)?;
     say(&format!("Installed weft {} as a service that starts with the machine.", env!("CARGO_PKG_VERSION")));
@@ -99,17 +115,54 @@ fn install(source: &LoadSource) -> io::Result<Exit> {
     Ok(Exit::Ok)
 }
 
+/// What the service gets from the command line and the working directory.
+struct Inheritance {
+    /// Its new configuration file.
+    file: Option<PathBuf>,
+    adoption: Option<Adoption>,
+}
+
+fn inheritance(source: &LoadSource, layout: &ServiceLayout) -> io::Result<Result<Inheritance, ConfigErrors>> {
+    // The service finds a file in a system folder by itself.
+    let search = source.search.iter().filter(|file| file.is_relative()).cloned().collect();
+    let here = Config::load(&LoadSource { search, ..source.clone() });
+
+    // Without the rights to manage the service, its folder is closed and counts as having state.
+    if DataFolder::at(&layout.data_folder()).has_state() {
+        if let Ok(here) = here
+            && !is_same(&here.config.data_dir, &layout.data_folder())
+            && DataFolder::at(&here.config.data_dir).has_state()
+        {
+            say(&format!("The service keeps its own data, and does not use {}.", here.config.data_dir.display()));
+        }
+        return Ok(Ok(Inheritance { file: source.file.clone(), adoption: None }));
+    }
+    let here = match here {
+        Ok(here) => here,
+        Err(errors) => return Ok(Err(errors)),
+    };
+    let adoption = Adoption::find(&here.config, layout)?;
+    // A file that no node has used here does not replace one that was prepared for the service.
+    let is_wanted = adoption.is_some() || !layout.config.exists();
+    let file = if is_wanted { here.file } else { source.file.clone() };
+    Ok(Ok(Inheritance { file, adoption }))
+}
+
+fn is_same(one: &Path, other: &Path) -> bool {
+    one.canonicalize().is_ok_and(|one| other.canonicalize().is_ok_and(|other| one == other))
+}
+
 /// Copies this program next to `target`, and returns the copy. Returns `None` if this program is the target.
 fn stage_program(target: &Path) -> io::Result<Option<PathBuf>> {
     let (own, fresh) = (std::env::current_exe()?, target.with_extension("new"));
-    if target.canonicalize().is_ok_and(|target| own.canonicalize().is_ok_and(|own| own == target)) {
+    if is_same(&own, target) {
         return Ok(None);
     }
     target.parent().map_or(Ok(()), fs::create_dir_all)?;
     // Unlike `fs::copy`, this leaves the download's permissions and attributes behind.
     let mut out = fs::File::create(&fresh)?;
     io::copy(&mut fs::File::open(&own)?, &mut out)?;
-    out.sync_all().map(|()| Some(fresh))
+    sync_file(&out).map(|()| Some(fresh))
 }
 
 fn install_config(file: &Path, target: &Path) -> io::Result<()> {
@@ -119,7 +172,9 @@ fn install_config(file: &Path, target: &Path) -> io::Result<()> {
         service::write_config(&backup, &previous)?;
         say(&format!("The previous configuration is now {}.", backup.display()));
     }
-    service::write_config(target, &contents)
+    service::write_config(target, &contents)?;
+    say(&format!("Copied {} to {}.", file.display(), target.display()));
+    Ok(())
 }
 
 fn uninstall() -> io::Result<()> {
