@@ -23,6 +23,7 @@ mod renditions;
 mod snapshots;
 mod sources;
 mod srt;
+mod state;
 mod streams;
 mod tls;
 mod traces;

@@ -1,0 +1,6 @@
+//! The data folder: closed, read-only, absent on purpose, and handed to the service.
+
+mod closed;
+mod service;
+mod site;
+mod throwaway;
