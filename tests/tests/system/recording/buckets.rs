@@ -1,15 +1,14 @@
-//! Uploads to S3 services as they are: with policies, versions, locks, other people's keys and a price for each request.
+//! Uploads to S3 services as they are: with versions, locks, other people's keys and a price for each request.
 
 use std::fs;
-use std::process::Command;
 use std::time::Duration;
 
 use serde_json::json;
 use weft_tests::cluster::{Cluster, Setup};
 use weft_tests::problems::{wait_end, wait_start};
-use weft_tests::{http, rust_files, tools, wait};
+use weft_tests::{http, wait};
 
-use super::minio::{S3Service, Treatment};
+use super::s3::{S3Service, Treatment};
 use super::support::{assert_says, change, recordings, wait_no_problem, wait_problem, wait_status, write_days};
 use super::{SHORT, playback_address, publish, wait_spans};
 
@@ -22,31 +21,6 @@ fn start(service: &S3Service, setup: Setup, location: &str) -> Cluster {
 
 fn prepare(service: &S3Service, path: &str, days: std::ops::Range<u64>) {
     write_days(&service.home.path().join("r").join(path), days);
-}
-
-#[test]
-fn recipe_for_minio_works() {
-    let manual = fs::read_to_string(rust_files::root().join("docs/record/storage.md")).unwrap();
-    let recipe = manual.split_once("### MinIO").unwrap().1;
-    let block = |language| recipe.split_once(&format!("```{language}\n")).unwrap().1.split_once("```").unwrap().0;
-    let service = S3Service::start();
-    service.mc("rb nas/video");
-    let mut shell = service.as_administrator(Command::new("sh"));
-    let script = format!("mc() {{ '{}' \"$@\"; }}\n{}", tools::minio_client().display(), block("sh"));
-    tools::run(shell.env("SECRET", "a-long-secret").args(["-ec", &script]));
-
-    let location = block("yaml").split_once("recordUploadPath: ").unwrap().1.lines().next().unwrap();
-    let location = location.replace("nas.example.com:9000", &service.address.to_string());
-    prepare(&service, "cam", 0..3);
-    let setup = Setup::new("a").with_variable("AWS_ACCESS_KEY_ID", "weft");
-    let setup = setup.with_variable("AWS_SECRET_ACCESS_KEY", "a-long-secret");
-    let cluster = start(&service, setup.with_path("tick", "recordUploadDeleteAfter: 2s"), &location);
-    service.wait_segments("video", 3);
-    let api = cluster.nodes[0].api_address();
-    change(api, "PATCH", "pathdefaults/patch", &json!({"recordUploadDeleteAfter": "1d"}));
-    service.wait_segments("video", 1);
-    assert_says(recordings(api, "verify"), 0, &["0 damaged"]);
-    assert_eq!(cluster.nodes[0].ask("/v3/recordings/status")["problems"], json!([]));
 }
 
 #[test]
@@ -93,7 +67,6 @@ fn faults_affect_only_their_own_folder_object_or_bucket() {
 #[test]
 fn locked_bucket_gets_checksums_and_warns_of_versions() {
     let service = S3Service::start();
-    service.mc("mb --with-lock nas/locked");
     // As AWS does with Object Lock.
     service.set_rule(|head| {
         let is_refused = head.starts_with("PUT") && !head.contains("x-amz-checksum-sha256");

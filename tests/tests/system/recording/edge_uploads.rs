@@ -7,11 +7,11 @@ use weft_proto::recording::RecordingFormat;
 use weft_tests::camera::Cameras;
 use weft_tests::cluster::{Cluster, Setup};
 use weft_tests::deadline::Deadline;
-use weft_tests::{http, tools};
+use weft_tests::http;
 
 use super::footage::{Footage, RECORD_PATH, date};
-use super::minio::S3Service;
 use super::playback_address;
+use super::s3::S3Service;
 use crate::cluster::edges::{add_path, join_scoped};
 
 #[test]
@@ -26,7 +26,7 @@ fn edge_uses_the_storage_through_a_core_node() {
     let shop = join_scoped(&mut cluster, &Setup::new("shop").with(&keys));
     add_path(&cluster, "shop/door", &json!({"source": cameras.url("door"), "sourceNodes": ["shop"], "record": true}));
     add_path(&cluster, "lobby", &json!({"source": cameras.url("lobby"), "record": true}));
-    let stored = |folder: &str| service.mc(&format!("ls --recursive nas/video/{folder}/")).matches(".mp4\n").count();
+    let stored = |folder: &str| service.segments(&format!("video/{folder}/")).len();
     cluster.wait("uploads of both nodes", |_| stored("shop/door") >= 2 && stored("lobby") >= 1);
     cameras.turn_off();
 
@@ -45,10 +45,7 @@ fn edge_uses_the_storage_through_a_core_node() {
     cluster.nodes[shop].heal();
     cluster.wait("the large file", |_| stored("shop/large") == 1);
     assert!(!service.take_requests().iter().any(|line| line.contains("?uploads")), "the upload began again");
-    service.mc("cp --recursive nas/video/shop/large/ large/");
-    let copy =
-        tools::run(std::process::Command::new("find").arg(service.home.path().join("large")).args(["-name", "*.mp4"]));
-    assert!(fs::read(copy.trim()).unwrap() == content);
+    assert!(service.content("video", &service.segments("video/shop/large/")[0]) == content);
 
     // Only the storage has the first segments now.
     let spans = cluster.wait_for("the stored footage", |_| {
@@ -84,10 +81,9 @@ fn first_upload_after_an_outage_is_marked_if_the_clock_is_slow() {
     cluster.wait("two segments", |_| fs::read_dir(&folder).is_ok_and(|files| files.count() >= 2));
 
     cluster.nodes[0].start();
-    let listing = cluster.wait_for("the uploads", |_| {
-        Some(service.mc("ls --recursive nas/video/")).filter(|listing| listing.matches(".mp4\n").count() >= 2)
-    });
-    assert!(listing.matches(".misdated").count() >= listing.matches(".mp4\n").count(), "{listing}");
+    let count = |keys: &[String], suffix: &str| keys.iter().filter(|key| key.ends_with(suffix)).count();
+    let keys = cluster.wait_for("the uploads", |_| Some(service.keys("video")).filter(|keys| count(keys, ".mp4") >= 2));
+    assert!(count(&keys, ".misdated") >= count(&keys, ".mp4"), "{keys:?}");
 }
 
 #[test]

@@ -1,132 +1,87 @@
-//! MinIO, behind a proxy that records its requests and can play the faults of other services.
+//! Uploads to MinIO. These tests are in the long tier, because only conda-forge packages it.
 
 use std::fs;
-use std::io::{self, BufRead as _, BufReader, Read as _, Write as _};
-use std::net::{SocketAddr, TcpStream};
-use std::path::Path;
+use std::net::SocketAddr;
 use std::process::Command;
-use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
+use serde_json::json;
 use tempfile::TempDir;
-use weft_tests::cluster::Setup;
-use weft_tests::mock::MockServer;
+use weft_tests::cluster::{Cluster, Setup};
 use weft_tests::process::Process;
-use weft_tests::{http, ports, tools, wait};
+use weft_tests::{http, ports, rust_files, tools, wait};
 
-pub(super) const USER: &str = "weft-test";
-pub(super) const PASSWORD: &str = "weft-test-password";
+use super::s3::{PASSWORD, USER};
+use super::storage::check_outage_in_mid_upload;
+use super::support::{assert_says, change, recordings, write_days};
 
-/// Starts MinIO with the bucket `video`.
-pub(super) fn start_minio(folder: &Path, address: SocketAddr) -> Process {
-    fs::create_dir_all(folder.join("data/video")).unwrap();
-    let mut minio = Command::new(tools::minio());
-    minio.args(["server", "--quiet", "--address", &address.to_string(), "data"]).current_dir(folder);
-    minio.envs([("MINIO_ROOT_USER", USER), ("MINIO_ROOT_PASSWORD", PASSWORD)]).env("HOME", folder);
-    minio.envs([("MINIO_BROWSER", "off"), ("MINIO_UPDATE", "off")]);
-    let minio = Process::start("minio", minio);
-    wait::until("MinIO", 60, || http::get(address, "/minio/health/cluster").ok().filter(|it| it.status == 200));
-    minio
+/// A server without buckets.
+struct Minio {
+    _server: Process,
+    home: TempDir,
+    address: SocketAddr,
 }
 
-/// What the proxy does with a request.
-#[derive(Clone, Copy)]
-pub(super) enum Treatment {
-    Forward,
-    Refuse,
-    Hang,
-    /// Forwards it, and inserts this before the end of the listing.
-    ExtendListing(&'static str),
-}
-
-/// Chooses by the head of a request.
-type Rule = fn(&str) -> Treatment;
-
-pub(super) struct S3Service {
-    pub(super) home: TempDir,
-    pub(super) address: SocketAddr,
-    proxy: MockServer,
-    /// The rule, and the first line of each request.
-    state: Arc<Mutex<(Rule, Vec<String>)>>,
-    _minio: Process,
-}
-
-impl S3Service {
-    pub(super) fn start() -> Self {
+impl Minio {
+    fn start() -> Self {
         let home = tempfile::tempdir().unwrap();
         let address = SocketAddr::from(([127, 0, 0, 1], ports::tcp()));
-        let state = Arc::new(Mutex::new(((|_| Treatment::Forward) as Rule, Vec::new())));
-        let shared = state.clone();
-        let proxy = MockServer::start(move |client, _| relay(&client, address, &shared));
-        Self { _minio: start_minio(home.path(), address), home, address, proxy, state }
+        let mut command = Command::new(tools::minio());
+        command.args(["server", "--quiet", "--address", &address.to_string(), "data"]).current_dir(home.path());
+        command.envs([("MINIO_ROOT_USER", USER), ("MINIO_ROOT_PASSWORD", PASSWORD)]).env("HOME", home.path());
+        command.envs([("MINIO_BROWSER", "off"), ("MINIO_UPDATE", "off")]);
+        let server = Process::start("minio", command);
+        wait::until("MinIO", 60, || http::get(address, "/minio/health/cluster").ok().filter(|it| it.status == 200));
+        Self { _server: server, home, address }
     }
 
-    /// A node with the credentials.
-    pub(super) fn node() -> Setup {
-        Setup::new("a").with_variable("AWS_ACCESS_KEY_ID", USER).with_variable("AWS_SECRET_ACCESS_KEY", PASSWORD)
+    /// Runs a shell script in which `mc` knows this server as `nas`.
+    fn administer(&self, script: &str) -> String {
+        let script = format!("mc() {{ '{}' \"$@\"; }}\n{script}", tools::minio_client().display());
+        let mut shell = Command::new("sh");
+        shell.env("MC_HOST_nas", format!("http://{USER}:{PASSWORD}@{}", self.address));
+        shell.env("HOME", self.home.path()).current_dir(self.home.path());
+        tools::run(shell.args(["-ec", &script]))
     }
 
-    /// The `recordUploadPath` of a bucket, through the proxy.
-    pub(super) fn location(&self, bucket: &str) -> String {
-        format!("s3://{bucket}?endpoint=http://{}", self.proxy.address())
-    }
-
-    pub(super) fn set_rule(&self, rule: Rule) {
-        self.state.lock().unwrap().0 = rule;
-    }
-
-    /// The first lines of the requests since the last call.
-    pub(super) fn take_requests(&self) -> Vec<String> {
-        std::mem::take(&mut self.state.lock().unwrap().1)
-    }
-
-    /// Prepares a command that knows the service as `nas`.
-    pub(super) fn as_administrator(&self, mut command: Command) -> Command {
-        command.env("MC_HOST_nas", format!("http://{USER}:{PASSWORD}@{}", self.address));
-        command.env("HOME", self.home.path()).current_dir(self.home.path());
-        command
-    }
-
-    pub(super) fn mc(&self, arguments: &str) -> String {
-        tools::run(self.as_administrator(Command::new(tools::minio_client())).args(arguments.split(' ')))
-    }
-
-    /// Waits until a folder of a bucket has this many segments.
-    pub(super) fn wait_segments(&self, folder: &str, count: usize) {
-        let every = std::time::Duration::from_millis(500);
-        wait::polling(every, format_args!("{count} segments in {folder}"), 60, || {
-            let listing = self.mc(&format!("ls --recursive nas/{folder}"));
+    fn wait_segments(&self, count: usize) {
+        wait::polling(Duration::from_millis(500), format_args!("{count} segments"), 60, || {
+            let listing = self.administer("mc ls --recursive nas/video");
             (listing.lines().filter(|line| line.ends_with(".mp4")).count() == count).then_some(())
         });
     }
 }
 
-/// Serves one request.
-fn relay(mut client: &TcpStream, server: SocketAddr, state: &Mutex<(Rule, Vec<String>)>) -> io::Result<()> {
-    let mut reader = BufReader::new(client);
-    let lines: Vec<String> = reader.by_ref().lines().map_while(Result::ok).take_while(|it| !it.is_empty()).collect();
-    let Some(first) = lines.first() else { return Ok(()) };
-    let head = lines.join("\r\n");
-    let length = lines.iter().find_map(|line| line.to_lowercase().strip_prefix("content-length: ")?.parse().ok());
-    let mut body = vec![0; length.unwrap_or(0)];
-    reader.read_exact(&mut body)?;
-    let rule = {
-        let mut state = state.lock().unwrap();
-        state.1.push(first.clone());
-        state.0
-    };
-    let extra = match rule(&head) {
-        Treatment::Refuse => {
-            return write!(client, "HTTP/1.1 403 Forbidden\r\nContent-Length: 0\r\nConnection: close\r\n\r\n");
-        }
-        Treatment::Hang => return io::copy(&mut reader, &mut io::sink()).map(drop),
-        Treatment::ExtendListing(extra) => Some(extra),
-        Treatment::Forward => None,
-    };
-    let mut upstream = TcpStream::connect(server)?;
-    upstream.write_all(&[format!("{head}\r\nConnection: close\r\n\r\n").as_bytes(), &body].concat())?;
-    let Some(extra) = extra else { return io::copy(&mut upstream, &mut client).map(drop) };
-    let response = io::read_to_string(upstream)?;
-    let listing = response.split_once("\r\n\r\n").unwrap_or_default().1;
-    let listing = listing.replace("</ListBucketResult>", &format!("{extra}</ListBucketResult>"));
-    write!(client, "HTTP/1.1 200 OK\r\nContent-Length: {}\r\nConnection: close\r\n\r\n{listing}", listing.len())
+#[test]
+fn recipe_for_minio_works() {
+    let manual = fs::read_to_string(rust_files::root().join("docs/record/storage.md")).unwrap();
+    let recipe = manual.split_once("### MinIO").unwrap().1;
+    let block = |language| recipe.split_once(&format!("```{language}\n")).unwrap().1.split_once("```").unwrap().0;
+    let minio = Minio::start();
+    minio.administer(&format!("SECRET=a-long-secret\n{}", block("sh")));
+
+    let location = block("yaml").split_once("recordUploadPath: ").unwrap().1.lines().next().unwrap();
+    let location = location.replace("nas.example.com:9000", &minio.address.to_string());
+    let folder = minio.home.path().join("recordings");
+    write_days(&folder.join("cam"), 0..3);
+    let defaults = format!(
+        "pathDefaults: {{recordPath: '{}/%path/%s', recordDeleteAfter: 0s, recordUploadPath: '{location}'}}",
+        folder.display()
+    );
+    let setup = Setup::new("a").with_variable("AWS_ACCESS_KEY_ID", "weft");
+    let setup = setup.with_variable("AWS_SECRET_ACCESS_KEY", "a-long-secret");
+    let cluster = Cluster::with(&[setup.with_path("tick", "recordUploadDeleteAfter: 2s").with(&defaults)]);
+    minio.wait_segments(3);
+    let api = cluster.nodes[0].api_address();
+    change(api, "PATCH", "pathdefaults/patch", &json!({"recordUploadDeleteAfter": "1d"}));
+    minio.wait_segments(1);
+    assert_says(recordings(api, "verify"), 0, &["0 damaged"]);
+    assert_eq!(cluster.nodes[0].ask("/v3/recordings/status")["problems"], json!([]));
+}
+
+#[test]
+fn outage_in_mid_upload_loses_nothing() {
+    let minio = Minio::start();
+    minio.administer("mc mb nas/video");
+    check_outage_in_mid_upload(minio.address);
 }

@@ -28,6 +28,7 @@ mod playback;
 pub(crate) mod playlists;
 mod recovery;
 mod retention;
+mod s3;
 mod seeking;
 mod slow_links;
 mod status;

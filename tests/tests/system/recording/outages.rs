@@ -8,7 +8,7 @@ use weft_tests::cluster::{Cluster, Setup};
 use weft_tests::process::Process;
 use weft_tests::{sys, wait};
 
-use super::minio::{S3Service, Treatment};
+use super::s3::{S3Service, Treatment};
 use super::support::{change, count_existing, wait_footage, wait_problem, wait_status, write_days};
 use super::{SHORT, assert_unbroken, files, publish};
 

@@ -12,8 +12,8 @@ use weft_tests::deadline::Deadline;
 use weft_tests::http;
 
 use super::footage::{Footage, RECORD_PATH, date};
-use super::minio::S3Service;
 use super::playback_address;
+use super::s3::S3Service;
 use crate::cluster::edges::{join_scoped, play, receive};
 
 /// Writes footage of `shop/door` on a node, and returns its export over the unimpaired network.

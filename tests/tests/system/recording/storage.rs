@@ -3,9 +3,9 @@
 
 use std::fs;
 use std::io::{self, Read as _};
-use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
+use std::net::{Shutdown, SocketAddr, TcpStream};
 use std::process::Command;
-use std::sync::{Arc, mpsc};
+use std::sync::{Arc, Mutex};
 use std::thread;
 use std::time::Duration;
 
@@ -13,49 +13,94 @@ use serde_json::json;
 use weft_proto::recording::RecordingFormat;
 use weft_tests::cluster::{Cluster, Setup};
 use weft_tests::deadline::Deadline;
+use weft_tests::mock::MockServer;
 use weft_tests::server::Server;
-use weft_tests::sys::Signal;
-use weft_tests::{http, ports, tools, wait};
+use weft_tests::{http, tools, wait};
 
 use super::footage::{Footage, RECORD_PATH, date};
-use super::minio::{PASSWORD, USER, start_minio};
+use super::s3::{PASSWORD, S3Service, USER};
 use super::support::backdate;
 use super::{
     MEDIA, SHORT, decode, delete_segment, download, files, listed_segments, playback_address, stored_files, wait_files,
 };
 
-/// Forwards connections to `server`. The first one that has sent 4 MB stalls, and is reported.
-fn stalling_proxy(server: SocketAddr) -> (SocketAddr, mpsc::Receiver<()>) {
-    let (listener, (report, stalled)) = (TcpListener::bind("127.0.0.1:0").unwrap(), mpsc::sync_channel(1));
-    let address = listener.local_addr().unwrap();
-    thread::spawn(move || {
-        for client in listener.incoming().flatten().map(Arc::new) {
-            let Ok(upstream) = TcpStream::connect(server).map(Arc::new) else { continue };
-            let (reader, writer, report) = (client.clone(), upstream.clone(), report.clone());
-            thread::spawn(move || {
-                let is_long =
-                    io::copy(&mut (&*reader).take(4 << 20), &mut &*writer).is_ok_and(|bytes| bytes == 4 << 20);
-                // Sending fails once the test has dropped the receiver.
-                if !is_long || matches!(report.try_send(()), Err(mpsc::TrySendError::Disconnected(()))) {
-                    let _ = io::copy(&mut &*reader, &mut &*writer);
-                    let _ = writer.shutdown(Shutdown::Write);
-                }
-            });
-            thread::spawn(move || {
-                let _ = io::copy(&mut &*upstream, &mut &*client);
+/// The link to an S3 server. It fails in mid-upload: as soon as one connection has sent 4 MB.
+struct FailingLink {
+    proxy: MockServer,
+    state: Arc<Mutex<LinkState>>,
+}
+
+enum LinkState {
+    /// Not failed yet, with the connections of its clients.
+    Up(Vec<TcpStream>),
+    Down,
+    Restored,
+}
+
+impl FailingLink {
+    const FAILS_AFTER_BYTES: u64 = 4 << 20;
+
+    fn start(server: SocketAddr) -> Self {
+        let state = Arc::new(Mutex::new(LinkState::Up(Vec::new())));
+        let shared = state.clone();
+        let proxy = MockServer::start(move |client, _| Self::forward(&client, server, &shared));
+        Self { proxy, state }
+    }
+
+    fn forward(client: &TcpStream, server: SocketAddr, state: &Mutex<LinkState>) -> io::Result<()> {
+        match &mut *state.lock().unwrap() {
+            LinkState::Up(clients) => clients.push(client.try_clone()?),
+            LinkState::Down => return Ok(()),
+            LinkState::Restored => {}
+        }
+        let upstream = TcpStream::connect(server)?;
+        thread::scope(|scope| {
+            scope.spawn(|| {
+                let _ = io::copy(&mut &upstream, &mut &*client);
                 let _ = client.shutdown(Shutdown::Both);
             });
+            let sent = io::copy(&mut client.take(Self::FAILS_AFTER_BYTES), &mut &upstream);
+            let has_failed = sent.is_ok_and(|bytes| bytes == Self::FAILS_AFTER_BYTES) && Self::fail(state);
+            if !has_failed {
+                let _ = io::copy(&mut &*client, &mut &upstream);
+            }
+            upstream.shutdown(Shutdown::Both)
+        })
+    }
+
+    /// Breaks all connections, unless the link has failed before.
+    fn fail(state: &Mutex<LinkState>) -> bool {
+        let mut state = state.lock().unwrap();
+        let LinkState::Up(clients) = &*state else { return false };
+        for client in clients {
+            let _ = client.shutdown(Shutdown::Both);
         }
-    });
-    (address, stalled)
+        *state = LinkState::Down;
+        true
+    }
+
+    fn wait_failure(&self) {
+        wait::until("an upload of 4 MB", 60, || matches!(*self.state.lock().unwrap(), LinkState::Down).then_some(()));
+    }
+
+    fn restore(&self) {
+        *self.state.lock().unwrap() = LinkState::Restored;
+    }
 }
 
 #[test]
 fn outage_in_mid_upload_loses_nothing() {
+    let service = S3Service::start();
+    check_outage_in_mid_upload(service.address);
+}
+
+/// `server` must have the bucket `video`.
+pub(super) fn check_outage_in_mid_upload(server: SocketAddr) {
     let outage = std::env::var("WEFT_OUTAGE_SECONDS").map_or(0, |seconds| seconds.parse().unwrap());
     let _limit = Deadline::seconds(outage + 180);
-    let (home, address) = (tempfile::tempdir().unwrap(), SocketAddr::from(([127, 0, 0, 1], ports::tcp())));
-    let (mut minio, (endpoint, stalled)) = (start_minio(home.path(), address), stalling_proxy(address));
+    let home = tempfile::tempdir().unwrap();
+    let link = FailingLink::start(server);
+    let endpoint = link.proxy.address();
     let credentials = home.path().join("credentials");
     let profile = format!("\u{feff}[site]\r\naws_access_key_id = {USER}\r\naws_secret_access_key = {PASSWORD}\r\n");
     fs::write(&credentials, profile).unwrap();
@@ -74,10 +119,7 @@ fn outage_in_mid_upload_loses_nothing() {
     let mut cluster = Cluster::with_real_timers(&[setup
         .with_variable("AWS_SHARED_CREDENTIALS_FILE", credentials.to_str().unwrap())
         .with_variable("AWS_EC2_METADATA_DISABLED", "true")]);
-    stalled.recv_timeout(Duration::from_secs(60)).unwrap();
-    minio.signal(Signal::Kill);
-    minio.wait(10);
-    drop(stalled);
+    link.wait_failure();
 
     let (folder, seconds) = (home.path().join("recordings/cam"), outage.clamp(4, 30));
     let mut ffmpeg = Command::new(tools::ffmpeg());
@@ -100,7 +142,7 @@ fn outage_in_mid_upload_loses_nothing() {
 
     cluster.nodes[0].kill();
     cluster.nodes[0].start();
-    let _minio = start_minio(home.path(), address);
+    link.restore();
     wait::until("the local files to be deleted", 90, || {
         (files(&folder).is_empty() && !prepared[0].exists()).then_some(())
     });
