@@ -55,10 +55,15 @@ def words_of(path, text, macros):
     return " ".join([f"::{module}::" for module in modules] + [f"::{test}" for test in tests]) if tests else None
 
 
+def has_tests(target):
+    """The whole-system tests have `test = false`, which keeps them out of a plain `cargo test`."""
+    return target["test"] or target["kind"] == ["test"]
+
+
 def targets():
     command = ["cargo", "metadata", "--no-deps", "--offline", "--format-version=1"]
     packages = json.loads(subprocess.run(command, cwd=ROOT, check=True, stdout=subprocess.PIPE).stdout)["packages"]
-    tested = [(package["name"], target) for package in packages for target in package["targets"] if target["test"]]
+    tested = [(package["name"], target) for package in packages for target in package["targets"] if has_tests(target)]
     texts = [sources(Path(target["src_path"])) for _, target in tested]
     defined = (
         found for files in texts for text in files.values() if "macro_rules!" in text for found in MACRO.findall(text)
