@@ -3,8 +3,6 @@
 Each request is an RTSP `DESCRIBE` on a new connection, from an address in 127.0.0.0/8.
 """
 
-import base64
-import contextlib
 import http.server
 import re
 import sys
@@ -12,10 +10,13 @@ import threading
 import time
 from pathlib import Path
 
-from measuring import RtspClient, allow_descriptors, quantiles, start_node
+from kit import api
+from kit.processes import Processes
+from kit.rtsp import RtspClient
+from measuring import allow_descriptors, quantiles, start_node
 
 WEFT = Path(sys.argv[1]).resolve()
-USERS = "authInternalUsers: [{user: ann, pass: right, permissions: [{action: publish}, {action: read}]}]\n"
+USERS = [{"user": "ann", "pass": "right", "permissions": [{"action": "publish"}, {"action": "read"}]}]
 
 
 class Endpoint(http.server.BaseHTTPRequestHandler):
@@ -37,7 +38,7 @@ class Endpoint(http.server.BaseHTTPRequestHandler):
 def connect(rtsp, number, login, path="cam"):
     """Connects from the loopback address with this number."""
     source = f"127.{1 + (number >> 16)}.{number >> 8 & 255}.{number & 255}"
-    return RtspClient(rtsp, path, source, f"Authorization: Basic {base64.b64encode(login.encode()).decode()}\r\n")
+    return RtspClient(rtsp, path, f"Authorization: {api.basic(login)}", source=source)
 
 
 def describe(*client):
@@ -59,25 +60,25 @@ def paced(per_second, seconds):
     print(f"  {per_second * seconds} turns in {time.monotonic() - began:.1f} s")
 
 
-def endpoint_hangs(stack):
+def endpoint_hangs(processes):
     endpoint = http.server.ThreadingHTTPServer(("127.0.0.1", 0), Endpoint)
     threading.Thread(target=endpoint.serve_forever, daemon=True).start()
-    keys = f"authMethod: http\nauthHTTPAddress: http://127.0.0.1:{endpoint.server_port}/\nauthHTTPCacheDuration: 30s\n"
-    _, rtsp = start_node(stack, [WEFT], f"readTimeout: 1m\n{keys}")
-    stack.enter_context(connect(rtsp, 0, "ann:right")).publish()
+    keys = {"authMethod": "http", "authHTTPAddress": f"http://127.0.0.1:{endpoint.server_port}/"}
+    rtsp = start_node(processes, [WEFT], readTimeout="1m", authHTTPCacheDuration="30s", **keys).address("rtsp")
+    processes.enter_context(connect(rtsp, 0, "ann:right")).publish()
     for known in range(500):
         time_served(rtsp, known, "ann:right")
     Endpoint.hangs, times = True, []
     for turn in paced(1000, 10):
         times.append(time_served(rtsp, turn % 500, "ann:right"))
         if turn % 20 == 0:
-            stack.enter_context(connect(rtsp, 1000 + turn, "bob:new")).send("DESCRIBE")
+            processes.enter_context(connect(rtsp, 1000 + turn, "bob:new")).send("DESCRIBE")
     print(f"  known clients, all served: {quantiles(times)}")
 
 
-def one_address_guesses(stack):
-    _, rtsp = start_node(stack, [WEFT], f"readTimeout: 1m\n{USERS}")
-    stack.enter_context(connect(rtsp, 0, "ann:right")).publish()
+def one_address_guesses(processes):
+    rtsp = start_node(processes, [WEFT], readTimeout="1m", authInternalUsers=USERS).address("rtsp")
+    processes.enter_context(connect(rtsp, 0, "ann:right")).publish()
     before, during, checked = [time_served(rtsp, 1, "ann:right") for _ in paced(100, 10)], [], 0
     for turn in paced(100, 30):
         checked += describe(rtsp, 2, f"ann:guess{turn}") == 401
@@ -85,18 +86,18 @@ def one_address_guesses(stack):
     print(f"  {checked} guesses were checked; the user before: {quantiles(before)}; meanwhile: {quantiles(during)}")
 
 
-def strangers_fail(stack):
-    node, rtsp = start_node(stack, [WEFT], USERS)
+def strangers_fail(processes):
+    node = start_node(processes, [WEFT], authInternalUsers=USERS)
     for turn in range(180_001):
         if turn % 30_000 == 0:
-            resident = re.search(r"VmRSS:\s*(\d+)", Path(f"/proc/{node.pid}/status").read_text())[1]
+            resident = re.search(r"VmRSS:\s*(\d+)", Path(f"/proc/{node.process.pid}/status").read_text())[1]
             print(f"  after {turn}: {int(resident) / 1000:.1f} MB")
-        assert describe(rtsp, turn, f"user{turn}:wrong", f"path{turn}") in (401, 503)
+        assert describe(node.address("rtsp"), turn, f"user{turn}:wrong", f"path{turn}") in (401, 503)
 
 
 if __name__ == "__main__":
     allow_descriptors()
     for scenario in (endpoint_hangs, one_address_guesses, strangers_fail):
         print(scenario.__name__.replace("_", " "))
-        with contextlib.ExitStack() as stack:
-            scenario(stack)
+        with Processes(quiet=True) as processes:
+            scenario(processes)

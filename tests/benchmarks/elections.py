@@ -6,45 +6,34 @@ Needs `apt-get install etcd-server strace`.
 """
 
 import argparse
-import contextlib
-import json
 import os
 import signal
 import statistics
-import subprocess
-import tempfile
 import threading
 import time
-import urllib.request
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from measuring import free_address, start, wait_until
+from kit import api
+from kit.node import Node
+from kit.processes import Processes
+from kit.waiting import wait
+from measuring import BUSY_LOOP
 
 NODES = range(3)
-HTTP = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 FAILOVER_MAX = 90
 
 
 class Cluster:
-    """Three nodes in a temporary folder."""
+    """Three nodes. `start` returns the process of one, and the URL of its API."""
 
-    def __init__(self, stack, program):
-        self.folder = Path(stack.enter_context(tempfile.TemporaryDirectory()))
-        self.apis, self.peers = [[free_address() for _ in NODES] for _ in range(2)]
-        commands = [[program, *self.arguments(node)] for node in NODES]
-        self.processes = [start(stack, it, cwd=self.folder, stderr=subprocess.DEVNULL) for it in commands]
-        wait_until(lambda: all(self.write(node) for node in NODES))
+    def __init__(self, processes, program):
+        self.peers = [processes.free_mesh_address() for _ in NODES]
+        self.processes, self.apis = zip(*[self.start(processes, program, node) for node in NODES], strict=True)
+        wait("the cluster", lambda: all(self.write(node) for node in NODES))
 
     def request(self, node, route, body=None):
-        """Returns the response, or an empty one after any error."""
-        data = None if body is None else json.dumps(body).encode()
-        request = urllib.request.Request(f"http://{self.apis[node]}{route}", data)
-        try:
-            with HTTP.open(request, timeout=30) as response:
-                return json.load(response)
-        except (OSError, ValueError):
-            return {}
+        return api.poll(self.apis[node] + route, body=body)
 
     def leader(self):
         while not (leaders := [node for node in NODES if self.leads(node)]):
@@ -53,14 +42,12 @@ class Cluster:
 
 
 class Weft(Cluster):
-    def arguments(self, node):
-        (self.folder / "key").write_text("0123456789abcdef" * 3)
-        bootstrap = {"expect": 3, "peers": self.peers, "secretFile": "key"}
-        keys = dict.fromkeys(["rtsp", "rtmp", "hls", "webrtc", "srt"], False)
-        keys["apiAddress"] = self.apis[node]
-        keys["cluster"] = {"node": f"n{node}", "address": self.peers[node], "bootstrap": bootstrap}
-        (self.folder / f"{node}.yml").write_text(json.dumps(keys))
-        return ["--config", f"{node}.yml", "--data", f"data{node}"]
+    def start(self, processes, program, node):
+        (processes.folder / "key").write_text("0123456789abcdef" * 3)
+        bootstrap = {"expect": 3, "peers": self.peers, "secretFile": "../key"}
+        cluster = {"node": f"n{node}", "address": self.peers[node], "bootstrap": bootstrap}
+        started = Node.on_free_ports(processes, [program], ["api"], cluster=cluster).start()
+        return started.process, started.url("api")
 
     def write(self, node):
         return self.request(node, f"/v3/config/paths/add/p{time.monotonic_ns()}", {})
@@ -73,13 +60,15 @@ class Weft(Cluster):
 
 
 class Etcd(Cluster):
-    def arguments(self, node):
-        api, peer = f"http://{self.apis[node]}", f"http://{self.peers[node]}"
+    def start(self, processes, program, node):
+        url = f"http://{processes.free_address()}"
+        peer = f"http://{self.peers[node]}"
         members = ",".join(f"n{it}=http://{self.peers[it]}" for it in NODES)
-        return (
-            f"--name n{node} --initial-cluster {members} --listen-client-urls {api} --advertise-client-urls {api} "
+        arguments = (
+            f"--name n{node} --initial-cluster {members} --listen-client-urls {url} --advertise-client-urls {url} "
             f"--listen-peer-urls {peer} --initial-advertise-peer-urls {peer}"
-        ).split()
+        )
+        return processes.start(program, *arguments.split(), cwd=processes.folder), url
 
     def write(self, node):
         return self.request(node, "/v3/kv/put", {"key": "aw==", "value": "dg=="})
@@ -93,11 +82,11 @@ class Etcd(Cluster):
 
 
 def count_elections(programs, minutes, busy_loops):
-    with contextlib.ExitStack() as stack:
-        clusters = [kind(stack, program) for kind, program in programs.items()]
+    with Processes(quiet=True) as processes:
+        clusters = [kind(processes, program) for kind, program in programs.items()]
         terms = [cluster.term() for cluster in clusters]
         for _ in range(busy_loops):
-            start(stack, ["sh", "-c", "while :; do :; done"])
+            processes.start(*BUSY_LOOP)
         end = time.monotonic() + 60 * minutes
         failed = dict.fromkeys(clusters, 0)
         while time.monotonic() < end:
@@ -109,21 +98,21 @@ def count_elections(programs, minutes, busy_loops):
             print(f"{type(cluster).__name__}: {cluster.term() - term} elections, {failed[cluster]} failed writes")
 
 
-def delay_fsync(stack, process, delay_ms):
+def delay_fsync(processes, process, delay_ms):
     calls = "fsync,fdatasync"
     options = f"-f -qq -o /dev/null -e trace={calls} -e inject={calls}:delay_exit={delay_ms * 1000} -p {process.pid}"
-    tracer = start(stack, ["strace", *options.split()], stderr=subprocess.DEVNULL)
-    wait_until(lambda: f"TracerPid:\t{tracer.pid}\n" in Path(f"/proc/{process.pid}/status").read_text())
+    tracer = processes.start("strace", *options.split())
+    wait("strace", lambda: f"TracerPid:\t{tracer.pid}\n" in Path(f"/proc/{process.pid}/status").read_text())
 
 
 def time_failover(kind, program, delay_ms, death):
     """Returns the seconds until a write succeeds. Attempts overlap, because some go to the dead leader."""
-    with contextlib.ExitStack() as stack:
-        cluster = kind(stack, program)
+    with Processes(quiet=True) as processes:
+        cluster = kind(processes, program)
         if delay_ms:
             for process in cluster.processes:
-                delay_fsync(stack, process, delay_ms)
-        wait_until(lambda: cluster.write(0))
+                delay_fsync(processes, process, delay_ms)
+        wait("a write", lambda: cluster.write(0))
         time.sleep(3 + 5 * delay_ms / 1000)
         leader = cluster.leader()
         written = threading.Event()

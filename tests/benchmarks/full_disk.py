@@ -12,10 +12,11 @@ import subprocess
 import sys
 import tempfile
 import time
-from contextlib import ExitStack
 from pathlib import Path
 
-from measuring import allow_descriptors, start_node, wait_until
+from kit.processes import Processes
+from kit.waiting import wait
+from measuring import allow_descriptors, start_node
 
 PATHS = 100
 SEGMENTS = 8640
@@ -50,14 +51,21 @@ def record(weft, chaos, root, min_free):
     """Returns the node's CPU time."""
     notes = root / ".weft-retention.json"
     notes.unlink(missing_ok=True)
-    keys = f"record: yes, recordPath: '{root}/%path/%s', recordDeleteAfter: 100d, recordWhenFull: deleteOldest"
-    with ExitStack() as stack:
-        node, rtsp = start_node(stack, [weft], f"paths: {{all_others: {{{keys}, recordMinFree: {min_free >> 20}M}}}}")
-        wait_until(notes.exists)
-        before = cpu_total(node)
-        load = f"load --publish rtsp://{rtsp}/load --publishers {PATHS} --readers 1 --bitrate 2M --duration 55s -q"
+    path = {
+        "record": True,
+        "recordPath": f"{root}/%path/%s",
+        "recordDeleteAfter": "100d",
+        "recordWhenFull": "deleteOldest",
+        "recordMinFree": f"{min_free >> 20}M",
+    }
+    with Processes(quiet=True) as processes:
+        node = start_node(processes, [weft], paths={"all_others": path})
+        wait("the scan of the archive", notes.exists)
+        before = cpu_total(node.process)
+        url = node.url("rtsp", "/load")
+        load = f"load --publish {url} --publishers {PATHS} --readers 1 --bitrate 2M --duration 55s -q"
         subprocess.run([chaos, *load.split()], stdout=subprocess.DEVNULL, check=False)
-        return cpu_total(node) - before
+        return cpu_total(node.process) - before
 
 
 def main():

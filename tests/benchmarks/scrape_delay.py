@@ -12,19 +12,20 @@ priority. Only locks and queues remain as causes of delay.
 """
 
 import argparse
-import contextlib
 import gc
 import itertools
 import os
 import time
-import urllib.request
 from pathlib import Path
 
-from measuring import RtspClient, allow_descriptors, cpu_seconds, free_address, quantiles, start, start_node
+from kit import api
+from kit.processes import Processes
+from kit.rtsp import RtspClient
+from measuring import BUSY_LOOP, allow_descriptors, cpu_seconds, quantiles, start_node
 
 PATHS, JOINS = 10_000, 500
 JOIN_CORE, *_, SCRAPE_CORE = sorted(os.sched_getaffinity(0))
-IDLE, BUSY_LOOP = ["chrt", "--idle", "0"], ["sh", "-c", "while :; do :; done"]
+IDLE = ["chrt", "--idle", "0"]
 
 
 def join_times(rtsp):
@@ -44,16 +45,16 @@ def describe_pages(node, metrics):
     """Prints the size and time of three pages, and returns the thread that rendered them."""
     before = cpu_seconds(node)
     for _ in range(3):
-        page = urllib.request.urlopen(f"http://{metrics}/metrics").read().decode()
+        page = api.request(metrics).body.decode()
         series = [line for line in page.splitlines() if not line.startswith("#")]
         print(f"{len(series)} series, {len(page) / 1e6:.0f} MB; {series[-1]}")
     after = cpu_seconds(node)
     return max(after, key=lambda thread: after[thread] - before.get(thread, 0))
 
 
-def set_apart(stack, node, renderer):
+def set_apart(processes, node, renderer):
     # An idle virtual core takes milliseconds to wake up.
-    start(stack, [*IDLE, "taskset", "-c", str(JOIN_CORE), *BUSY_LOOP])
+    processes.start(*IDLE, "taskset", "-c", str(JOIN_CORE), *BUSY_LOOP)
     for thread in [os.getpid(), *cpu_seconds(node)]:
         os.sched_setaffinity(thread, [SCRAPE_CORE if thread == renderer else JOIN_CORE])
         # The blocking pool does background work, such as the console's history, which must still yield to a join.
@@ -64,24 +65,26 @@ def set_apart(stack, node, renderer):
 def main(weft, rounds, apart):
     allow_descriptors()
     gc.disable()
-    with contextlib.ExitStack() as stack:
-        metrics = free_address()
-        node, rtsp = start_node(stack, [weft.resolve()], f"readTimeout: 10m\nmetrics: yes\nmetricsAddress: {metrics}\n")
+    with Processes(quiet=True) as processes:
+        started = start_node(processes, [weft.resolve()], ["metrics"], readTimeout="10m", metrics=True)
+        node = started.process
+        rtsp = started.address("rtsp")
+        metrics = started.url("metrics", "/metrics")
         for path in range(PATHS):
-            stack.enter_context(RtspClient(rtsp, f"p{path}")).publish()
+            processes.enter_context(RtspClient(rtsp, f"p{path}")).publish()
         renderer = describe_pages(node, metrics)
         if apart:
-            set_apart(stack, node, renderer)
+            set_apart(processes, node, renderer)
         pinned = ["taskset", "-c", str(SCRAPE_CORE)] if apart else []
         loads = {
             "quiet": ["sleep", "1h"],
             "a busy core": BUSY_LOOP,
-            "scrapes": [*IDLE, "curl", "-sf", f"http://{metrics}/metrics?n=[1-9999]"],
+            "scrapes": [*IDLE, "curl", "-sf", "-o", os.devnull, f"{metrics}?n=[1-9999]"],
         }
         times, stolen, rendered = {name: [] for name in loads}, stolen_seconds(), cpu_seconds(node)[renderer]
         for _, name in itertools.product(range(rounds), loads):
-            with contextlib.ExitStack() as loaded:
-                load = start(loaded, pinned + loads[name])
+            with Processes(quiet=True) as loaded:
+                load = loaded.start(*pinned, *loads[name])
                 times[name] += join_times(rtsp)
                 assert load.poll() is None
         for name, joins in times.items():

@@ -1,7 +1,8 @@
 """Measures the CPU cost of metrics and traces: tests/benchmarks/run telemetry_cost WEFT WEFT_CHAOS [CYCLES]
 
-Two servers share one core and carry the same load at the same time, so a change in the machine's speed hits both. A cycle has three
-rounds: telemetry on in the first server, in the second, and in neither, which shows the method's own error.
+Two servers share one core and carry the same load at the same time, so a change in the machine's speed hits both. A
+cycle has three rounds: telemetry on in the first server, in the second, and in neither, which shows the method's own
+error.
 """
 
 import contextlib
@@ -14,7 +15,9 @@ import threading
 import time
 from pathlib import Path
 
-from measuring import cpu_seconds, free_address, start, start_node, wait_until
+from kit.processes import Processes
+from kit.waiting import wait
+from measuring import cpu_seconds, start_node
 
 WEFT, CHAOS = (Path(name).resolve() for name in sys.argv[1:3])
 CYCLES = int(sys.argv[3]) if len(sys.argv) > 3 else 20
@@ -35,17 +38,18 @@ class Collector(http.server.BaseHTTPRequestHandler):
 
 
 class LoadedServer:
-    """A node and its load generator, both killed when `stack` exits."""
+    """A node and its load generator, both killed when `processes` exits."""
 
-    def __init__(self, stack, is_on, collector):
-        self.is_on, self.metrics = is_on, free_address()
-        keys = f"metrics: {'yes' if is_on else 'no'}\nmetricsAddress: {self.metrics}\n"
+    def __init__(self, processes, is_on, collector):
+        self.is_on = is_on
         traces = {"OTEL_EXPORTER_OTLP_ENDPOINT": collector} if is_on else {}
-        self.node, rtsp = start_node(stack, ["taskset", "-c", str(SERVER_CORE), WEFT], keys, env=traces)
+        program = ["taskset", "-c", str(SERVER_CORE), WEFT]
+        node = start_node(processes, program, ["metrics"], env=traces, metrics=bool(is_on))
+        self.node = node.process
         # Reuse one connection for all scrapes, as Prometheus does.
-        self.scraper = stack.enter_context(contextlib.closing(http.client.HTTPConnection(self.metrics)))
-        load = f"load -q --publish rtsp://{rtsp}/load --readers {READERS} --join-rate 500/s --duration 5m"
-        self.load = start(stack, [CHAOS, *load.split()])
+        self.scraper = processes.enter_context(contextlib.closing(http.client.HTTPConnection(node.address("metrics"))))
+        load = f"load -q --publish {node.url('rtsp', '/load')} --readers {READERS} --join-rate 500/s --duration 5m"
+        self.load = processes.start(CHAOS, *load.split())
 
     def has_readers(self):
         return self.load.poll() is None and len(os.listdir(f"/proc/{self.node.pid}/fd")) > READERS
@@ -57,9 +61,9 @@ class LoadedServer:
 
 def measure(switches, collector):
     """Returns each server's CPU usage in percent of a core."""
-    with contextlib.ExitStack() as stack:
-        servers = [LoadedServer(stack, is_on, collector) for is_on in switches]
-        wait_until(lambda: all(server.has_readers() for server in servers))
+    with Processes(quiet=True) as processes:
+        servers = [LoadedServer(processes, is_on, collector) for is_on in switches]
+        wait("the readers", lambda: all(server.has_readers() for server in servers))
         time.sleep(1)
         began, before = time.monotonic(), [cpu_seconds(server.node) for server in servers]
         for second in range(1, SECONDS + 1):
@@ -69,7 +73,8 @@ def measure(switches, collector):
             time.sleep(max(0, began + second - time.monotonic()))
         after = [cpu_seconds(server.node) for server in servers]
         assert all(server.has_readers() for server in servers)
-        return [sum(new[tid] - old.get(tid, 0) for tid in new) * 100 / SECONDS for old, new in zip(before, after)]
+        used = [sum(new[tid] - old.get(tid, 0) for tid in new) for old, new in zip(before, after, strict=True)]
+        return [seconds * 100 / SECONDS for seconds in used]
 
 
 def main():

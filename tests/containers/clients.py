@@ -1,35 +1,22 @@
 """Publishers, viewers and API clients on the host."""
 
-import json
 import subprocess
 import threading
-from base64 import b64encode
-from contextlib import closing
-from http.client import HTTPConnection, HTTPException
 from typing import Any
 
+import kit.api
 from project import wait
 
 FFMPEG = ["ffmpeg", "-nostdin", "-v", "error"]
 FRAME_RATE = 25
 
 
-def request(port: int, path: str, login: str = "", body: object = None) -> tuple[int, bytes]:
-    """Returns the status, or 0 if there is no response, and the body."""
-    headers = {"Authorization": f"Basic {b64encode(login.encode()).decode()}"} if login else {}
-    with closing(HTTPConnection("127.0.0.1", port, timeout=30)) as connection:
-        try:
-            connection.request("POST" if body else "GET", path, json.dumps(body) if body else None, headers)
-            response = connection.getresponse()
-            return response.status, response.read()
-        except (OSError, HTTPException) as error:
-            return 0, str(error).encode()
+def request(port: int, path: str, login: str = "") -> kit.api.Response:
+    return kit.api.request(f"http://127.0.0.1:{port}{path}", login)
 
 
 def api(port: int, path: str, login: str = "", body: object = None) -> Any:
-    status, answer = request(port, path, login, body)
-    assert status == 200, f"{path}: {status} {answer!r}"
-    return json.loads(answer)
+    return kit.api.call(f"http://127.0.0.1:{port}{path}", login, body)
 
 
 def publisher(url: str, seconds: float) -> list[str]:

@@ -3,20 +3,16 @@
 import json
 import shutil
 import subprocess
-import time
-from collections.abc import Callable
+from functools import partial
 from pathlib import Path
 from typing import Any
 
-ROOT = Path(__file__).resolve().parents[2]
+from kit import ROOT, waiting
+from kit.commands import Outcome, attempt, run
+
 TIMEOUT = 90
 
-
-def wait(what: str, condition: Callable[[], object]) -> None:
-    limit = time.monotonic() + TIMEOUT
-    while not condition():
-        assert time.monotonic() < limit, f"timed out waiting for {what}"
-        time.sleep(0.5)
+wait = partial(waiting.wait, seconds=TIMEOUT, interval=0.5)
 
 
 class Project:
@@ -32,14 +28,11 @@ class Project:
                 (self.top / name).parent.mkdir(parents=True, exist_ok=True)
                 shutil.copy(ROOT / name, self.top / name)
 
-    def attempt(self, script: str) -> subprocess.CompletedProcess[str]:
-        command = ["bash", "-ec", script]
-        return subprocess.run(command, cwd=self.folder, input="", capture_output=True, text=True, timeout=600)
+    def attempt(self, script: str) -> Outcome:
+        return attempt("bash", "-ec", script, cwd=self.folder, timeout=600)
 
     def run(self, script: str) -> str:
-        done = self.attempt(script)
-        assert done.returncode == 0, f"{script}:\n{done.stdout}{done.stderr}"
-        return done.stdout
+        return run("bash", "-ec", script, cwd=self.folder, timeout=600)
 
     def append(self, name: str, text: str) -> None:
         """Replaces the file, as most editors do."""

@@ -6,8 +6,9 @@ import subprocess
 from contextlib import ExitStack, closing
 
 from clients import Viewer, api, can_play, can_publish, publisher, request
-from manual import COMPOSE_PAGE, UPGRADE_SECTION, Steps, matches, sections
+from kit.manual import matches, sections
 from project import TIMEOUT, Project, wait
+from steps import COMPOSE_PAGE, UPGRADE_SECTION, Steps
 
 ADMIN = "admin:a-long-password"
 QUERY = "?user=admin&pass=a-long-password"
@@ -49,9 +50,9 @@ def start(project: Project, steps: Steps) -> str:
             steps.take("sh").split(), cwd=project.top, stdin=subprocess.DEVNULL, stdout=output, stderr=output
         )
     try:
-        expected = steps.take("text")
+        expected = "…" + steps.take("text") + "…"
         wait("the image", lambda: up.poll() is not None or project.run("docker image ls --quiet weft:latest"))
-        wait("the setup link", lambda: up.poll() is not None or matches(expected, log.read_text()))
+        wait("the setup link", lambda: up.poll() is not None or matches(expected, log.read_text(), exact_figures=True))
         wait("the balancer", lambda: request(7997, "/ready")[0] == 200)
         api(9997, "/v3/setup/check", body={"token": setup_token(log.read_text())})
     finally:

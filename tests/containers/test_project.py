@@ -4,8 +4,9 @@ import json
 from contextlib import closing
 
 from clients import Viewer, request
-from manual import Steps, sections
+from kit.manual import sections
 from project import Project, wait
+from steps import Steps
 
 
 def build(project: Project) -> str:
@@ -50,7 +51,7 @@ def test_chaos_runs_beside_the_cluster(project: Project) -> None:
     project.run("docker compose up --wait")
     secret = project.secret()
     blocks = Steps(project, "".join(sections("operate/chaos.md").values())).blocks
-    (commands,) = [code for _, code in blocks if "chaos.yml" in code]
+    (commands,) = [block.code for block in blocks if "chaos.yml" in block.code]
     # Stop before the experiment, whose verdict depends on the machine's speed.
     project.folder = project.top / "deploy/compose"
     project.run(commands.partition("WEFT_CHAOS_USER")[0])

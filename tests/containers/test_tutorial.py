@@ -11,8 +11,9 @@ from opentelemetry.proto.collector.trace.v1.trace_service_pb2 import ExportTrace
 from opentelemetry.proto.trace.v1.trace_pb2 import Span
 
 from clients import Viewer
-from manual import Steps, sections
+from kit.manual import sections
 from project import Project, wait
+from steps import Steps
 
 # Each with the name of its service.
 Spans = list[tuple[str, Span]]

@@ -6,8 +6,10 @@ import shutil
 import pytest
 
 from clients import api, can_publish, request
-from manual import COMPOSE_PAGE, UPGRADE_SECTION, Steps, sections
-from project import ROOT, Project, wait
+from kit import ROOT
+from kit.manual import sections
+from project import Project, wait
+from steps import COMPOSE_PAGE, UPGRADE_SECTION, Steps
 
 LOGIN = "owner:a-long-password"
 SETTINGS = """

@@ -6,8 +6,11 @@ from pathlib import Path
 
 import pytest
 
-from harness import OWN_ADDRESS, Servers, attempt, run, wait
+from harness import OWN_ADDRESS
 from jobs import running_checks
+from kit.commands import attempt, run
+from kit.processes import Processes
+from kit.waiting import wait
 
 
 @pytest.fixture(scope="session", autouse=True)
@@ -23,8 +26,8 @@ def network() -> None:
 
 
 @pytest.fixture
-def servers() -> Iterator[Servers]:
-    with Servers() as started:
+def servers() -> Iterator[Processes]:
+    with Processes() as started:
         yield started
 
 
@@ -32,7 +35,7 @@ def servers() -> Iterator[Servers]:
 def kubernetes() -> Iterator[None]:
     run("openssl", "genrsa", "-out", "/run/accounts.key", "2048")
     Path("/run/tokens").write_text("token,admin,1,system:masters\n")
-    with Servers() as started:
+    with Processes() as started:
         started.start("etcd", "--data-dir=/run/etcd", "--logger=zap", "--log-level=error")
         started.start(
             "kube-apiserver",

@@ -1,37 +1,29 @@
-"""Commands, servers and nodes for the checks. Each node has its own network, so its configuration runs unchanged."""
+"""Rendered files and nodes for the checks. Each node has its own network, so its configuration runs unchanged."""
 
 import json
 import os
 import re
 import shutil
-import subprocess
-import time
-from collections.abc import Callable
-from contextlib import ExitStack
 from dataclasses import dataclass, field
 from pathlib import Path
-from tempfile import mkdtemp, mkstemp
+from tempfile import mkdtemp
 from typing import Any
+from urllib.parse import quote
 
 import yaml
 
-DEPLOY = Path(__file__).resolve().parents[2] / "deploy"
+from kit import ROOT, api, manual
+from kit.commands import run
+from kit.processes import Process, Processes
+from kit.waiting import wait
+
+DEPLOY = ROOT / "deploy"
 CHART = DEPLOY / "helm/weft"
 # `helm package` of the chart as released.
 RELEASED_CHART = "weft-0.1.0.tgz"
 IMAGE = "--set=image.repository=weft"
 # Within the Terraform example's network.
 OWN_ADDRESS = "10.87.255.1"
-
-
-def attempt(*command: str | Path, stdin: str = "") -> subprocess.CompletedProcess[str]:
-    return subprocess.run(command, input=stdin, capture_output=True, text=True, timeout=180)
-
-
-def run(*command: str | Path, stdin: str = "") -> str:
-    done = attempt(*command, stdin=stdin)
-    assert done.returncode == 0, f"{command}:\n{done.stdout}{done.stderr}"
-    return done.stdout
 
 
 def load(path: str | Path) -> Any:
@@ -43,7 +35,7 @@ def get(resource: str) -> Any:
 
 
 def documented(pattern: str) -> str:
-    found = re.search(pattern, (DEPLOY.parent / "docs/cluster/kubernetes.md").read_text(), re.DOTALL)
+    found = re.search(pattern, manual.page("cluster/kubernetes.md"), re.DOTALL)
     assert found, pattern
     return found[0]
 
@@ -77,20 +69,12 @@ def compose_programs() -> set[Path]:
     return {Path(program).resolve() for program in found}
 
 
-def wait(what: str, condition: Callable[[], object]) -> None:
-    limit = time.monotonic() + 60
-    while not condition():
-        assert time.monotonic() < limit, f"timed out waiting for {what}"
-        time.sleep(0.2)
-
-
 def http_status(url: str) -> int:
-    return int(attempt("curl", "--max-time", "5", "--output", "/dev/null", "--write-out", "%{http_code}", url).stdout)
+    return api.request(url, timeout=5).status
 
 
 def query(expression: str) -> list[float]:
-    url = "http://127.0.0.1:9090/api/v1/query"
-    response = json.loads(run("curl", "--silent", "--fail-with-body", url, "--data-urlencode", f"query={expression}"))
+    response = api.call(f"http://127.0.0.1:9090/api/v1/query?query={quote(expression)}")
     return [float(series["value"][1]) for series in response["data"]["result"]]
 
 
@@ -127,39 +111,21 @@ def node_of(statefulset: Any, ordinal: int, subnet: str = "10.87.10") -> Node:
     return Node(host, address, template["metadata"]["annotations"]["weft.yml"], f"{secrets}/cluster.key", env)
 
 
-class Servers(ExitStack):
-    """Kills its processes on exit, and fails if one has reported a panic. pytest shows their output if a test fails."""
-
-    def start(self, *command: str | Path) -> subprocess.Popen[bytes]:
-        descriptor, log = mkstemp()
-        self.callback(check_log, Path(log))
-        with open(descriptor, "wb") as output:
-            process = self.enter_context(subprocess.Popen(command, stdout=output, stderr=output))
-        self.callback(process.kill)
-        return process
-
-    def start_cluster(self, nodes: list[Node]) -> list[subprocess.Popen[bytes]]:
-        for node in nodes:
-            connect(node)
-            (node.folder / "weft.yml").write_text(node.config)
-            secret = Path(node.secret_file)
-            assert secret.is_relative_to("/run"), "only /run is private"
-            secret.parent.mkdir(parents=True, exist_ok=True)
-            secret.write_text("0123456789abcdef" * 3)
-            run(*node.inside("weft", "config", "check", "weft.yml"))
-        processes = [self.start(*node.inside("weft")) for node in nodes]
-        for node in nodes:
-            node.wait_ready()
-        expected = {(node.host.split(".")[0], "up") for node in nodes}
-        wait("one cluster", lambda: {(one["name"], one["state"]) for one in nodes[0].status()["nodes"]} == expected)
-        return processes
-
-
-def check_log(log: Path) -> None:
-    text = log.read_text(errors="replace")
-    print(text)
-    panics = [line for line in text.splitlines() if "thread '" in line and " panicked at " in line]
-    assert not panics, panics[0]
+def start_cluster(processes: Processes, nodes: list[Node]) -> list[Process]:
+    for node in nodes:
+        connect(node)
+        (node.folder / "weft.yml").write_text(node.config)
+        secret = Path(node.secret_file)
+        assert secret.is_relative_to("/run"), "only /run is private"
+        secret.parent.mkdir(parents=True, exist_ok=True)
+        secret.write_text("0123456789abcdef" * 3)
+        run(*node.inside("weft", "config", "check", "weft.yml"))
+    started = [processes.start(*node.inside("weft")) for node in nodes]
+    for node in nodes:
+        node.wait_ready()
+    expected = {(node.host.split(".")[0], "up") for node in nodes}
+    wait("one cluster", lambda: {(one["name"], one["state"]) for one in nodes[0].status()["nodes"]} == expected)
+    return started
 
 
 def connect(node: Node) -> None:

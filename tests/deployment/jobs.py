@@ -9,7 +9,8 @@ from tempfile import mkdtemp
 from threading import Thread
 from typing import Any
 
-from harness import OWN_ADDRESS, attempt, environment, run
+from harness import OWN_ADDRESS, environment
+from kit.commands import attempt, run
 
 # The output of each Job, by name.
 LOGS: dict[str, str] = {}

@@ -8,7 +8,10 @@ from typing import Any
 
 import pytest
 
-from harness import CHART, DEPLOY, Servers, run, wait
+from harness import CHART, DEPLOY
+from kit.commands import run
+from kit.processes import Processes
+from kit.waiting import wait
 
 
 class Release:
@@ -47,7 +50,7 @@ class Release:
     ],
 )
 def test_metrics_decide_the_rollout(
-    servers: Servers, before: list[str], after: list[str], code: int, steps: list[str]
+    servers: Processes, before: list[str], after: list[str], code: int, steps: list[str]
 ) -> None:
     name = f"weft-exit-{code}"
     release = Release(name)

@@ -5,8 +5,11 @@ import json
 import pytest
 import yaml
 
-from harness import CHART, IMAGE, Servers, attempt, http_status, node_of, render, render_all, run, wait
+from harness import CHART, IMAGE, http_status, node_of, render, render_all, start_cluster
 from jobs import LOGS
+from kit.commands import attempt, run
+from kit.processes import Processes
+from kit.waiting import wait
 
 IMPORT = "--set=importConfig.enabled=true"
 
@@ -154,7 +157,7 @@ def test_pod_monitor_job_matches_canary() -> None:
     assert monitor["spec"]["podMetricsEndpoints"][0]["relabelings"][0]["replacement"] == "weft/default/weft"
 
 
-def test_probes_follow_drain_and_quorum(servers: Servers) -> None:
+def test_probes_follow_drain_and_quorum(servers: Processes) -> None:
     statefulset = render(
         "StatefulSet",
         "--set=chaos=true,publicHost=$(HOST_IP),config.drainDelay=1s",
@@ -170,7 +173,7 @@ def test_probes_follow_drain_and_quorum(servers: Servers) -> None:
         requests = [container[f"{kind}Probe"]["httpGet"] for kind in ["startup", "liveness", "readiness"]]
         return [http_status(f"http://{node.address}:{ports[one['port']]}{one['path']}") for one in requests]
 
-    first, *others = servers.start_cluster(nodes)
+    first, *others = start_cluster(servers, nodes)
     listening = run(*node.inside("ss", "--listening", "--tcp", "--udp", "--numeric", "--no-header"))
     assert set(ports.values()) <= {int(line.split()[4].rpartition(":")[2]) for line in listening.splitlines()}
     assert http_status(f"http://{node.address}:{ports['metrics']}/metrics") == 200

@@ -4,7 +4,8 @@ import json
 
 import yaml
 
-from harness import DEPLOY, compose_programs, run
+from harness import DEPLOY, compose_programs
+from kit.commands import run
 
 FLAGS = [*(f"--file={DEPLOY}/compose/{name}.yml" for name in ["docker-compose", "edge"]), "--profile=edge"]
 

@@ -6,7 +6,8 @@ from pathlib import Path
 import pytest
 import yaml
 
-from harness import DEPLOY, compose_programs, load, render, run
+from harness import DEPLOY, compose_programs, load, render
+from kit.commands import run
 
 VERSION = load("helm/weft/Chart.yaml")["appVersion"]
 

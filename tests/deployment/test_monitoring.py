@@ -10,7 +10,10 @@ from urllib.parse import urlsplit
 
 import yaml
 
-from harness import DEPLOY, Node, Servers, compose_programs, http_status, load, query, run, wait
+from harness import DEPLOY, Node, compose_programs, http_status, load, query, start_cluster
+from kit.commands import run
+from kit.processes import Processes
+from kit.waiting import wait
 
 FILES = [f"--file={DEPLOY}/compose/{name}.yml" for name in ["docker-compose", "monitoring"]]
 RULES = [rule for group in load("prometheus/alerts.yml")["groups"] for rule in group["rules"]]
@@ -63,7 +66,7 @@ def add_user(node: Node, name: str, permission: str) -> None:
     run(*node.inside("curl", "--fail", "http://127.0.0.1:9997/v3/config/internal-users/add", "--data", user))
 
 
-def start_transcoder(servers: Servers, node: Node) -> None:
+def start_transcoder(servers: Processes, node: Node) -> None:
     """A transcoder has series only while its output has a reader."""
     add_path(node, "stage", {"transcode": ["90p"]})
     url = f"rtsp://{node.host}:8554/stage"
@@ -124,7 +127,7 @@ def test_every_canary_check_can_fail(tmp_path: Path) -> None:
     run("promtool", "test", "rules", tmp_path / "test.yml")
 
 
-def test_queries_match_real_series(servers: Servers, tmp_path: Path) -> None:
+def test_queries_match_real_series(servers: Processes, tmp_path: Path) -> None:
     merged = services()
     config = (mounted(merged["a"], "/etc/weft") / "weft.yml").read_text()
     env = {name: value for name, value in merged["a"]["environment"].items() if name.startswith("WEFT_METRICS")}
@@ -136,7 +139,7 @@ def test_queries_match_real_series(servers: Servers, tmp_path: Path) -> None:
     Path("/run/login/password").write_text("secret")
     run("promtool", "check", "config", scraping)
     servers.start("prometheus", f"--config.file={scraping}", f"--storage.tsdb.path={tmp_path}/data")
-    processes = servers.start_cluster(nodes)
+    processes = start_cluster(servers, nodes)
     add_user(nodes[0], *merged["prometheus-user"]["command"])
     wait("Prometheus", lambda: http_status("http://127.0.0.1:9090/-/ready") == 200)
     # The claim comes after the first scrape, so that commits have a rate.

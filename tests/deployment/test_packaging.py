@@ -7,7 +7,9 @@ from pathlib import Path
 
 import pytest
 
-from harness import DEPLOY, Servers, run
+from harness import DEPLOY
+from kit.commands import run
+from kit.processes import Processes
 
 ARCHIVE = [
     "weft",
@@ -35,7 +37,7 @@ def test_package_name_has_no_tilde(tmp_path: Path, version: str, debian_version:
     assert run("dpkg-deb", "--field", package, "Version").strip() == debian_version
 
 
-def test_reload_needs_no_procps(servers: Servers) -> None:
+def test_reload_needs_no_procps(servers: Processes) -> None:
     (line,) = re.findall(r"^ExecReload=(.*)", (DEPLOY / "weft.service").read_text(), re.MULTILINE)
     service = servers.start("sleep", "60")
     command = [word.replace("${MAINPID}", str(service.pid)) for word in shlex.split(line)]

@@ -10,8 +10,6 @@ from harness import (
     IMAGE,
     RELEASED_CHART,
     Node,
-    Servers,
-    attempt,
     connect,
     documented,
     environment,
@@ -20,9 +18,11 @@ from harness import (
     node_of,
     render,
     render_all,
-    run,
-    wait,
+    start_cluster,
 )
+from kit.commands import attempt, run
+from kit.processes import Processes
+from kit.waiting import wait
 
 POOL = "--set=pool.enabled=true"
 AUTOSCALING = "--set=pool.autoscaling.enabled=true"
@@ -104,7 +104,7 @@ def test_upgrade_keeps_the_autoscaled_size() -> None:
     assert get("hpa/p-weft-pool")["spec"]["metrics"][0]["pods"]["target"]["averageValue"] == "700m"
 
 
-def test_pods_join_and_leave(servers: Servers) -> None:
+def test_pods_join_and_leave(servers: Processes) -> None:
     flags = [
         "--namespace=pool",
         POOL,
@@ -112,7 +112,7 @@ def test_pods_join_and_leave(servers: Servers) -> None:
         "--set=pool.autoscaling.metric=capacity,config.capacityReaders=10,config.drainDelay=2s",
     ]
     core = [node_of(render("StatefulSet", *flags), ordinal, "10.87.40") for ordinal in range(3)]
-    servers.start_cluster(core)
+    start_cluster(servers, core)
     metric = render("HorizontalPodAutoscaler", *flags)["spec"]["metrics"][0]["pods"]["metric"]["name"]
 
     def roles() -> dict[str, str]:

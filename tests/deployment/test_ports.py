@@ -4,7 +4,8 @@ from pathlib import Path
 
 import pytest
 
-from harness import CHART, IMAGE, RELEASED_CHART, attempt, documented, get, run
+from harness import CHART, IMAGE, RELEASED_CHART, documented, get
+from kit.commands import attempt, run
 
 pytestmark = pytest.mark.usefixtures("kubernetes")
 

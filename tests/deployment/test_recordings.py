@@ -11,21 +11,10 @@ from typing import Any
 import pytest
 import yaml
 
-from harness import (
-    CHART,
-    DEPLOY,
-    IMAGE,
-    RELEASED_CHART,
-    Servers,
-    attempt,
-    compose_programs,
-    documented,
-    get,
-    http_status,
-    render,
-    run,
-    wait,
-)
+from harness import CHART, DEPLOY, IMAGE, RELEASED_CHART, compose_programs, documented, get, http_status, render
+from kit.commands import attempt, run
+from kit.processes import Processes
+from kit.waiting import wait
 
 WORKING_FOLDER = "/var/lib/weft"
 
@@ -63,7 +52,7 @@ def start_pods() -> dict[str, Any]:
 
 
 @pytest.mark.usefixtures("kubernetes")
-def test_documented_steps_add_the_volume(servers: Servers) -> None:
+def test_documented_steps_add_the_volume(servers: Processes) -> None:
     controllers = ["--controllers=statefulset,garbagecollector", "--leader-elect=false", "--secure-port=0"]
     servers.start("kube-controller-manager", f"--kubeconfig={Path.home()}/.kube/config", *controllers)
     run("helm", "install", "weft", RELEASED_CHART, IMAGE)
@@ -114,7 +103,7 @@ def segments() -> list[str]:
 
 def record(working: Path) -> list[str]:
     """Runs a node until it has recorded a new segment, and returns the segments that it listed at the start."""
-    with Servers() as servers:
+    with Processes() as servers:
         node = servers.start("env", f"--chdir={working}", "weft", "--set=pathDefaults.record=yes")
         wait("the node", lambda: http_status("http://127.0.0.1:9997/ready") == 200)
         earlier = segments()

@@ -10,7 +10,9 @@ from typing import Any
 import pytest
 import yaml
 
-from harness import DEPLOY, Node, Servers, http_status, run
+from harness import DEPLOY, Node, http_status, start_cluster
+from kit.commands import run
+from kit.processes import Processes
 
 
 @pytest.fixture(scope="module")
@@ -36,7 +38,7 @@ def test_adding_disks_changes_no_machine(events: list[Any]) -> None:
     assert re.search(r"ignore_changes = \[.*\buser_data\b", (DEPLOY / "terraform/main.tf").read_text())
 
 
-def test_machines_form_a_cluster(servers: Servers, events: list[Any]) -> None:
+def test_machines_form_a_cluster(servers: Processes, events: list[Any]) -> None:
     state = next(event["test_state"] for event in events if "test_state" in event)
 
     nodes = []
@@ -49,6 +51,6 @@ def test_machines_form_a_cluster(servers: Servers, events: list[Any]) -> None:
             credential = files["cluster.conf"].split("LoadCredential=")[1].split(":")[0]
             secret = f"/run/credentials/weft.service/{credential}"
             nodes.append(Node(f"{resource['index']}.example", machine["private_ip"], files["weft.yml"], secret))
-    servers.start_cluster(nodes)
+    start_cluster(servers, nodes)
     assert len({member["zone"] for member in nodes[0].status()["nodes"]}) == 3
     assert http_status(f"http://{nodes[0].address}:9998/metrics") == 200

@@ -8,8 +8,11 @@ from typing import Any
 
 import pytest
 
-from harness import CHART, DEPLOY, IMAGE, RELEASED_CHART, Servers, attempt, documented, get, render_all, run, wait
+from harness import CHART, DEPLOY, IMAGE, RELEASED_CHART, documented, get, render_all
 from jobs import LOGS
+from kit.commands import attempt, run
+from kit.processes import Processes
+from kit.waiting import wait
 
 RESTART = "--set=config.logLevel=debug"
 OVERRIDE = "--set=checkReady=false"
@@ -19,7 +22,7 @@ JOB = "--set=checkReadyImage=kubectl"
 @pytest.fixture(scope="module", autouse=True)
 def controller(kubernetes: None) -> Iterator[None]:
     flags = ["--controllers=statefulset", "--leader-elect=false", "--secure-port=0"]
-    with Servers() as servers:
+    with Processes() as servers:
         servers.start("kube-controller-manager", f"--kubeconfig={Path.home()}/.kube/config", *flags)
         yield
 
@@ -96,7 +99,7 @@ def test_override_stops_a_second_pod() -> None:
     wait("the controller to stop the last pod", lambda: before not in release.uids())
 
 
-def test_documented_steps_repair_a_pod(servers: Servers) -> None:
+def test_documented_steps_repair_a_pod(servers: Processes) -> None:
     release = Release("weft-repaired")
     release.crash(0)
     commands = documented(r"helm upgrade [^\n]*checkReady=false.*?checkReady=true").replace(" weft", " weft-repaired")

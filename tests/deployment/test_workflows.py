@@ -1,13 +1,14 @@
 """The workflows and Dependabot's settings, as far as they can be checked without GitHub."""
 
 import re
+import tomllib
 from pathlib import Path
 from typing import Any
 
 import pytest
-import tomllib
 
-from harness import DEPLOY, attempt, load, run
+from harness import DEPLOY, load
+from kit.commands import attempt, run
 
 ROOT = DEPLOY.parent
 WORKFLOWS = sorted(ROOT.glob(".github/workflows/*.yml"))

@@ -8,7 +8,8 @@ import time
 import unittest
 from pathlib import Path
 
-from tutorial import ROOT, Machine, Tutorial, matches
+from kit import ROOT
+from tutorial import Machine, Tutorial
 
 CONSOLE = "http://127.0.0.1:9997/"
 LOGIN = "admin change-me"
@@ -77,11 +78,6 @@ class Tutorials(unittest.TestCase):
         machine = Machine(Path(folder) / name)
         self.addCleanup(machine.stop)
         return machine
-
-    def test_comparison_ignores_figures_but_not_words(self) -> None:
-        self.assertTrue(matches("door  recording 900 KB\n…", "door recording 1.2 MB\nmore"))
-        self.assertFalse(matches("door recording", "door stopped"))
-        self.assertFalse(matches("H264", "H265"))
 
     def test_record_a_camera(self) -> None:
         page = Tutorial("record-a-camera")

@@ -2,29 +2,13 @@
 
 import contextlib
 import os
-import re
 import signal
 import subprocess
-import time
+from itertools import zip_longest
 from pathlib import Path
 
-ROOT = Path(__file__).parents[2]
-PATIENCE_SECONDS = 90
-
-# A `bash` block, with an optional comment above it and an optional block of output below it.
-STEP = re.compile(r"(<!-- test: background -->\n)?```bash\n(.*?)```\n(?:\n```text\n(.*?)```)?", re.DOTALL)
-
-
-def normalize(text: str) -> str:
-    """Removes what differs between runs: ids, numbers with their units, and the widths of columns."""
-    text = re.sub(r"\b[0-9a-f]{8,}\b|(?<![A-Za-z\d])\d[\d.:TZ-]*( ?([kKMG]i?)?(B|bit/s)\b| ?m?s\b)?", "0", text)
-    return " ".join(text.split())
-
-
-def matches(expected: str, output: str) -> bool:
-    """Whether a command printed what the page shows. `…` stands for any text."""
-    parts = [re.escape(normalize(part)) for part in expected.split("…")]
-    return re.fullmatch(".*".join(parts), normalize(output)) is not None
+from kit import ROOT, manual
+from kit.commands import Outcome
 
 
 class Machine:
@@ -59,18 +43,14 @@ class Machine:
         with (self.folder / "background.log").open("a") as log:
             self.spawn(script, log)
 
+    def attempt(self, script: str) -> Outcome:
+        process = self.spawn(script, subprocess.PIPE)
+        output, _ = process.communicate(timeout=2 * manual.PATIENCE_SECONDS)
+        # A failure shows the output of the background commands in place of the error output.
+        return subprocess.CompletedProcess(script, process.returncode, output, f"\nlog:\n{self.log()}")
+
     def run(self, script: str, expected: str = "…", exit_code: int = 0) -> str:
-        """Repeats a script until it has this output and exit code, because an earlier step may still be starting."""
-        deadline = time.monotonic() + PATIENCE_SECONDS
-        while True:
-            process = self.spawn(script, subprocess.PIPE)
-            output, _ = process.communicate(timeout=2 * PATIENCE_SECONDS)
-            if process.returncode == exit_code and matches(expected, output):
-                return output
-            assert time.monotonic() < deadline, (
-                f"{script}\nexited with {process.returncode}:\n{output}\nexpected:\n{expected}\nlog:\n{self.log()}"
-            )
-            time.sleep(1)
+        return manual.repeat(self.attempt, script, expected, exit_code=exit_code)
 
     def log(self) -> str:
         file = self.folder / "background.log"
@@ -87,17 +67,20 @@ class Machine:
 class Tutorial:
     def __init__(self, name: str) -> None:
         self.name = name
-        self.text = (ROOT / f"docs/tutorials/{name}.md").read_text()
-        self.steps = STEP.findall(self.text)
+        self.text = manual.page(f"tutorials/{name}.md")
+        blocks = manual.blocks(self.text)
+        # Each `bash` block, with the block that follows it.
+        self.steps = [pair for pair in zip_longest(blocks, blocks[1:]) if pair[0].language == "bash"]
 
     def step(self, machine: Machine, command: str, exit_code: int = 0) -> None:
-        """Runs the page's next block, which must contain `command`."""
-        is_background, script, expected = self.steps.pop(0)
-        assert command in script, f"{self.name}: the next step lacks `{command}`:\n{script}"
-        if is_background:
-            machine.start(script)
-        else:
-            machine.run(script, expected or "…", exit_code)
+        """Runs the page's next block, which must contain `command`. A `text` block right below it is its output."""
+        block, following = self.steps.pop(0)
+        assert command in block.code, f"{self.name}: the next step lacks `{command}`:\n{block.code}"
+        if block.above.endswith("<!-- test: background -->\n"):
+            machine.start(block.code)
+            return
+        shows_output = following and following.language == "text" and following.above.isspace()
+        machine.run(block.code, following.code if shows_output else "…", exit_code)
 
     def watch(self, machine: Machine, url: str, login: str = "") -> None:
         """Plays the video at `url` in Chromium, and saves the page's picture in target/screenshots."""

@@ -1,17 +1,18 @@
 """Sends a feed in real time: as an RTSP or RTMP publisher, or as an RTSP server for a node to pull from."""
 
 import contextlib
-import http.client
 import socket
 import threading
 import time
 from fractions import Fraction
+from functools import partial
 
 import av
 
 import clips
 import feeds
 import rtp
+from kit import rtsp
 
 REPORT_SECONDS = 2
 
@@ -49,51 +50,24 @@ class Camera:
 
     def publish(self, node, path):
         if self.feed.uses_rtmp:
-            self._publish_rtmp(node.url("rtmp", path))
+            self._publish_rtmp(node.url("rtmp", f"/{path}"))
             return
         start = 0
         while start < clips.SECONDS - 1 and not self.clock.is_stopped:
-            with socket.create_connection(("127.0.0.1", node.ports["rtsp"])) as connection:
-                self._announce(connection, node.url("rtsp", path))
-                self._send(connection, start)
+            with rtsp.RtspClient(node.address("rtsp"), path) as client:
+                client.socket.settimeout(None)
+                client.publish(self.description)
+                self._send(client.socket, start)
             start = max(self.clock.now(), self.feed.video_gap[1])
             self.clock.wait_until(start)
 
     def serve(self, listener):
         while True:
-            spawn(self._respond, listener.accept()[0])
+            connection, _ = listener.accept()
+            spawn(rtsp.serve, connection, self.description, partial(self._play, connection))
 
-    def _announce(self, connection, url):
-        transport = "Transport: RTP/AVP/TCP;unicast;mode=record;interleaved="
-        requests = [
-            (f"ANNOUNCE {url}", ["Content-Type: application/sdp"], self.description),
-            (f"SETUP {url}/track0", [transport + "0-1"], ""),
-            (f"SETUP {url}/track1", [transport + "2-3"], ""),
-            (f"RECORD {url}", [], ""),
-        ]
-        session = []
-        with connection.makefile("rb") as incoming:
-            for number, (request, headers, body) in enumerate(requests):
-                connection.sendall(_message([f"{request} RTSP/1.0", f"CSeq: {number}", *headers, *session], body))
-                status, response = _read_head(incoming)
-                assert " 200 " in status, f"{request}: {status}"
-                if response["Session"]:
-                    session = ["Session: " + response["Session"].split(";")[0]]
-
-    def _respond(self, connection):
-        with connection, connection.makefile("rb") as incoming, contextlib.suppress(OSError):
-            while True:
-                line, request = _read_head(incoming)
-                method, url, _ = line.split()
-                headers = {
-                    "OPTIONS": ["Public: DESCRIBE, SETUP, PLAY, TEARDOWN"],
-                    "DESCRIBE": ["Content-Type: application/sdp", f"Content-Base: {url}/"],
-                    "SETUP": ["Session: 1", f"Transport: {request['Transport']}"],
-                }.get(method, ["Session: 1"])
-                body = self.description if method == "DESCRIBE" else ""
-                connection.sendall(_message(["RTSP/1.0 200 OK", f"CSeq: {request['CSeq']}", *headers], body))
-                if method == "PLAY":
-                    spawn(self._send, connection, self.clock.now())
+    def _play(self, connection):
+        spawn(self._send, connection, self.clock.now())
 
     def _send(self, connection, start):
         """Sends from the first keyframe at or after `start`, until the connection ends."""
@@ -143,16 +117,3 @@ class Camera:
                 packet.pts = packet.dts = round(frame.pts * 1000)
                 packet.is_keyframe = frame.is_key
                 output.mux(packet)
-
-
-def _message(lines, body):
-    return "\r\n".join([*lines, f"Content-Length: {len(body)}", "", body]).encode()
-
-
-def _read_head(incoming):
-    """Returns the first line and the headers of the next message, and skips interleaved packets."""
-    while (first := incoming.read(1)) == b"$":
-        incoming.read(int.from_bytes(incoming.read(3)[1:], "big"))
-    if not first:
-        raise ConnectionError("the node closed the camera's connection")
-    return (first + incoming.readline()).decode(), http.client.parse_headers(incoming)

@@ -1,6 +1,5 @@
 """VLC and mpv as readers. The session gets the video and audio that they put out, without their timestamps."""
 
-import contextlib
 import ctypes
 import tempfile
 import time
@@ -10,8 +9,8 @@ from pathlib import Path
 
 import numpy as np
 
-import nodes
 import timecode
+from kit.processes import Processes
 
 RATE = 16_000
 SIDE = 64
@@ -90,9 +89,8 @@ def mpv(source, target, session):
         f"--audio-format=s16 --audio-channels=mono --audio-samplerate={RATE}"
     )
     speaker = Speaker(session)
-    process = nodes.start_process(["mpv", *options.split(), target.url(*source)], folder / "mpv.log")
-    with process, (folder / "audio").open("rb") as audio, contextlib.ExitStack() as cleanup:
-        cleanup.callback(process.kill)
+    with Processes(folder, quiet=True, detach=True) as processes, (folder / "audio").open("rb") as audio:
+        process = processes.start("mpv", *options.split(), target.url(*source), cwd=folder)
         while process.poll() is None:
             session.check_running()
             speaker.play(audio.read())

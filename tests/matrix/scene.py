@@ -1,6 +1,5 @@
 """Runs the cells that share a path: one camera, and a thread for each reader. Each scene has its own process."""
 
-import json
 import re
 import socket
 import threading
@@ -8,10 +7,11 @@ import time
 
 import feeds
 import judge
-import nodes
 import refusals
 from camera import Camera, Clock, spawn
 from capture import Finished, Session
+from kit.ports import free_ports
+from kit.waiting import wait
 from players import PLAYERS
 from readers import READERS
 
@@ -36,7 +36,7 @@ class Scene:
         self.feed = feeds.FEEDS[cells[0].feed]
         self.kind = cells[0].path
         self.clock = Clock()
-        self.ports = nodes.free_ports()
+        self.ports = free_ports()
         self.paths = []
         self.forwards = {}
         self.lock = threading.Lock()
@@ -47,7 +47,7 @@ class Scene:
         readers = [Reader(self, cell) for cell in self.cells]
         for reader in readers + self._companions():
             spawn(reader.run)
-        nodes.wait_for("the camera's start", self.clock.now)
+        wait("the camera's start", self.clock.now)
         self.clock.wait_until(self.feed.late_join)
         limit = self.feed.late_join + (PLAYER_PATIENCE_SECONDS if self.cells[0].player else PATIENCE_SECONDS)
         results = {}
@@ -58,11 +58,11 @@ class Scene:
                     results[reader.cell] = reader.finish()
         self.clock.is_stopped = True
         for path in reversed(self.paths):
-            self.owner.api(f"v3/config/paths/delete/{path}", "DELETE")
+            self.owner.call("DELETE", f"/v3/config/paths/delete/{path}")
         return results
 
     def patch(self, settings):
-        self.owner.api(f"v3/config/paths/patch/{self.path}", "PATCH", settings)
+        self.owner.call("PATCH", f"/v3/config/paths/patch/{self.path}", settings)
 
     def forward(self, reader):
         """Returns the URL at which a reader must listen. The forward is added meanwhile."""
@@ -106,13 +106,13 @@ class Scene:
         self._add(self.path, settings)
         for path, camera in cameras.items():
             spawn(camera.publish, self.owner, path)
-        routes = [f"v3/paths/get/{path}" for path in cameras]
-        nodes.wait_for("the publishers", lambda: all(json.loads(self.owner.api(route))["ready"] for route in routes))
+        for path in cameras:
+            self.owner.wait_online(path)
 
     def _add(self, path, settings):
-        self.owner.api(f"v3/config/paths/add/{path}", "POST", settings)
+        self.owner.call("POST", f"/v3/config/paths/add/{path}", settings)
         self.paths.append(path)
-        nodes.wait_for("the path", lambda: self.cluster["hop"].api(f"v3/config/paths/get/{path}"))
+        wait("the path", lambda: self.cluster["hop"].poll(f"/v3/config/paths/get/{path}"))
 
 
 class Reader:
@@ -130,7 +130,7 @@ class Reader:
 
     def url(self, protocol, file=""):
         query = f"?rendition={self.rendition}" if self.rendition else ""
-        return self.node.url(protocol, self.scene.path + file + query)
+        return self.node.url(protocol, f"/{self.scene.path}{file}{query}")
 
     def run(self):
         scene = self.scene
@@ -171,7 +171,7 @@ class Reader:
         responses = [f"{session.notice} {session.end}".strip() for session in self.sessions]
         reasons = responses
         if self.refusal.channel == "log":
-            reasons = re.findall(rf"^.*\b{self.scene.path}\b.*$", self.node.log.read_text(), re.MULTILINE)
+            reasons = re.findall(rf"^.*\b{self.scene.path}\b.*$", self.node.log(), re.MULTILINE)
         if any(all(word in reason for word in self.refusal.words) for reason in reasons):
             return []
         return [f"the {self.refusal.channel} lacks the reason {self.refusal.words} [{', '.join(responses)}]"]

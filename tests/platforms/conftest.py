@@ -4,8 +4,8 @@ from pathlib import Path
 import pytest
 
 import hosts
-from nodes import Processes
-from support import run
+from kit.commands import run
+from kit.processes import Processes
 
 
 @pytest.fixture(scope="session", autouse=True)

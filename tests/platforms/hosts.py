@@ -5,7 +5,10 @@ import shutil
 from dataclasses import dataclass
 from pathlib import Path
 
-from support import ROOT, TOOLS, WORK, Word, attempt, run, unpack, wait
+from kit import ROOT
+from kit.commands import Word, attempt, run
+from kit.waiting import wait
+from support import TOOLS, WORK, unpack
 
 
 @dataclass

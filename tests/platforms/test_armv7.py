@@ -11,8 +11,10 @@ from urllib.parse import urlencode
 import pytest
 
 from hosts import Host
-from nodes import FFMPEG, Node, Processes, decoded_frames
-from support import attempt, run, wait
+from kit.commands import attempt, run
+from kit.processes import Processes
+from kit.waiting import wait
+from nodes import FFMPEG, Node, decoded_frames
 
 
 def write_segment(file: Path, gap: int = 0) -> None:

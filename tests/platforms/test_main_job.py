@@ -7,8 +7,10 @@ from urllib.parse import urlencode
 import pytest
 
 from hosts import Host
-from nodes import Node, Processes, decoded_frames, publish, read
-from support import run, wait
+from kit.commands import run
+from kit.processes import Processes
+from kit.waiting import wait
+from nodes import Node, decoded_frames, publish, read
 
 PUBLISHERS = ["rtsp/tcp", "rtsp/udp", "rtsps/tcp", "rtmp", "srt", "webrtc"]
 READERS = [*PUBLISHERS, "hls"]
@@ -66,14 +68,14 @@ def test_recording_hook_reload_and_restart(host: Host, processes: Processes, tmp
     wait("three segments", lambda: len(list(tmp_path.glob("my videos/cam/*.mp4"))) >= 3)
 
     node.configure(paths={"cam": settings, "added": {}})
-    wait("the reload", lambda: node.api("/v3/config/paths/get/added"))
+    wait("the reload", lambda: node.poll("/v3/config/paths/get/added"))
     read(processes, node, "cam")
     assert publisher.poll() is None
     run("curl", "--fail", "--data", '{"maxReaders": 7}', node.url("api", "/v3/config/paths/add/by-api"))
 
     node.stop()
     node.start().wait_ready()
-    assert node.api("/v3/config/paths/get/by-api")["maxReaders"] == 7
+    assert node.poll("/v3/config/paths/get/by-api")["maxReaders"] == 7
     first = json.loads(node.get("playback", "/list?path=cam") or "[]")[0]
     query = urlencode({"path": "cam", "start": first["start"], "duration": 4, "format": "mp4"})
     (tmp_path / "clip.mp4").write_bytes(node.get("playback", f"/get?{query}") or b"")

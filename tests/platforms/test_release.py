@@ -4,14 +4,16 @@ import json
 import os
 import re
 import shutil
+import tomllib
 from pathlib import Path
 
 import pytest
-import tomllib
 from cyclonedx.schema import SchemaVersion  # type: ignore[import-not-found]
 from cyclonedx.validation.json import JsonStrictValidator  # type: ignore[import-not-found]
 
-from support import DIST, ROOT, attempt, documented, released, run, unpack
+from kit import ROOT
+from kit.commands import attempt, run
+from support import DIST, documented, released, unpack
 
 SHELLS = {"sh": ["sh", "-c"], "powershell": ["pwsh", "-NoProfile", "-Command"]}
 

@@ -9,8 +9,11 @@ from pathlib import Path
 import pytest
 
 from hosts import Host, debian_root
-from nodes import Node, Ports, Processes, publish, read
-from support import attempt, released, run, unpack, wait
+from kit.commands import attempt, run
+from kit.processes import Processes
+from kit.waiting import wait
+from nodes import Node, Ports, move, publish, read
+from support import released, unpack
 
 PORTS = Ports(21000)
 CONFIG = PORTS.settings() | {"pathDefaults": {"record": True}}
@@ -27,7 +30,7 @@ class Machine:
     def boot(self) -> None:
         flags = ["--boot", "--register=no", "--keep-unit", "--console=read-only", "--machine=weft-test"]
         nspawn = ["env", "SYSTEMD_NSPAWN_UNIFIED_HIERARCHY=1", "SYSTEMD_NSPAWN_LOCK=0", "systemd-nspawn", *flags]
-        self.container, _ = self.processes.start(*nspawn, f"--directory={self.root}")
+        self.container = self.processes.start(*nspawn, f"--directory={self.root}")
         self.init = wait("systemd", lambda: attempt("pgrep", "-x", "-P", str(self.container.pid), "systemd").stdout)
         wait("the boot", lambda: self.shell("systemctl is-system-running", None).strip() in ("running", "degraded"))
 
@@ -108,13 +111,13 @@ def test_service_drains_on_stop(machine: Machine, linux: Host, processes: Proces
     (machine.root / "opt/my.yml").write_text(json.dumps(PORTS.settings() | member(21000, "/opt/cluster.key")))
     machine.shell("/opt/new/weft service install --config /opt/my.yml && weft service start")
     PORTS.wait_ready()
-    other.move(linux, "cam", "n21000")
+    move(other, linux, "cam", "n21000")
 
     machine.shell("weft service stop")
     log = machine.shell("journalctl --unit weft --output cat")
     assert log.index("draining the node") < log.index("moving sources to other nodes") < log.index("stopping"), log
     assert "`serviceDrainTimeout` has passed" not in log
-    assert other.api("/v3/paths/get/cam")["ready"]
+    assert other.poll("/v3/paths/get/cam")["ready"]
 
 
 def test_package_installs_and_purges(machine: Machine, processes: Processes) -> None:

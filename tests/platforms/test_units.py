@@ -3,7 +3,9 @@
 import re
 
 from hosts import Host
-from support import ROOT, WORK, run
+from kit import ROOT
+from kit.commands import run
+from support import WORK
 
 
 def passed(host: Host, target: str) -> int:

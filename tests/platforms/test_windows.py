@@ -11,8 +11,11 @@ from typing import Any
 import pytest
 
 from hosts import Host, Wine
-from nodes import FFMPEG, TEST_STREAM, Node, Ports, Processes, publish, read
-from support import WORK, attempt, run, wait
+from kit.commands import attempt, run
+from kit.processes import Processes
+from kit.waiting import wait
+from nodes import FFMPEG, TEST_STREAM, Node, Ports, move, owner_of, publish, read
+from support import WORK
 
 
 def cluster_settings(name: str, base: int, secret: str) -> dict[str, Any]:
@@ -43,14 +46,14 @@ def test_mixed_cluster_fails_over(windows: Wine, linux: Host, processes: Process
         publisher.kill()
 
     def move_and_kill(owner: str, watcher: str) -> None:
-        nodes[watcher].move(linux, "cam", owner)
+        move(nodes[watcher], linux, "cam", owner)
         source = ["-rtsp_transport", "tcp", "-i", nodes[watcher].url("rtsp", "/cam")]
-        reader, log = processes.start(*FFMPEG, *source, "-map", "0:v", "-flush_packets", "1", "-f", "framecrc", "-")
-        wait("frames", lambda: log.read_text().count("\n") > 30)
+        reader = processes.start(*FFMPEG, *source, "-map", "0:v", "-flush_packets", "1", "-f", "framecrc", "-")
+        wait("frames", lambda: reader.log().count("\n") > 30)
         nodes[owner].process.kill()
-        wait("another owner", lambda: nodes[watcher].owner("cam") not in (owner, None))
-        before = log.read_text().count("\n")
-        wait("frames after the failover", lambda: log.read_text().count("\n") > before + 45)
+        wait("another owner", lambda: owner_of(nodes[watcher], "cam") not in (owner, None))
+        before = reader.log().count("\n")
+        wait("frames after the failover", lambda: reader.log().count("\n") > before + 45)
         assert reader.poll() is None
         reader.kill()
         if owner == "windows":
@@ -72,7 +75,7 @@ def test_awkward_path_names_are_recorded(windows: Wine, processes: Processes) ->
     publish(processes, node, "yard")
     wait("the refusal", lambda: "the folder `Yard` has the same name apart from case" in node.log())
     assert node.get("playback", "/list?path=yard") is None
-    assert [item["name"] for item in node.api("/v3/recordings/list")["items"]] == ["Yard", "con", "nul.1/cam."]
+    assert [item["name"] for item in node.poll("/v3/recordings/list")["items"]] == ["Yard", "con", "nul.1/cam."]
 
 
 def test_open_recording_is_deleted_later(windows: Wine, processes: Processes) -> None:
@@ -83,7 +86,7 @@ def test_open_recording_is_deleted_later(windows: Wine, processes: Processes) ->
     source = '#include <stdio.h>\n#include <windows.h>\nint main(int c, char **v) { fopen(v[1], "w"); Sleep(-1); }'
     (node.folder / "hold.c").write_text(source)
     run("x86_64-w64-mingw32-gcc", "-o", "hold.exe", "hold.c", cwd=node.folder)
-    holder, _ = processes.start(*windows.windows(node.folder / "hold.exe", file.name), cwd=folder)
+    holder = processes.start(*windows.windows(node.folder / "hold.exe", file.name), cwd=folder)
     wait("the file", file.exists)
     node.start()
     wait("a postponed deletion", lambda: "expired segment is in use" in node.log())

@@ -45,7 +45,7 @@ fn long_vlc_and_mpv() {
 }
 
 fn run_plan(plan: &str, arguments: &[&str]) {
-    let mut command = python(&["run.py"]);
+    let mut command = python(&["main.py"]);
     command.arg(std::path::absolute(tools::weft()).unwrap()).arg(plan).args(arguments);
     run(command);
 }
@@ -53,6 +53,8 @@ fn run_plan(plan: &str, arguments: &[&str]) {
 fn python(arguments: &[&str]) -> Command {
     let mut command = Command::new(tools::python());
     command.current_dir(rust_files::root().join("tests/matrix")).arg("-B").args(arguments);
+    command.env("WEFT_HLS_RULES", env!("CARGO_BIN_EXE_hls_rules"));
+    command.env("PYTHONPATH", rust_files::root().join("tests"));
     command
 }
 

@@ -1,16 +1,17 @@
 """Plays feeds through a pair of nodes to every kind of reader. tests/CLIENTS.md describes the matrix.
 
-    tests/.venv/bin/python tests/matrix/run.py target/debug/weft gate
-    tests/.venv/bin/python tests/matrix/run.py target/debug/weft long 'audio-*/plain/hls,mp4' --keep target/matrix
+    tests/matrix/run target/debug/weft gate
+    tests/matrix/run target/debug/weft long 'audio-*/plain/hls,mp4' --keep target/matrix
 
 It prints a line for each failed cell and the totals, and exits with 1 if any failed.
 """
 
 import argparse
+import ctypes
 import multiprocessing
 import multiprocessing.connection
 import os
-import re
+import signal
 import sys
 import tempfile
 import time
@@ -22,10 +23,12 @@ import nodes
 import plans
 import refusals
 import srt
+from kit.processes import Processes
 from scene import Scene
 
 # Scenes start apart, so that their readers do not all connect at once.
 STAGGER_SECONDS = 3
+PR_SET_PDEATHSIG = 1
 
 
 def main():
@@ -49,13 +52,10 @@ def main():
         captures = options.keep and folder / "captures"
         if captures:
             captures.mkdir(parents=True)
-        with nodes.cluster(options.server.resolve(), folder) as cluster:
+        with Processes(folder, quiet=True, detach=True) as processes:
+            cluster = nodes.start_cluster(processes, options.server.resolve())
             scenes = [Scene(path, members, cluster, captures) for path, members in group(cells).items()]
-            has_failed = report(run_scenes(scenes, options.scenes))
-        panics = [text for node in cluster.values() for text in re.findall(".*panicked at.*\n.*", node.log.read_text())]
-    for panic in panics:
-        print(panic)
-    return has_failed or bool(panics)
+            return report(run_scenes(scenes, options.scenes))
 
 
 def prepare(cells):
@@ -106,7 +106,9 @@ def run_scenes(scenes, concurrency):
 
 
 def run_child(scene, sender):
-    nodes.isolate_process()
+    # As the nodes do, the scene gets a session of its own and ends with its parent.
+    os.setsid()
+    ctypes.CDLL(None).prctl(PR_SET_PDEATHSIG, signal.SIGKILL)
     try:
         sender.send(scene.run())
     except Exception as error:

@@ -1,0 +1,9 @@
+"""The code that the Python tests and the benchmarks share. It needs only the standard library of Python 3.11.
+
+The entry script of each suite puts `tests/` on the module path. `cameras/` and `clients/` hold programs that tests
+start, and are not imported.
+"""
+
+from pathlib import Path
+
+ROOT = Path(__file__).resolve().parents[2]
