@@ -11,4 +11,6 @@ pub mod probe;
 mod report;
 mod sys;
 
+pub use experiment::target::ports::PortBlock;
+pub use sys::disk::with_small_disk;
 pub use sys::process::{Signal, kill_with_parent, signal};

@@ -1,10 +1,12 @@
 //! A load balancer without sticky sessions: each request goes to the next node.
 
 use std::io::{self, Read, Write};
-use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
+use std::net::{Shutdown, SocketAddr, TcpStream};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
+
+use crate::mock::MockServer;
 
 /// The maximum size of a request head.
 const HEAD_BYTES_MAX: usize = 64 << 10;
@@ -12,51 +14,33 @@ const HEAD_BYTES_MAX: usize = 64 << 10;
 /// Listens until it is dropped.
 #[derive(Debug)]
 pub struct Balancer {
-    address: SocketAddr,
+    server: MockServer,
     counts: Arc<Vec<AtomicUsize>>,
-    ended: Arc<AtomicBool>,
 }
 
 impl Balancer {
     /// Starts a balancer in front of these nodes.
     pub fn before(nodes: &[SocketAddr]) -> Self {
-        let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
-        let address = listener.local_addr().expect("its address");
         let counts: Arc<Vec<AtomicUsize>> = Arc::new(nodes.iter().map(|_| AtomicUsize::new(0)).collect());
-        let ended = Arc::new(AtomicBool::new(false));
-        let (nodes, own_counts, own_ended) = (nodes.to_vec(), counts.clone(), ended.clone());
-        thread::spawn(move || {
-            for (turn, client) in listener.incoming().enumerate() {
-                if own_ended.load(Ordering::Relaxed) {
-                    return;
-                }
-                let Ok(client) = client else { continue };
-                let at = turn % nodes.len();
-                own_counts[at].fetch_add(1, Ordering::Relaxed);
-                let node = nodes[at];
-                // Errors only mean that one side disconnected.
-                thread::spawn(move || proxy(client, node).ok());
-            }
+        let own_counts = counts.clone();
+        let nodes = nodes.to_vec();
+        let turn = AtomicUsize::new(0);
+        let server = MockServer::start(move |client, _| {
+            let at = turn.fetch_add(1, Ordering::Relaxed) % nodes.len();
+            own_counts[at].fetch_add(1, Ordering::Relaxed);
+            proxy(client, nodes[at])
         });
-        Self { address, counts, ended }
+        Self { server, counts }
     }
 
     /// Where clients connect.
-    pub const fn address(&self) -> SocketAddr {
-        self.address
+    pub fn address(&self) -> SocketAddr {
+        self.server.address()
     }
 
     /// How many requests each node got.
     pub fn counts(&self) -> Vec<usize> {
         self.counts.iter().map(|count| count.load(Ordering::Relaxed)).collect()
-    }
-}
-
-impl Drop for Balancer {
-    fn drop(&mut self) {
-        self.ended.store(true, Ordering::Relaxed);
-        // Wake the accept loop.
-        let _ = TcpStream::connect(self.address);
     }
 }
 

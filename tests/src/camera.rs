@@ -14,6 +14,8 @@ use weft_proto::rtsp::machine::{Action, Outcome, ServerCapabilities, ServerMachi
 use weft_proto::rtsp::{LowerTransport, MessageReader, Method, Ports, Response, RtspMessage, StatusCode};
 
 use crate::mock::{AccessGuard, AccessLog, MockServer};
+use crate::publisher::SDP;
+use crate::rtsp::RtpHeader;
 
 /// The mock cameras. An access is logged from PLAY onwards.
 #[derive(Debug)]
@@ -40,9 +42,6 @@ pub const FASTER: &str = "faster/";
 
 /// The required user and password, if any.
 type Login = Option<(String, String)>;
-
-const SDP: &str = "v=0\r\no=- 0 0 IN IP4 127.0.0.1\r\ns=-\r\nc=IN IP4 0.0.0.0\r\nt=0 0\r\n\
-     m=audio 0 RTP/AVP 0\r\na=control:trackID=0\r\n";
 
 /// The control URL of a track that is described but rejects SETUP.
 const REFUSED: &str = "trackID=1";
@@ -135,10 +134,6 @@ impl CameraSession {
 
     fn serve(mut self) -> io::Result<()> {
         self.stream.set_nodelay(true)?;
-        self.talk()
-    }
-
-    fn talk(&mut self) -> io::Result<()> {
         let mut chunk = [0; 4096];
         while self.access_log.is_on() {
             if self.access.is_some() && Instant::now() >= self.send_at {
@@ -261,20 +256,16 @@ impl CameraSession {
                 return Ok(());
             }
         }
-        let mut packet = vec![0x24, 0, 0, 0, 0x80, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 7];
         let is_faster = self.machine.path().starts_with(FASTER);
         let samples = if is_faster { FASTER_SAMPLES } else { SAMPLES };
-        packet.resize(16 + samples, 0xff);
-        let length = u16::try_from(packet.len() - 4).expect("a small packet");
-        packet[2..4].copy_from_slice(&length.to_be_bytes());
-        packet[6..8].copy_from_slice(&(self.sent as u16).to_be_bytes());
-        packet[8..12].copy_from_slice(&self.sent.wrapping_mul(samples as u32).to_be_bytes());
-        if self.is_odd() {
-            packet[12..16].copy_from_slice(&self.sent.to_be_bytes());
-        }
-        if is_faster || self.machine.path() == WRONG_TYPE {
-            packet[5] = 97;
-        }
+        let header = RtpHeader {
+            marker: false,
+            payload_type: if is_faster || self.machine.path() == WRONG_TYPE { 97 } else { 0 },
+            sequence: self.sent as u16,
+            timestamp: self.sent.wrapping_mul(samples as u32),
+            ssrc: if self.is_odd() { self.sent } else { 7 },
+        };
+        let packet = header.interleaved(&vec![0xff; samples]);
         self.sent += 1;
         self.send_at = Instant::now() + PACKET_INTERVAL;
         if self.udp.peer_addr().is_ok() {

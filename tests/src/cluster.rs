@@ -5,7 +5,6 @@
 
 mod invariants;
 mod node;
-mod optional_ports;
 mod shifted_clock;
 mod timers;
 
@@ -25,7 +24,7 @@ pub use self::timers::Timers;
 use crate::mock::MockServer;
 use crate::numbered::NumberedPublisher;
 use crate::publisher::{Publisher, Refused};
-use crate::{assert_timing, failure, tools, wait};
+use crate::{assert_timing, failure, launcher, tools, wait};
 
 /// A cluster. Its processes are killed on drop.
 #[derive(Debug)]
@@ -66,15 +65,12 @@ impl Cluster {
 
     /// Like [`Self::with`], with these timers.
     pub fn timed(timers: Timers, setups: &[Setup]) -> Self {
-        // Retry only if another process took one of the ports.
-        for _ in 0..5 {
+        let mut cluster = launcher::with_free_ports(|| {
             let mut cluster = Self::begin(timers, setups);
-            if !cluster.port_was_taken() {
-                cluster.wait_formed();
-                return cluster;
-            }
-        }
-        panic!("no port stays free");
+            cluster.wait_started().map(|()| cluster)
+        });
+        cluster.wait_formed();
+        cluster
     }
 
     /// Starts nodes with a shared secret, without waiting for them.
@@ -103,16 +99,14 @@ impl Cluster {
         self.folder.path().join("secret")
     }
 
-    /// Whether a node exited because one of its ports was in use.
-    fn port_was_taken(&mut self) -> bool {
+    /// Waits until all nodes respond, or returns the log of one that has exited.
+    fn wait_started(&mut self) -> Result<(), String> {
         wait::until("the nodes' APIs", SECONDS, || {
-            let ended = self.nodes.iter_mut().find_map(Node::ended);
-            if let Some(log) = ended {
-                assert!(log.contains("taken") || log.contains("in use"), "a node did not start; it said:\n{log}");
-                return Some(true);
+            if let Some(log) = self.nodes.iter_mut().find_map(Node::ended) {
+                return Some(Err(log));
             }
             // Nodes that are waiting for peers also respond, but have not opened all their ports yet.
-            self.nodes.iter().all(|node| node.status().is_some()).then_some(false)
+            self.nodes.iter().all(|node| node.status().is_some()).then_some(Ok(()))
         })
     }
 

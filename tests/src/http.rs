@@ -36,16 +36,7 @@ pub fn post(server: SocketAddr, path: &str) -> io::Result<Answer> {
 }
 
 fn ask(method: &str, server: SocketAddr, path: &str) -> io::Result<Answer> {
-    let limit = Duration::from_secs(5);
-    let mut stream = TcpStream::connect_timeout(&server, limit)?;
-    stream.set_read_timeout(Some(limit))?;
-    stream.write_all(
-        format!("{method} {path} HTTP/1.1\r\nHost: {server}\r\nContent-Length: 0\r\nConnection: close\r\n\r\n")
-            .as_bytes(),
-    )?;
-    let mut bytes = Vec::new();
-    stream.read_to_end(&mut bytes)?;
-    parse(&bytes).ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, "no HTTP answer"))
+    exchange(server, method, path, "Content-Length: 0\r\n", "", Duration::from_secs(5))?.into_text()
 }
 
 /// Sends a request with an optional JSON body, and waits up to `limit` for the response.
@@ -62,17 +53,8 @@ pub fn send_with(
     body: &str,
     limit: Duration,
 ) -> io::Result<Answer> {
-    let mut stream = TcpStream::connect_timeout(&server, limit)?;
-    stream.set_read_timeout(Some(limit))?;
-    let length = body.len();
-    let head = format!(
-        "{method} {path} HTTP/1.1\r\nHost: {server}\r\nContent-Type: application/json\r\n{headers}\
-         Content-Length: {length}\r\nConnection: close\r\n\r\n{body}"
-    );
-    stream.write_all(head.as_bytes())?;
-    let mut bytes = Vec::new();
-    stream.read_to_end(&mut bytes)?;
-    parse(&bytes).ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, "no HTTP answer"))
+    let headers = format!("Content-Type: application/json\r\n{headers}Content-Length: {}\r\n", body.len());
+    exchange(server, method, path, &headers, body, limit)?.into_text()
 }
 
 /// An HTTP response with a binary body.
@@ -99,30 +81,43 @@ impl BinaryAnswer {
     pub fn text(&self) -> String {
         String::from_utf8_lossy(&self.body).into_owned()
     }
+
+    fn into_text(self) -> io::Result<Answer> {
+        let head = self.head.to_ascii_lowercase();
+        let mut body = self.text();
+        if head.contains("transfer-encoding: chunked") {
+            let joined = decode_chunks(&self.body).ok_or_else(malformed)?;
+            body = String::from_utf8(joined).map_err(|_| malformed())?;
+        }
+        Ok(Answer { status: self.status, head, body })
+    }
 }
 
 /// Sends a request with extra header lines, and waits up to `seconds` for the response.
 pub fn fetch(server: SocketAddr, method: &str, path: &str, headers: &str, seconds: u64) -> io::Result<BinaryAnswer> {
-    let mut stream = TcpStream::connect_timeout(&server, Duration::from_secs(5))?;
-    stream.set_read_timeout(Some(Duration::from_secs(seconds)))?;
-    let request = format!("{method} {path} HTTP/1.1\r\nHost: {server}\r\nConnection: close\r\n{headers}\r\n");
+    exchange(server, method, path, headers, "", Duration::from_secs(seconds))
+}
+
+fn exchange(
+    server: SocketAddr,
+    method: &str,
+    path: &str,
+    headers: &str,
+    body: &str,
+    limit: Duration,
+) -> io::Result<BinaryAnswer> {
+    let mut stream = TcpStream::connect_timeout(&server, limit)?;
+    stream.set_read_timeout(Some(limit))?;
+    let request = format!("{method} {path} HTTP/1.1\r\nHost: {server}\r\nConnection: close\r\n{headers}\r\n{body}");
     stream.write_all(request.as_bytes())?;
     let mut bytes = Vec::new();
     stream.read_to_end(&mut bytes)?;
-    let bad = || io::Error::new(io::ErrorKind::InvalidData, "no HTTP answer");
-    let end = bytes.windows(4).position(|four| four == b"\r\n\r\n").ok_or_else(bad)?;
+    let end = bytes.windows(4).position(|four| four == b"\r\n\r\n").ok_or_else(malformed)?;
     let head = String::from_utf8_lossy(&bytes[..end]).into_owned();
-    let status = head.split(' ').nth(1).and_then(|status| status.parse().ok()).ok_or_else(bad)?;
-    let body = bytes.split_off(end + 4);
-    Ok(BinaryAnswer { status, head, body })
+    let status = head.split(' ').nth(1).and_then(|status| status.parse().ok()).ok_or_else(malformed)?;
+    Ok(BinaryAnswer { status, head, body: bytes.split_off(end + 4) })
 }
 
-fn parse(bytes: &[u8]) -> Option<Answer> {
-    let text = String::from_utf8_lossy(bytes);
-    let (head, body) = text.split_once("\r\n\r\n")?;
-    let head = head.to_ascii_lowercase();
-    let status = head.split(' ').nth(1)?.parse().ok()?;
-    let is_chunked = head.contains("transfer-encoding: chunked");
-    let body = if is_chunked { String::from_utf8(decode_chunks(body.as_bytes())?).ok()? } else { body.to_owned() };
-    Some(Answer { status, head, body })
+fn malformed() -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, "no HTTP answer")
 }

@@ -6,11 +6,11 @@
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::{Arc, LazyLock};
-use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-use crate::publisher::{Refused, claim_with};
-use crate::rtsp::{Arrival, Connection, Player};
+use crate::continuity::{ContinuityChecker, ReceivedUnit};
+use crate::publisher::{Publisher, Refused, claim_with};
+use crate::rtsp::{Arrival, Connection, Player, RtpHeader};
 
 /// H.264 of 320x180, constrained baseline; made by x264.
 const SDP: &str = "v=0\r\no=- 0 0 IN IP4 127.0.0.1\r\ns=-\r\nc=IN IP4 0.0.0.0\r\nt=0 0\r\n\
@@ -32,14 +32,12 @@ static CLOCK: LazyLock<Instant> = LazyLock::new(Instant::now);
 #[derive(Debug)]
 pub struct NumberedPublisher {
     state: Arc<State>,
-    thread: Option<JoinHandle<()>>,
+    publisher: Publisher,
 }
 
 #[derive(Debug, Default)]
 struct State {
-    stop: AtomicBool,
     silent: AtomicBool,
-    ended: AtomicBool,
     /// The number of the next frame.
     next: AtomicU32,
 }
@@ -50,11 +48,8 @@ impl NumberedPublisher {
         let (connection, _) = claim_with(server, path, SDP)?;
         let state = Arc::new(State::default());
         let shared = state.clone();
-        let thread = std::thread::spawn(move || {
-            send(connection, &shared, who);
-            shared.ended.store(true, Ordering::Release);
-        });
-        Ok(Self { state, thread: Some(thread) })
+        let publisher = Publisher::spawn(move |stop| send(connection, &shared, stop, who));
+        Ok(Self { state, publisher })
     }
 
     /// Stops sending but stays connected.
@@ -69,21 +64,12 @@ impl NumberedPublisher {
 
     /// Whether the publisher is still connected.
     pub fn is_connected(&self) -> bool {
-        !self.state.ended.load(Ordering::Acquire)
+        self.publisher.is_connected()
     }
 
     /// The number of the frame that comes next; 0 before the first one.
     pub fn next(&self) -> u32 {
         self.state.next.load(Ordering::Acquire)
-    }
-}
-
-impl Drop for NumberedPublisher {
-    fn drop(&mut self) {
-        self.state.stop.store(true, Ordering::Release);
-        if let Some(thread) = self.thread.take() {
-            let _ = thread.join();
-        }
     }
 }
 
@@ -93,17 +79,17 @@ fn stamp(who: u8, number: u32) -> [u8; 6] {
     [0x80 | who, part(28), part(21), part(14), part(7), part(0)]
 }
 
-fn send(mut connection: Connection, state: &State, who: u8) {
+fn send(mut connection: Connection, state: &State, stop: &AtomicBool, who: u8) {
     let first = u32::try_from(CLOCK.elapsed().as_millis() / FRAME_INTERVAL.as_millis()).expect("few frames") + 1;
     let mut next = *CLOCK + FRAME_INTERVAL * first;
     for number in first.. {
         while Instant::now() < next {
-            if state.stop.load(Ordering::Acquire) || connection.frame(next).is_err() {
+            if stop.load(Ordering::Acquire) || connection.frame(next).is_err() {
                 return;
             }
         }
         next += FRAME_INTERVAL;
-        if state.stop.load(Ordering::Acquire) {
+        if stop.load(Ordering::Acquire) {
             return;
         }
         // The clock keeps running while silent, like that of an encoder that has lost its network.
@@ -113,15 +99,14 @@ fn send(mut connection: Connection, state: &State, who: u8) {
         // First macroblock 0, slice type I or P, parameter set 0.
         let head: &[u8] =
             if (number - first).is_multiple_of(GROUP) { &[0x65, 0x88, 0x84] } else { &[0x41, 0x9a, 0x84] };
-        let mut packet = vec![0x24, 0, 0, 0, 0x80, 0x80 | 96];
-        packet.extend_from_slice(&((number - first) as u16).to_be_bytes());
-        packet.extend_from_slice(&number.wrapping_mul(3600).to_be_bytes());
-        packet.extend_from_slice(&[0, 0, 0, 9]);
-        packet.extend_from_slice(head);
-        packet.extend_from_slice(&stamp(who, number));
-        packet.resize(packet.len() + PADDING, 0x55);
-        let length = u16::try_from(packet.len() - 4).expect("a small packet");
-        packet[2..4].copy_from_slice(&length.to_be_bytes());
+        let header = RtpHeader {
+            marker: true,
+            payload_type: 96,
+            sequence: (number - first) as u16,
+            timestamp: number.wrapping_mul(3600),
+            ssrc: 9,
+        };
+        let packet = header.interleaved(&[head, &stamp(who, number), &[0x55; PADDING]].concat());
         if connection.send_bytes(&packet).is_err() {
             return;
         }
@@ -137,6 +122,12 @@ pub fn due(number: u32) -> Instant {
 /// Returns a frame's publisher id and number.
 pub fn number(arrival: &Arrival) -> (u8, u32) {
     number_in(&arrival.bytes).expect("a frame of ours")
+}
+
+/// Describes a frame for the check of continuity.
+pub(crate) fn received_unit(arrival: &Arrival) -> ReceivedUnit {
+    let (who, number) = number(arrival);
+    ReceivedUnit { at: arrival.at, who, number, micros: arrival.micros, random_access: arrival.random_access }
 }
 
 /// Returns the publisher ids and numbers of the frames in an MP4 file, in their order.
@@ -159,18 +150,18 @@ pub(crate) fn number_in(nal: &[u8]) -> Option<(u8, u32)> {
 #[derive(Debug)]
 pub struct StrictReader {
     player: Player,
-    last: Option<(Arrival, u8, u32)>,
+    checker: ContinuityChecker,
+    /// The timestamp of the last frame.
+    last_micros: Option<i64>,
     /// Each new publisher and the gap before its first frame.
     changes: Vec<(u8, Duration)>,
-    /// The longest time without a frame.
-    longest: Duration,
 }
 
 impl StrictReader {
     /// Begins to read.
     pub fn start(server: SocketAddr, path: &str) -> Self {
         let player = Player::start(server, &format!("rtsp://{server}/{path}"));
-        Self { player, last: None, changes: Vec::new(), longest: Duration::ZERO }
+        Self { player, checker: ContinuityChecker::default(), last_micros: None, changes: Vec::new() }
     }
 
     /// Reads `frames` frames from this publisher. Fails after 30 s.
@@ -194,7 +185,7 @@ impl StrictReader {
         let limit = Instant::now() + time;
         while Instant::now() < limit {
             match self.player.next(limit) {
-                Ok(Some(arrival)) => drop(self.take(arrival)?),
+                Ok(Some(arrival)) => drop(self.take(&arrival)?),
                 Ok(None) => {}
                 Err(error) => return Err(format!("the reader was cut off: {error}")),
             }
@@ -207,37 +198,27 @@ impl StrictReader {
         std::mem::take(&mut self.changes)
     }
 
-    /// The longest time without a frame since the last call.
-    pub fn take_longest(&mut self) -> Duration {
-        std::mem::take(&mut self.longest)
-    }
-
     fn next(&mut self, limit: Instant) -> Result<(u8, u32), String> {
         match self.player.next(limit) {
-            Ok(Some(arrival)) => self.take(arrival),
+            Ok(Some(arrival)) => self.take(&arrival),
             Ok(None) => Err("the reader has stopped receiving frames".to_owned()),
             Err(error) => Err(format!("the reader was cut off: {error}")),
         }
     }
 
-    fn take(&mut self, arrival: Arrival) -> Result<(u8, u32), String> {
-        let (who, sequence) = number(&arrival);
-        if let Some((before, sender, last)) = &self.last {
-            let gap = arrival.at.duration_since(before.at);
-            self.longest = self.longest.max(gap);
-            if arrival.micros <= before.micros {
-                return Err(format!("time went back from {} to {}", before.micros, arrival.micros));
-            }
-            if *sender != who {
-                if !arrival.random_access {
-                    return Err(format!("publisher {who} begins with frame {sequence}, which depends on others"));
-                }
-                self.changes.push((who, gap));
-            } else if sequence <= *last {
-                return Err(format!("frame {sequence} of publisher {who} came after {last}"));
-            }
+    fn take(&mut self, arrival: &Arrival) -> Result<(u8, u32), String> {
+        let unit = received_unit(arrival);
+        self.checker.mark();
+        self.checker.note(unit);
+        let verdict = self.checker.verdict();
+        if let Some(violation) = verdict.broken.first() {
+            return Err(violation.clone());
         }
-        self.last = Some((arrival, who, sequence));
-        Ok((who, sequence))
+        // The checker tolerates a repeated timestamp.
+        if self.last_micros.replace(unit.micros) == Some(unit.micros) {
+            return Err(format!("frame {} repeats the timestamp {}", unit.number, unit.micros));
+        }
+        self.changes.extend(verdict.changes.iter().map(|who| (*who, verdict.gap)));
+        Ok((unit.who, unit.number))
     }
 }

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use weft_proto::rtsp::machine::ClientMachine;
 use weft_proto::rtsp::{Channels, LowerTransport, Mode, Transport};
 
-use crate::rtsp::Connection;
+use crate::rtsp::{Connection, RtpHeader};
 
 /// Publishes until dropped, or until the server ends it.
 #[derive(Debug)]
@@ -26,7 +26,7 @@ struct State {
 }
 
 /// One track of G.711.
-const SDP: &str = "v=0\r\no=- 0 0 IN IP4 127.0.0.1\r\ns=-\r\nc=IN IP4 0.0.0.0\r\nt=0 0\r\n\
+pub(crate) const SDP: &str = "v=0\r\no=- 0 0 IN IP4 127.0.0.1\r\ns=-\r\nc=IN IP4 0.0.0.0\r\nt=0 0\r\n\
      m=audio 0 RTP/AVP 0\r\na=control:trackID=0\r\n";
 
 /// The interval between packets, and the audio duration of each.
@@ -52,13 +52,18 @@ impl Publisher {
     /// Connects and starts publishing.
     pub fn start(server: SocketAddr, path: &str) -> Result<Self, Refused> {
         let connection = claim(server, path)?;
+        Ok(Self::spawn(move |stop| send(connection, stop)))
+    }
+
+    /// Runs `send` on a thread. It must return when the connection ends or the flag is set.
+    pub(crate) fn spawn(send: impl FnOnce(&AtomicBool) + Send + 'static) -> Self {
         let state = Arc::new(State::default());
         let shared = state.clone();
         let thread = std::thread::spawn(move || {
-            send(connection, &shared.stop);
+            send(&shared.stop);
             shared.ended.store(true, Ordering::Release);
         });
-        Ok(Self { state, thread: Some(thread) })
+        Self { state, thread: Some(thread) }
     }
 
     /// Whether the publisher is still connected.
@@ -112,17 +117,13 @@ pub fn claim_with(server: SocketAddr, path: &str, sdp: &'static str) -> Result<(
 }
 
 fn send(mut connection: Connection, stop: &AtomicBool) {
-    let mut packet = vec![0x24, 0, 0, 0, 0x80, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 7];
-    packet.resize(16 + SAMPLES, 0xff);
-    let length = u16::try_from(packet.len() - 4).expect("a small packet");
-    packet[2..4].copy_from_slice(&length.to_be_bytes());
     for number in 0_u32.. {
         if stop.load(Ordering::Acquire) {
             return;
         }
-        let sequence = u16::try_from(number & 0xffff).expect("masked");
-        packet[6..8].copy_from_slice(&sequence.to_be_bytes());
-        packet[8..12].copy_from_slice(&number.wrapping_mul(SAMPLES as u32).to_be_bytes());
+        let timestamp = number.wrapping_mul(SAMPLES as u32);
+        let header = RtpHeader { sequence: number as u16, timestamp, ssrc: 7, ..RtpHeader::default() };
+        let packet = header.interleaved(&[0xff; SAMPLES]);
         // Read from the server while waiting for the next packet, to detect a disconnect.
         if connection.send_bytes(&packet).is_err() || connection.frame(Instant::now() + PACKET_INTERVAL).is_err() {
             return;

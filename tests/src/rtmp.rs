@@ -1,21 +1,20 @@
 //! A minimal scriptable RTMP client that records when each unit arrives.
 
 use std::collections::VecDeque;
-use std::io::{self, Read, Write};
+use std::io::{self, Write};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::time::{Duration, Instant};
 
 use bytes::{Bytes, BytesMut};
-use socket2::{Domain, Socket, Type};
+use socket2::Socket;
+pub use weft_chaos::probe::rtmp::handshake;
 use weft_proto::media::{Codec, Kind, Tracks};
 use weft_proto::rtmp::message::kind;
 use weft_proto::rtmp::{ChunkReader, ClientEvent, ClientMachine, OutboundMessage, Receiver};
 use weft_proto::time::Now;
 
 use crate::rtsp::Arrival;
-
-/// Bytes of C1, S1, C2 and S2 (RTMP 1.0 section 5.2).
-const HANDSHAKE_BYTES: usize = 1536;
+use crate::tcp;
 
 /// The default chunk size.
 const CHUNK_BYTES: usize = 128;
@@ -41,25 +40,9 @@ pub struct Player {
     pub asked: Instant,
 }
 
-/// Performs only the handshake.
-pub fn handshake(socket: &Socket) -> io::Result<()> {
-    let mut hello = vec![0; 1 + HANDSHAKE_BYTES];
-    hello[0] = 3;
-    (&*socket).write_all(&hello)?;
-    let mut answer = vec![0; 1 + 2 * HANDSHAKE_BYTES];
-    (&*socket).read_exact(&mut answer)?;
-    (&*socket).write_all(&answer[1..1 + HANDSHAKE_BYTES])
-}
-
 /// Connects. `receive_bytes` limits the kernel's buffer, so a stalled reader causes backpressure quickly.
 pub fn connect(server: SocketAddr, own: Ipv4Addr, receive_bytes: Option<usize>) -> io::Result<Socket> {
-    let socket = Socket::new(Domain::IPV4, Type::STREAM, None)?;
-    if let Some(bytes) = receive_bytes {
-        socket.set_recv_buffer_size(bytes)?;
-    }
-    socket.bind(&SocketAddr::from((own, 0)).into())?;
-    socket.connect_timeout(&server.into(), Duration::from_secs(5))?;
-    socket.set_tcp_nodelay(true)?;
+    let socket = tcp::connect(server, Some(own), receive_bytes)?;
     socket.set_read_timeout(Some(Duration::from_secs(10)))?;
     Ok(socket)
 }
@@ -125,7 +108,7 @@ impl Connection {
                 self.machine.message(message, &mut events).map_err(io::Error::other)?;
             }
             self.events.extend(events);
-            if self.events.is_empty() && !self.read(limit)? {
+            if self.events.is_empty() && !tcp::read_before(&self.socket, self.reader.buffer(), limit)? {
                 return Ok(None);
             }
         }
@@ -142,25 +125,6 @@ impl Connection {
                 Ok(None) => return Err("no answer".into()),
                 Err(error) => return Err(error.to_string()),
             }
-        }
-    }
-
-    /// Returns whether data arrived before `limit`.
-    fn read(&mut self, limit: Instant) -> io::Result<bool> {
-        let left = limit.saturating_duration_since(Instant::now());
-        if left.is_zero() {
-            return Ok(false);
-        }
-        self.socket.set_read_timeout(Some(left))?;
-        let mut chunk = [0; 16 << 10];
-        match (&self.socket).read(&mut chunk) {
-            Ok(0) => Err(io::ErrorKind::UnexpectedEof.into()),
-            Ok(count) => {
-                self.reader.buffer().extend_from_slice(&chunk[..count]);
-                Ok(true)
-            }
-            Err(error) if matches!(error.kind(), io::ErrorKind::WouldBlock | io::ErrorKind::TimedOut) => Ok(false),
-            Err(error) => Err(error),
         }
     }
 }

@@ -4,12 +4,12 @@ mod background;
 mod udp;
 
 use std::collections::VecDeque;
-use std::io::{self, Read, Write};
+use std::io::{self, Write};
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
-use bytes::{Bytes, BytesMut};
-use socket2::{Domain, Socket, Type};
+use bytes::Bytes;
+use socket2::Socket;
 use weft_proto::media::Kind;
 use weft_proto::rtp::{PayloadFormat, ReceivedUnit, TrackReceiver};
 use weft_proto::rtsp::machine::{ClientEvent, ClientMachine};
@@ -19,6 +19,7 @@ use weft_proto::time::{ClockRate, Now};
 
 pub use self::background::BackgroundPlayer;
 pub use self::udp::UdpPlayer;
+use crate::tcp;
 
 /// A connection that speaks RTSP.
 #[derive(Debug)]
@@ -75,12 +76,7 @@ const RESPONSE_LIMIT: Duration = Duration::from_secs(10);
 impl Connection {
     /// Connects. `receive_bytes` limits the kernel's buffer, so a stalled reader causes backpressure quickly.
     pub fn open(server: SocketAddr, uri: &str, receive_bytes: Option<usize>) -> io::Result<Self> {
-        let socket = Socket::new(Domain::IPV4, Type::STREAM, None)?;
-        if let Some(bytes) = receive_bytes {
-            socket.set_recv_buffer_size(bytes)?;
-        }
-        socket.connect_timeout(&server.into(), Duration::from_secs(5))?;
-        socket.set_tcp_nodelay(true)?;
+        let socket = tcp::connect(server, None, receive_bytes)?;
         socket.set_write_timeout(Some(Duration::from_secs(10)))?;
         Ok(Self {
             socket,
@@ -109,6 +105,13 @@ impl Connection {
                 None => return Err(io::Error::new(io::ErrorKind::TimedOut, "no response")),
             }
         }
+    }
+
+    /// Like [`Self::ask`], and panics unless the request succeeds.
+    fn require(&mut self, what: &str, build: impl FnOnce(&mut ClientMachine) -> Request) -> Response {
+        let response = self.ask(build).unwrap_or_else(|error| panic!("no response to {what}: {error}"));
+        assert!(response.status.is_success(), "{what}: {:?}", response.status);
+        response
     }
 
     /// The session's id.
@@ -168,17 +171,8 @@ impl Connection {
             if taken.is_some() {
                 return Ok(taken);
             }
-            let left = limit.saturating_duration_since(Instant::now());
-            if left.is_zero() {
+            if !tcp::read_before(&self.socket, self.reader.buffer(), limit)? {
                 return Ok(None);
-            }
-            self.socket.set_read_timeout(Some(left))?;
-            let mut chunk = [0; 16 << 10];
-            match (&self.socket).read(&mut chunk) {
-                Ok(0) => return Err(io::ErrorKind::UnexpectedEof.into()),
-                Ok(some) => BytesMut::extend_from_slice(self.reader.buffer(), &chunk[..some]),
-                Err(error) if matches!(error.kind(), io::ErrorKind::WouldBlock | io::ErrorKind::TimedOut) => {}
-                Err(error) => return Err(error),
             }
         }
     }
@@ -194,8 +188,7 @@ impl Player {
     pub fn start_with(server: SocketAddr, uri: &str, receive_bytes: Option<usize>) -> Self {
         let mut connection = Connection::open(server, uri, receive_bytes).expect("connect to RTSP");
         let asked = Instant::now();
-        let described = connection.ask(ClientMachine::describe).expect("a response to DESCRIBE");
-        assert!(described.status.is_success(), "DESCRIBE {uri}: {:?}", described.status);
+        let described = connection.require(&format!("DESCRIBE {uri}"), ClientMachine::describe);
         let session = sdp::parse(&described.body).expect("a description");
         let mut tracks = Vec::new();
         for (index, media) in session.media.iter().enumerate() {
@@ -203,8 +196,7 @@ impl Player {
             let channels = Channels { rtp, rtcp: rtp + 1 };
             let offer = Transport { lower: LowerTransport::Tcp, interleaved: Some(channels), ..Transport::default() };
             let control = media.control.clone().unwrap_or_default();
-            let answer = connection.ask(|machine| machine.setup(&control, &offer)).expect("a response to SETUP");
-            assert!(answer.status.is_success(), "SETUP {control}: {:?}", answer.status);
+            connection.require(&format!("SETUP {control}"), |machine| machine.setup(&control, &offer));
             let lengths = media.au_headers;
             let format = PayloadFormat {
                 size_length: lengths.size,
@@ -214,8 +206,7 @@ impl Player {
             let receiver = TrackReceiver::new(&media.track, media.payload_type, &format, Duration::ZERO);
             tracks.push(PlayerTrack { kind: media.track.kind(), receiver });
         }
-        let playing = connection.ask(ClientMachine::play).expect("a response to PLAY");
-        assert!(playing.status.is_success(), "PLAY: {:?}", playing.status);
+        connection.require("PLAY", ClientMachine::play);
         Self { connection, tracks, ready: VecDeque::new(), asked }
     }
 
@@ -263,4 +254,29 @@ impl Player {
 /// Formats a raw request, for cases that the state machine would not send.
 pub fn request(method: &Method, uri: &str, cseq: u32, more: &str) -> String {
     format!("{} {uri} RTSP/1.0\r\nCSeq: {cseq}\r\n{more}\r\n", method.name())
+}
+
+/// The fields of an RTP header (RFC 3550 section 5.1) that the synthetic sources set.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct RtpHeader {
+    pub(crate) marker: bool,
+    pub(crate) payload_type: u8,
+    pub(crate) sequence: u16,
+    pub(crate) timestamp: u32,
+    pub(crate) ssrc: u32,
+}
+
+impl RtpHeader {
+    /// Builds a packet, after the four bytes that interleave it on channel 0.
+    pub(crate) fn interleaved(self, payload: &[u8]) -> Vec<u8> {
+        let length = u16::try_from(12 + payload.len()).expect("a small packet");
+        let mut packet = vec![b'$', 0];
+        packet.extend(length.to_be_bytes());
+        packet.extend([0x80, u8::from(self.marker) << 7 | self.payload_type]);
+        packet.extend(self.sequence.to_be_bytes());
+        packet.extend(self.timestamp.to_be_bytes());
+        packet.extend(self.ssrc.to_be_bytes());
+        packet.extend(payload);
+        packet
+    }
 }

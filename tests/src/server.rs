@@ -11,6 +11,7 @@ use serde_json::Value;
 use sha2::{Digest, Sha256};
 use tempfile::TempDir;
 
+use crate::launcher::{self, Launcher};
 use crate::process::Process;
 use crate::sys::Signal;
 use crate::{http, ports, tools, wait};
@@ -116,20 +117,14 @@ impl Server {
 
     /// Starts a node with a configuration built from its ports.
     pub fn configured(configuration: impl Fn(&Ports) -> String) -> Self {
-        // Retry only if another process took one of the ports.
-        for _ in 0..5 {
+        launcher::with_free_ports(|| {
             let folder = TempDir::new().expect("make a temporary folder");
             certificate(folder.path());
             let ports = Ports::free();
             let process = launch(folder.path(), &configuration(&ports));
             let mut server = Self { process, ports, folder };
-            if server.is_up() {
-                return server;
-            }
-            let log = server.process.log();
-            assert!(log.contains("taken") || log.contains("in use"), "the server did not start; it said:\n{log}");
-        }
-        panic!("no port stays free");
+            if server.is_up() { Ok(server) } else { Err(server.process.log()) }
+        })
     }
 
     fn is_up(&mut self) -> bool {
@@ -251,10 +246,8 @@ impl Server {
         })
     }
 
-    /// Uses the token from the data folder, which works regardless of the configured users.
     fn try_api(&self, path: &str) -> std::io::Result<http::Answer> {
-        let token = std::fs::read_to_string(self.folder().join("data/api.token")).unwrap_or_default();
-        let header = format!("Authorization: Bearer {}\r\n", token.trim());
+        let header = Launcher::new(self.folder()).authorization().unwrap_or_default();
         http::send_with("GET", self.api_address(), path, &header, "", Duration::from_secs(5))
     }
 
@@ -307,9 +300,8 @@ impl Server {
 
 /// Writes the configuration to `folder` and starts a node there, without waiting.
 pub fn launch(folder: &Path, configuration: &str) -> Process {
-    std::fs::write(folder.join("weft.yml"), configuration).expect("write the configuration");
-    let mut command = Command::new(tools::weft());
-    command.arg("weft.yml").env("WEFT_DATADIR", folder.join("data")).current_dir(folder);
+    let mut command = Launcher::new(folder).command(configuration);
+    command.arg("weft.yml");
     Process::start("the server", command)
 }
 

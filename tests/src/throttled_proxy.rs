@@ -1,11 +1,13 @@
 //! A TCP proxy whose connections share a limited downlink, like those of a viewer on a weak line.
 
 use std::io::{self, Read, Write};
-use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::net::{Shutdown, SocketAddr, TcpStream};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::thread;
 use std::time::{Duration, Instant};
+
+use crate::mock::MockServer;
 
 /// The link may fall this far behind its rate and catch up, because sleeping is not exact.
 const BURST: Duration = Duration::from_millis(10);
@@ -13,7 +15,7 @@ const BURST: Duration = Duration::from_millis(10);
 /// Listens until it is dropped.
 #[derive(Debug)]
 pub struct ThrottledProxy {
-    address: SocketAddr,
+    listener: MockServer,
     line: Arc<SharedLine>,
 }
 
@@ -21,42 +23,24 @@ pub struct ThrottledProxy {
 struct SharedLine {
     bits_per_second: AtomicU64,
     busy_until: Mutex<Instant>,
-    is_closed: AtomicBool,
 }
 
 impl ThrottledProxy {
     /// Starts a proxy to `server`.
     pub fn to(server: SocketAddr, bits_per_second: u64) -> Self {
-        let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
-        let (bits_per_second, busy_until) = (bits_per_second.into(), Instant::now().into());
-        let line = Arc::new(SharedLine { bits_per_second, busy_until, is_closed: false.into() });
-        let this = Self { address: listener.local_addr().expect("its address"), line: line.clone() };
-        thread::spawn(move || {
-            for client in listener.incoming().flatten().take_while(|_| !line.is_closed.load(Ordering::Relaxed)) {
-                let line = line.clone();
-                // Errors only mean that one side disconnected.
-                thread::spawn(move || line.carry(&client, server).ok());
-            }
-        });
-        this
+        let line = Arc::new(SharedLine { bits_per_second: bits_per_second.into(), busy_until: Instant::now().into() });
+        let shared = line.clone();
+        Self { listener: MockServer::start(move |client, _| shared.carry(&client, server)), line }
     }
 
     /// Where clients connect.
-    pub const fn address(&self) -> SocketAddr {
-        self.address
+    pub fn address(&self) -> SocketAddr {
+        self.listener.address()
     }
 
     /// Changes the rate.
     pub fn limit(&self, bits_per_second: u64) {
         self.line.bits_per_second.store(bits_per_second, Ordering::Relaxed);
-    }
-}
-
-impl Drop for ThrottledProxy {
-    fn drop(&mut self) {
-        self.line.is_closed.store(true, Ordering::Relaxed);
-        // Wake the accept loop.
-        let _ = TcpStream::connect(self.address);
     }
 }
 

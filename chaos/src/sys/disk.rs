@@ -6,16 +6,17 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-const DISK_BYTES: u64 = 64 << 20;
+/// The size of a node's small disk in experiments.
+pub(crate) const DISK_BYTES: u64 = 64 << 20;
 
 /// Returns a command that runs `program` with a small disk at `folder`. The program keeps the command's process id.
-pub(crate) fn with_small_disk(program: &Path, folder: &Path) -> Command {
+pub fn with_small_disk(program: &Path, folder: &Path, bytes: u64) -> Command {
     let mut command = Command::new("unshare");
     // SAFETY: takes no arguments and cannot fail.
     if unsafe { libc::geteuid() } != 0 {
         command.arg("--map-root-user");
     }
-    let script = format!(r#"mkdir -p "$0" && mount -t tmpfs -o size={DISK_BYTES},mode=700 tmpfs "$0" && exec "$@""#);
+    let script = format!(r#"mkdir -p "$0" && mount -t tmpfs -o size={bytes},mode=700 tmpfs "$0" && exec "$@""#);
     command.args(["--mount", "--", "sh", "-c", &script]).arg(folder).arg(program);
     command
 }

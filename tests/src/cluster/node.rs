@@ -12,14 +12,15 @@ use serde_json::{Value, json};
 
 use super::Timers;
 use super::invariants::InvariantMonitor;
-use super::optional_ports::OptionalPorts;
+use crate::launcher::Launcher;
 use crate::network::Machine;
 use crate::process::Process;
+use crate::server::Ports;
 use crate::sys::Signal;
-use crate::{http, ports, sys, tools, wait};
+use crate::{http, ports, sys, wait};
 
 /// The settings of a node.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct Setup {
     name: String,
     more: String,
@@ -35,18 +36,7 @@ pub struct Setup {
 impl Setup {
     /// A node with this label and the defaults.
     pub fn new(name: &str) -> Self {
-        let (name, more, paths, zone) = (name.to_owned(), String::new(), String::new(), String::new());
-        Self {
-            name,
-            more,
-            paths,
-            zone,
-            disk_megabytes: None,
-            machine: None,
-            all_protocols: false,
-            workers: 1,
-            variables: Vec::new(),
-        }
+        Self { name: name.to_owned(), workers: 1, ..Self::default() }
     }
 
     /// A node with the defaults for each label.
@@ -131,23 +121,12 @@ impl Setup {
 pub struct Node {
     /// Its label.
     pub name: String,
-    more: String,
-    paths: String,
-    zone: String,
-    disk_megabytes: Option<u32>,
-    machine: Option<Arc<Machine>>,
-    rtsp: u16,
-    rtmp: u16,
-    optional_ports: Option<OptionalPorts>,
-    workers: usize,
-    variables: Vec<(String, String)>,
-    api: u16,
+    setup: Setup,
+    launcher: Launcher,
+    ports: Ports,
     mesh: u16,
-    folder: PathBuf,
     bootstrap: String,
     is_upgraded: bool,
-    /// Another release than the one under test.
-    program: Option<PathBuf>,
     process: Option<Process>,
     past: String,
     monitor: InvariantMonitor,
@@ -163,24 +142,22 @@ impl Node {
     pub(super) fn new(setup: &Setup, timers: Timers, base: &Path, monitor: &InvariantMonitor) -> Self {
         // A label may be reused by a later node.
         let folder = tempfile::Builder::new().prefix(&setup.name).tempdir_in(base).expect("make a folder").keep();
+        let mut launcher = Launcher { disk_megabytes: setup.disk_megabytes, ..Launcher::new(&folder) };
+        let ports = Ports::free();
+        if setup.all_protocols {
+            enable_all_protocols(&mut launcher, ports);
+        }
+        // No load balancer has to notice a drain.
+        launcher.set_variable("WEFT_DRAINDELAY", "0s");
+        launcher.variables.extend(setup.variables.iter().cloned());
         Self {
             name: setup.name.clone(),
-            more: setup.more.clone(),
-            paths: setup.paths.clone(),
-            zone: setup.zone.clone() + timers.keys(),
-            disk_megabytes: setup.disk_megabytes,
-            machine: setup.machine.clone(),
-            rtsp: ports::tcp(),
-            rtmp: ports::tcp(),
-            optional_ports: setup.all_protocols.then(OptionalPorts::free),
-            workers: setup.workers,
-            variables: setup.variables.clone(),
-            api: ports::tcp(),
+            setup: Setup { zone: setup.zone.clone() + timers.keys(), ..setup.clone() },
+            launcher,
+            ports,
             mesh: ports::tcp_and_udp(),
-            folder,
             bootstrap: String::new(),
             is_upgraded: false,
-            program: None,
             process: None,
             past: String::new(),
             monitor: monitor.clone(),
@@ -189,13 +166,13 @@ impl Node {
 
     /// The node's mesh address.
     pub fn peer(&self) -> String {
-        let host = self.machine.as_ref().map_or(Ipv4Addr::LOCALHOST, |machine| machine.address());
+        let host = self.setup.machine.as_ref().map_or(Ipv4Addr::LOCALHOST, |machine| machine.address());
         format!("{host}:{}", self.mesh)
     }
 
     /// Runs `work` on the node's machine.
     pub fn inside<R>(&self, work: impl FnOnce() -> R) -> R {
-        match &self.machine {
+        match &self.setup.machine {
             Some(machine) => machine.inside(work),
             None => work(),
         }
@@ -212,7 +189,9 @@ impl Node {
     }
 
     fn configuration(&self) -> String {
-        let Self { name, more, paths, zone, rtsp, rtmp, workers, api, bootstrap, .. } = self;
+        let Self { name, bootstrap, .. } = self;
+        let Setup { more, paths, zone, workers, .. } = &self.setup;
+        let Ports { rtsp, rtmp, api, .. } = self.ports;
         let mesh = self.peer();
         format!(
             "logLevel: debug\napi: yes\napiAddress: 127.0.0.1:{api}\nworkers: {workers}\nchaos: yes\n\
@@ -224,31 +203,14 @@ impl Node {
 
     /// Its data folder.
     pub fn data(&self) -> PathBuf {
-        self.folder.join("data")
+        self.launcher.data()
     }
 
     /// Builds a `weft` command with the node's configuration and folder.
     pub fn command(&self) -> Command {
-        std::fs::write(self.folder.join("weft.yml"), self.configuration()).expect("write the configuration");
-        let mut command = match self.disk_megabytes {
-            None => Command::new(self.program.clone().unwrap_or_else(tools::weft)),
-            Some(megabytes) => self.on_small_disk(megabytes),
-        };
-        command.envs(self.optional_ports.into_iter().flat_map(OptionalPorts::variables));
-        // No load balancer has to notice a drain.
-        command.env("WEFT_DRAINDELAY", "0s");
-        command.envs(self.variables.iter().cloned());
+        let mut command = self.launcher.command(&self.configuration());
         command.envs(self.is_upgraded.then_some(("TEST_WEFT_NEXT_LEVEL", "1")));
-        command.arg("--config").arg("weft.yml").env("WEFT_DATADIR", self.data()).current_dir(&self.folder);
-        command
-    }
-
-    /// `weft` in a mount namespace of its own, with the same pid as the command.
-    fn on_small_disk(&self, megabytes: u32) -> Command {
-        std::fs::create_dir_all(self.data()).expect("make the data folder");
-        let mut command = sys::unshare();
-        let script = format!("mount -t tmpfs -o size={megabytes}m tmpfs \"$0\" && exec \"$@\"");
-        command.args(["--mount", "--", "sh", "-c"]).arg(script).arg(self.data()).arg(tools::weft());
+        command.args(["--config", "weft.yml"]);
         command
     }
 
@@ -293,18 +255,18 @@ impl Node {
 
     /// Runs another program from the next start, or again the one under test.
     pub fn set_program(&mut self, program: Option<PathBuf>) {
-        self.program = program;
+        self.launcher.program = program;
     }
 
     /// Shifts the node's wall clock by this many days from its next start.
     pub fn shift_clock(&mut self, days: i64) {
-        let library = super::shifted_clock::build(&self.folder, days);
-        self.variables.push(("LD_PRELOAD".to_owned(), library.display().to_string()));
+        let library = super::shifted_clock::build(&self.launcher.folder, days);
+        self.launcher.set_variable("LD_PRELOAD", &library.display().to_string());
     }
 
     /// Ends the shift of a running node's clock, as NTP would.
     pub fn set_clock(&self) {
-        std::fs::remove_file(self.folder.join(super::shifted_clock::SOURCE_FILE)).expect("a shifted clock");
+        std::fs::remove_file(self.launcher.folder.join(super::shifted_clock::SOURCE_FILE)).expect("a shifted clock");
     }
 
     /// Starts the node without waiting. It is killed when the calling thread exits.
@@ -372,7 +334,7 @@ impl Node {
     }
 
     pub(super) fn is_standalone(&self) -> bool {
-        self.more.contains("mode: standalone")
+        self.setup.more.contains("mode: standalone")
     }
 
     /// The process of a running node.
@@ -394,36 +356,41 @@ impl Node {
 
     /// The RTSP address.
     pub fn rtsp_address(&self) -> SocketAddr {
-        SocketAddr::from(([127, 0, 0, 1], self.rtsp))
+        SocketAddr::from(([127, 0, 0, 1], self.ports.rtsp))
     }
 
     /// The RTMP address.
     pub fn rtmp_address(&self) -> SocketAddr {
-        SocketAddr::from(([127, 0, 0, 1], self.rtmp))
+        SocketAddr::from(([127, 0, 0, 1], self.ports.rtmp))
     }
 
     /// Restarts the node so that WebRTC offers the machine's other addresses. Firefox does not use loopback for media.
     pub fn offer_all_addresses(&mut self) {
-        let port = self.optional_ports.expect("the node has all protocols").ice;
-        self.variables.push(("WEFT_WEBRTCLOCALUDPADDRESS".into(), format!(":{port}")));
-        self.variables.push(("WEFT_WEBRTCIPSFROMINTERFACES".into(), "yes".into()));
+        let port = self.all_ports().ice;
+        self.launcher.set_variable("WEFT_WEBRTCLOCALUDPADDRESS", &format!(":{port}"));
+        self.launcher.set_variable("WEFT_WEBRTCIPSFROMINTERFACES", "yes");
         self.terminate();
         self.start();
     }
 
+    fn all_ports(&self) -> Ports {
+        assert!(self.setup.all_protocols, "{} needs `with_all_protocols`", self.name);
+        self.ports
+    }
+
     /// The HLS address. Requires [`Setup::with_all_protocols`].
     pub fn hls_address(&self) -> SocketAddr {
-        SocketAddr::from(([127, 0, 0, 1], self.optional_ports.expect("the node has all protocols").hls))
+        SocketAddr::from(([127, 0, 0, 1], self.all_ports().hls))
     }
 
     /// The WebRTC HTTP address. Requires [`Setup::with_all_protocols`].
     pub fn webrtc_address(&self) -> SocketAddr {
-        SocketAddr::from(([127, 0, 0, 1], self.optional_ports.expect("the node has all protocols").webrtc))
+        SocketAddr::from(([127, 0, 0, 1], self.all_ports().webrtc))
     }
 
     /// The address of the API.
     pub fn api_address(&self) -> SocketAddr {
-        SocketAddr::from(([127, 0, 0, 1], self.api))
+        SocketAddr::from(([127, 0, 0, 1], self.ports.api))
     }
 
     /// Fetches JSON from the API. Returns `None` on a timeout or an error.
@@ -449,8 +416,8 @@ impl Node {
 
     /// Like [`Self::send`], with the token from the node's data folder.
     pub fn send_as_owner(&self, method: &str, path: &str, body: &Value) -> http::Answer {
-        let token = std::fs::read_to_string(self.data().join("api.token")).expect("read the API token");
-        let (headers, limit) = (format!("Authorization: Bearer {}\r\n", token.trim()), Duration::from_secs(20));
+        let headers = self.launcher.authorization().expect("read the API token");
+        let limit = Duration::from_secs(20);
         let answer =
             self.inside(|| http::send_with(method, self.api_address(), path, &headers, &body.to_string(), limit));
         answer.unwrap_or_else(|error| panic!("{method} {path}: {error}; {} said:\n{}", self.name, self.log()))
@@ -520,5 +487,24 @@ impl Node {
     /// Removes all injected faults.
     pub fn heal(&self) {
         assert_eq!(self.send("DELETE", "/cluster/faults", &Value::Null).status, 204);
+    }
+}
+
+/// Enables HLS, WebRTC and RTSP over UDP with variables, which override the file.
+fn enable_all_protocols(launcher: &mut Launcher, ports: Ports) {
+    let at = |port: u16| format!("127.0.0.1:{port}");
+    for (name, value) in [
+        ("WEFT_HLS", "yes"),
+        ("WEFT_HLSADDRESS", &at(ports.hls)),
+        ("WEFT_WEBRTC", "yes"),
+        ("WEFT_WEBRTCADDRESS", &at(ports.webrtc)),
+        ("WEFT_WEBRTCLOCALUDPADDRESS", &at(ports.ice)),
+        ("WEFT_WEBRTCIPSFROMINTERFACES", "no"),
+        ("WEFT_WEBRTCADDITIONALHOSTS", "127.0.0.1"),
+        ("WEFT_RTSPTRANSPORTS", "tcp,udp"),
+        ("WEFT_RTPADDRESS", &at(ports.rtp)),
+        ("WEFT_RTCPADDRESS", &at(ports.rtp + 1)),
+    ] {
+        launcher.set_variable(name, value);
     }
 }

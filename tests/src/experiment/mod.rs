@@ -4,7 +4,6 @@
 //! waits for the readers to recover, and adds their results to the [`Report`]. All runs share one path, so effects on
 //! timestamps and sequence numbers accumulate.
 
-mod continuity;
 mod fragment;
 mod reader;
 mod report;
@@ -12,10 +11,10 @@ mod report;
 use std::fmt;
 use std::time::{Duration, Instant};
 
-pub use self::continuity::Continuity;
 pub use self::reader::{Protocol, Reader};
 pub use self::report::Report;
 use crate::cluster::{Cluster, Setup};
+pub use crate::continuity::Continuity;
 use crate::hls::Contents;
 use crate::numbered::NumberedPublisher;
 use crate::publisher::Refused;

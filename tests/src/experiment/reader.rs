@@ -11,11 +11,11 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-use super::continuity::{Continuity, ContinuityChecker, ReceivedUnit};
 use super::fragment;
 use crate::cluster::Node;
+use crate::continuity::{Continuity, ContinuityChecker, ReceivedUnit};
 use crate::hls::{Contents, Viewer};
-use crate::numbered::{number, number_in};
+use crate::numbered::{number_in, received_unit};
 use crate::rtmp;
 use crate::rtsp::{Arrival, Player, UdpPlayer};
 
@@ -91,25 +91,27 @@ impl Reader {
             Protocol::Rtmp => node.rtmp_address(),
             Protocol::Hls | Protocol::LowLatencyHls => node.hls_address(),
         };
-        Self::at(server, &node.name, protocol, path, contents, cut_off)
+        let configure = if cut_off { Viewer::with_gaps } else { std::convert::identity };
+        Self::spawn(server, &node.name, protocol, path, contents, configure)
     }
 
-    /// Like [`Self::start`] at any address, such as that of a load balancer.
-    pub fn at(
+    /// Like [`Self::start`], through a load balancer.
+    pub fn behind(balancer: SocketAddr, label: &str, protocol: Protocol, path: &str, contents: &Contents) -> Self {
+        Self::spawn(balancer, label, protocol, path, contents, Viewer::over_several_nodes)
+    }
+
+    fn spawn(
         server: SocketAddr,
         label: &str,
         protocol: Protocol,
         path: &str,
         contents: &Contents,
-        cut_off: bool,
+        configure: fn(Viewer) -> Viewer,
     ) -> Self {
         let shared = Arc::new(Shared::default());
         let (inner, path, contents) = (shared.clone(), path.to_owned(), contents.clone());
         let work = move || {
-            let join = || match Viewer::join(server, &path, &contents) {
-                viewer if cut_off => viewer.with_gaps(),
-                viewer => viewer,
-            };
+            let join = || configure(Viewer::join(server, &path, &contents));
             let read = || read(protocol, server, &path, join, &inner);
             let ended = match catch_unwind(AssertUnwindSafe(read)) {
                 Ok(Ok(())) => None,
@@ -175,9 +177,7 @@ impl Shared {
     fn follow(&self, mut next: impl FnMut(Instant) -> io::Result<Option<Arrival>>) -> io::Result<()> {
         while self.is_running() {
             if let Some(arrival) = next(Instant::now() + POLL_INTERVAL)? {
-                let (who, number) = number(&arrival);
-                let (at, micros, random_access) = (arrival.at, arrival.micros, Some(arrival.random_access));
-                self.note(ReceivedUnit { at, who, number, micros, random_access });
+                self.note(received_unit(&arrival));
             }
         }
         Ok(())
@@ -195,7 +195,7 @@ impl Shared {
                     let (who, number) = number_in(sample.slice).expect("a frame of ours");
                     if known.insert(sample.ticks, (who, number)) != Some((who, number)) {
                         let micros = (sample.ticks * 1_000_000 / HLS_RATE).cast_signed();
-                        let random_access = Some(sample.slice[0] & 0x1f == 5);
+                        let random_access = sample.slice[0] & 0x1f == 5;
                         self.note(ReceivedUnit { at, who, number, micros, random_access });
                     }
                 }

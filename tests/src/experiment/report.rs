@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::continuity::Continuity;
 use super::reader::Protocol;
+use crate::continuity::Continuity;
 use crate::figures::Figures;
 
 /// The number of violation messages to keep.

@@ -45,8 +45,7 @@ impl UdpPlayer {
     pub fn start(server: SocketAddr, uri: &str) -> Self {
         let mut connection = Connection::open(server, uri, None).expect("connect to RTSP");
         let begun = Instant::now();
-        let described = connection.ask(ClientMachine::describe).expect("a response to DESCRIBE");
-        assert!(described.status.is_success(), "DESCRIBE {uri}: {:?}", described.status);
+        let described = connection.require(&format!("DESCRIBE {uri}"), ClientMachine::describe);
         let session = sdp::parse(&described.body).expect("a description");
         let track = session.media.first().expect("a track");
         let (media, reports) = sockets();
@@ -54,15 +53,13 @@ impl UdpPlayer {
         let client_port = Some(Ports { rtp, rtcp: rtp + 1 });
         let offer = Transport { lower: LowerTransport::Udp, client_port, ..Transport::default() };
         let control = track.control.clone().unwrap_or_default();
-        let answer = connection.ask(|machine| machine.setup(&control, &offer)).expect("a response to SETUP");
-        assert!(answer.status.is_success(), "SETUP {control}: {:?}", answer.status);
+        let answer = connection.require(&format!("SETUP {control}"), |machine| machine.setup(&control, &offer));
         let transport = answer.headers.get("Transport").and_then(Transport::parse).expect("a transport");
         let ports = transport.server_port.expect("ports of the server");
         media.connect((server.ip(), ports.rtp)).expect("connect UDP");
         reports.connect((server.ip(), ports.rtcp)).expect("connect UDP");
         let receiver = TrackReceiver::new(&track.track, track.payload_type, &PayloadFormat::default(), Duration::ZERO);
-        let playing = connection.ask(ClientMachine::play).expect("a response to PLAY");
-        assert!(playing.status.is_success(), "PLAY: {:?}", playing.status);
+        connection.require("PLAY", ClientMachine::play);
         let kind = track.track.kind();
         Self {
             connection,

@@ -174,7 +174,7 @@ impl LocalCluster {
             File::options().create(true).append(true).open(self.file(node, "log")).map_err(|error| error.to_string())
         };
         let mut command = match self.has_small_disks {
-            true => disk::with_small_disk(&self.program, Path::new("data")),
+            true => disk::with_small_disk(&self.program, Path::new("data"), disk::DISK_BYTES),
             false => Command::new(&self.program),
         };
         command.args(["--config", "weft.yml", "--data", "data"]).current_dir(self.folder.join(node));

@@ -11,13 +11,18 @@ const FIRST: u16 = 10_000;
 const BLOCK_PORTS: u16 = 50;
 const BLOCKS: u16 = 440;
 
-pub(crate) struct PortBlock {
+/// Ports that are free for TCP and UDP, and reserved until this is dropped.
+pub struct PortBlock {
     first: u16,
     _lock: UdpSocket,
 }
 
 impl PortBlock {
-    pub(crate) fn reserve() -> Result<Self> {
+    /// The number of ports that [`Self::port`] offers.
+    pub const PORTS: u16 = BLOCK_PORTS - 2;
+
+    /// Reserves a block, chosen at random.
+    pub fn reserve() -> Result<Self> {
         let at = |port| (Ipv4Addr::LOCALHOST, port);
         let take = |block: u16| {
             let first = FIRST + block % BLOCKS * BLOCK_PORTS;
@@ -30,7 +35,7 @@ impl PortBlock {
     }
 
     /// An even index gives an even port.
-    pub(crate) const fn port(&self, index: u16) -> u16 {
+    pub const fn port(&self, index: u16) -> u16 {
         self.first + 2 + index
     }
 }

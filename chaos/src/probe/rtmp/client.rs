@@ -90,7 +90,8 @@ fn refused(url: &Url, publish: bool, reason: &str) -> ProbeError {
     ProbeError::Refused { method, url: url.to_string(), status: 0, reason: reason.to_owned() }
 }
 
-fn handshake(socket: &mut Stream) -> std::io::Result<()> {
+/// Performs the simple handshake as a client.
+pub fn handshake(mut socket: impl Read + Write) -> std::io::Result<()> {
     let mut hello = vec![0; 1 + HANDSHAKE_BYTES];
     hello[0] = 3;
     socket.write_all(&hello)?;

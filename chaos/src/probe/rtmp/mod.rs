@@ -7,6 +7,7 @@ mod play;
 mod record;
 
 pub use chunks::{ChunkError, ChunkParser, Message};
+pub use client::handshake;
 pub use play::play;
 pub use record::{RtmpSink, record};
 

@@ -69,8 +69,8 @@ fn scale(size: usize, rounds: usize) {
     let viewers = [
         Reader::start(&cluster.nodes[1], Protocol::RtspTcp, "cam", &contents, false),
         Reader::start(&cluster.nodes[2], Protocol::Rtmp, "cam", &contents, false),
-        Reader::at(haproxy.hls, "HAProxy", Protocol::Hls, "cam", &contents, false),
-        Reader::at(haproxy.hls, "HAProxy", Protocol::LowLatencyHls, "cam", &contents, false),
+        Reader::behind(haproxy.hls, "HAProxy", Protocol::Hls, "cam", &contents),
+        Reader::behind(haproxy.hls, "HAProxy", Protocol::LowLatencyHls, "cam", &contents),
     ];
     assert_playing(&cluster, &viewers);
     let term = |cluster: &Cluster| cluster.nodes[0].ask("/cluster/status")["term"].as_u64().unwrap();

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 /// A unit as a reader got it.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct ReceivedUnit {
+pub(crate) struct ReceivedUnit {
     /// When it arrived.
     pub at: Instant,
     /// Its publisher.
@@ -13,13 +13,13 @@ pub(super) struct ReceivedUnit {
     pub number: u32,
     /// The presentation time.
     pub micros: i64,
-    /// Whether decoding can start here, or `None` if the protocol does not signal it.
-    pub random_access: Option<bool>,
+    /// Whether decoding can start here.
+    pub random_access: bool,
 }
 
 /// Tracks the units of one reader.
 #[derive(Clone, Debug, Default)]
-pub(super) struct ContinuityChecker {
+pub(crate) struct ContinuityChecker {
     last: Option<ReceivedUnit>,
     /// The highest frame number from any publisher.
     highest: u32,
@@ -45,7 +45,7 @@ pub struct Continuity {
 
 impl ContinuityChecker {
     /// Records a unit.
-    pub(super) fn note(&mut self, seen: ReceivedUnit) {
+    pub(crate) fn note(&mut self, seen: ReceivedUnit) {
         let verdict = &mut self.since_mark;
         verdict.units += 1;
         verdict.units_since_change += 1;
@@ -60,7 +60,7 @@ impl ContinuityChecker {
             if seen.who != last.who {
                 verdict.changes.push(seen.who);
                 verdict.units_since_change = 1;
-                if seen.random_access == Some(false) {
+                if !seen.random_access {
                     verdict
                         .broken
                         .push(format!("publisher {} begins with {}, which depends on others", seen.who, seen.number));
@@ -75,17 +75,17 @@ impl ContinuityChecker {
     }
 
     /// The publisher of the latest unit.
-    pub(super) fn who(&self) -> Option<u8> {
+    pub(crate) fn who(&self) -> Option<u8> {
         self.last.map(|seen| seen.who)
     }
 
     /// Resets the results.
-    pub(super) fn mark(&mut self) {
+    pub(crate) fn mark(&mut self) {
         self.since_mark = Continuity::default();
     }
 
     /// The results since the last mark.
-    pub(super) const fn verdict(&self) -> &Continuity {
+    pub(crate) const fn verdict(&self) -> &Continuity {
         &self.since_mark
     }
 }
@@ -98,7 +98,7 @@ mod tests {
         let mut checker = ContinuityChecker::default();
         for (ms, who, number, micros) in units {
             let at = begun + Duration::from_millis(*ms);
-            checker.note(ReceivedUnit { at, who: *who, number: *number, micros: *micros, random_access: None });
+            checker.note(ReceivedUnit { at, who: *who, number: *number, micros: *micros, random_access: true });
         }
         checker.verdict().clone()
     }
@@ -131,7 +131,7 @@ mod tests {
             who: 1,
             number,
             micros: i64::from(number),
-            random_access: Some(true),
+            random_access: true,
         };
         checker.note(unit(0, 1));
         checker.note(unit(900, 2));
