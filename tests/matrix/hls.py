@@ -16,9 +16,13 @@ RELOAD_SECONDS = 0.5
 
 
 def read(target, session, is_native=False):
-    loader = Loader(session, is_native)
-    index = MultivariantPlaylist(loader.playlist(target.url("hls", "/index.m3u8"), "index"))
-    session.violations += playlist_rules.multivariant(index, is_native)
+    with playlist_rules.Checker(session, is_native) as checker:
+        _read(target, session, is_native, checker)
+
+
+def _read(target, session, is_native, checker):
+    loader = Loader(session, is_native, checker)
+    index = MultivariantPlaylist(loader.playlist(target.url("hls", "/index.m3u8")))
     outputs = [entry for entry in index.variants if entry.get("RESOLUTION", "").endswith(f"x{TRANSCODED_HEIGHT}")]
     variant = (outputs or index.variants)[0]
     renditions = [media for media in index.renditions if "URI" in media]
@@ -27,30 +31,33 @@ def read(target, session, is_native=False):
     for number, entry in enumerate(index.variants + renditions):
         demuxer = fmp4.Demuxer(session if entry in (variant, *audio) else None, has_separate_audio=bool(audio))
         url = urljoin(loader.client.url, entry["URI"])
-        followers.append(Follower(Loader(session, is_native), url, number, demuxer))
+        followers.append(Follower(Loader(session, is_native, checker), url, number, demuxer))
     # Each playlist has a thread, so that a request that blocks delays no other.
     stop = threading.Event()
     with futures.ThreadPoolExecutor(len(followers)) as pool:
-        tasks = [pool.submit(follower.follow, followers[0], stop) for follower in followers]
+        tasks = [pool.submit(follower.follow, stop) for follower in followers]
         ended = next(futures.as_completed(tasks))
         stop.set()
         ended.result()
 
 
 class Loader:
-    def __init__(self, session, is_native):
+    def __init__(self, session, is_native, checker):
         self.session = session
+        self.checker = checker
         self.is_native = is_native
         self.client = web.Client({"User-Agent": APPLE if is_native else web.BROWSER, "Accept-Encoding": "gzip"})
 
-    def playlist(self, url, name):
+    def playlist(self, url, number=None):
+        """Loads and checks the media playlist with this number, or else the multivariant playlist."""
         response = self.client.open(url)
         body = response.read()
         if response.headers["Content-Encoding"] == "gzip":
             body = gzip.decompress(body)
         elif self.is_native:
             self.session.violations.append("Apple 10.1: no gzip")
-        self.session.save(f"{name}.m3u8", body + b"\n")
+        self.session.save(f"{'index' if number is None else number}.m3u8", body + b"\n")
+        self.checker.check(body.decode(), number)
         return body.decode()
 
 
@@ -68,22 +75,17 @@ class Follower:
         self.next_segment = 0
         self.next_part = 0
 
-    def follow(self, sibling, stop):
+    def follow(self, stop):
         while True:
             self.loader.session.check_running()
             self._reload()
-            if sibling.playlist:
-                self.violations += playlist_rules.siblings(sibling.playlist, self.playlist, self.loader.is_native)
             if "ENDLIST" in self.playlist.tags or stop.wait(RELOAD_SECONDS):
                 return
 
     def _reload(self):
         is_native = self.loader.is_native
         playlist = MediaPlaylist(self.loader.playlist(self.url, self.name))
-        self.violations += playlist_rules.media(playlist, is_native)
-        if self.playlist:
-            self.violations += playlist_rules.update(self.playlist, playlist, is_native)
-        else:
+        if not self.playlist:
             self.next_segment = playlist.sequence + len(playlist.complete) - (3 if is_native else 1)
         self.playlist = playlist
         for segment in playlist.segments:

@@ -1,4 +1,4 @@
-"""Parses HLS playlists for the reader and the checker."""
+"""Parses HLS playlists as far as the reader needs them."""
 
 import re
 from dataclasses import dataclass, field
@@ -7,12 +7,9 @@ from dataclasses import dataclass, field
 @dataclass
 class Segment:
     number: int
-    discontinuity: int = 0
     # None while only its parts are listed.
     uri: str | None = None
-    duration: float | None = None
     map: str | None = None
-    date: str | None = None
     is_gap: bool = False
     parts: list = field(default_factory=list)
 
@@ -30,9 +27,6 @@ class Playlist:
                 name, _, value = line.removeprefix("#EXT-X-").partition(":")
                 self.tags.setdefault(name, []).append(value)
 
-    def value(self, tag, default=""):
-        return self.tags.get(tag, [default])[0]
-
 
 class MultivariantPlaylist(Playlist):
     def __init__(self, text):
@@ -48,27 +42,17 @@ class MultivariantPlaylist(Playlist):
 class MediaPlaylist(Playlist):
     def __init__(self, text):
         super().__init__(text)
-        self.target = float(self.value("TARGETDURATION", 0))
-        self.sequence = int(self.value("MEDIA-SEQUENCE", 0))
-        self.part_target = float(attributes(self.value("PART-INF")).get("PART-TARGET", 0))
-        self.control = attributes(self.value("SERVER-CONTROL"))
+        self.sequence = int(self.tags.get("MEDIA-SEQUENCE", [0])[0])
         self.segments = list(self._segments())
         self.complete = [segment for segment in self.segments if segment.uri]
-        self.duration = sum(segment.duration or 0 for segment in self.complete)
 
     def _segments(self):
-        segment = Segment(self.sequence, int(self.value("DISCONTINUITY-SEQUENCE", 0)))
+        segment = Segment(self.sequence)
         for line in self.lines:
             tag, _, value = line.partition(":")
             match tag:
-                case "#EXTINF":
-                    segment.duration = float(value.partition(",")[0])
-                case "#EXT-X-DISCONTINUITY":
-                    segment.discontinuity += 1
                 case "#EXT-X-MAP":
                     segment.map = attributes(value)["URI"]
-                case "#EXT-X-PROGRAM-DATE-TIME":
-                    segment.date = value
                 case "#EXT-X-GAP":
                     segment.is_gap = True
                 case "#EXT-X-PART":
@@ -76,6 +60,6 @@ class MediaPlaylist(Playlist):
                 case _ if not line.startswith("#"):
                     segment.uri = line
                     yield segment
-                    segment = Segment(segment.number + 1, segment.discontinuity, map=segment.map)
+                    segment = Segment(segment.number + 1, map=segment.map)
         if segment.parts:
             yield segment

@@ -51,7 +51,7 @@ fn video_js_gets_two_parts_after_resize() {
     let mut list = Playlist::parse(&get(&server, &uri, SCRIPT));
     publisher.resume((480, 270));
     loop {
-        let (open, part) = (list.sequence + (list.skipped + list.segments.len()) as u64, list.parts.len());
+        let (open, part) = (list.sequence + (list.skipped + list.segments.len()) as u64, list.open.parts.len());
         let text = get(&server, &format!("{uri}&_HLS_skip=YES&_HLS_msn={open}&_HLS_part={part}"), SCRIPT);
         let after = text.split_once("#EXT-X-DISCONTINUITY\n").map_or("", |(_, after)| after);
         match after.matches("#EXT-X-PART:").count() {
