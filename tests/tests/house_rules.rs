@@ -191,7 +191,8 @@ fn cluster_names_no_protocol() {
 /// Cargo enforces the layers between the crates of `node`. These are the layers within them.
 #[test]
 fn node_modules_use_only_lower_layers() {
-    assert_layers("node/base/src", &["clock exit rate text", "sys", "json unreadable", "state"]);
+    assert_layers("node/base/src", &["clock exit rate text", "sys", "unreadable", "json", "state"]);
+    assert_layers("node/config/src", &["limits", "syntax", "keys", "settings", "records", "load", "change", "testing"]);
     assert_layers(
         "node/media/src",
         &["limits", "convert transcode", "egress filler ingress inspect rendition snapshot srtp"],
@@ -289,7 +290,7 @@ fn shared_code_names_no_protocol() {
     // use the containers of RTMP and HLS.
     let own_crates = protocols.iter().map(|name| format!("node/{}", name.replace('_', "-")));
     let allowed: Vec<String> = own_crates
-        .chain(["node/config/src/protocols", "node/media/src/egress", "node/web/src/stream", SERVERS].map(String::from))
+        .chain(["node/config/src/keys/protocols", "node/media/src/egress", "node/web/src/stream", SERVERS].map(String::from))
         .collect();
     let mut others = production_in("node");
     others.retain(|file| !allowed.iter().any(|path| file.path.starts_with(path)));

@@ -1,114 +1,50 @@
-//! Configuration: the available keys, and how they are loaded and validated.
+//! Configuration: the available keys, and how they are loaded, validated and changed. This crate implements no key.
 //!
-//! Start with [`keys`], the table of keys. `tree` parses YAML and keeps locations; `check` validates single values;
-//! `layers` merges the file, environment and command line; `build` creates the typed [`Config`]; `rules` checks
-//! constraints between keys. [`Config::load`] runs all these steps.
+//! Each folder uses only those above it. Start with [`keys`].
 //!
-//! A [`Document`] holds the settings that a cluster shares. [`EffectiveConfig`] combines it with the node's local
-//! settings, and a [`Draft`] turns [`Edit`]s into the next document. This crate does not implement any key. Each
-//! protocol's keys and rules are a [`section`] in [`protocols`].
+//! | Folder | Contents |
+//! |---|---|
+//! | `syntax` | YAML, encodings, and the texts of single values |
+//! | `keys` | The table of keys, each protocol's part of it, and their values with their origins |
+//! | `settings` | The typed [`Config`], and the rules between keys |
+//! | `records` | What Weft keeps beside the settings: links, saved logins, notes, ids and former names |
+//! | `load` | [`Config::load`]: the file, the variables and the flags |
+//! | `change` | The replicated [`Document`], the [`EffectiveConfig`] of a node, and the [`Edit`]s that change both |
 
-pub mod acme;
-pub mod audio;
-pub mod auth;
-mod balance;
-mod build;
-mod check;
-mod clip_notes;
-pub mod command_words;
-mod compatibility;
-mod devices;
-pub mod docs;
-mod document;
-mod draft;
-pub mod edge;
-mod edit;
-mod effective;
-#[cfg(test)]
-mod effective_tests;
-pub mod encoding;
-mod env;
-mod env_lists;
-#[cfg(test)]
-mod env_tests;
-mod error;
-pub mod filler;
-pub mod formation;
-pub mod forward;
-mod forward_url;
-mod hook_names;
-pub mod hooks;
-mod http_server;
-mod import_merge;
-mod items;
-mod json;
-mod key_set;
+mod change;
 pub mod keys;
-mod later_keys;
-mod layers;
 mod limits;
-mod listeners;
 mod load;
-mod misplaced;
-mod model;
-mod names;
-pub mod network;
-mod paths;
-mod pattern;
-pub mod pem;
-mod plan;
-pub mod policy;
-pub mod protected;
-pub mod protocols;
-mod rebuild;
-pub mod record;
-pub mod redirect;
-mod renames;
-pub mod renditions;
-mod rules;
-pub mod sample;
-pub mod section;
+mod records;
 mod settings;
-mod shared;
-mod source_url;
-mod sources;
-mod spelling;
-mod stored_keys;
-#[cfg(test)]
-mod switching_tests;
+mod syntax;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
-#[cfg(test)]
-mod tests;
-pub mod transcode;
-mod tree;
-mod unused;
-pub mod upload;
-mod url_secrets;
-mod user_merge;
-pub mod users;
-pub mod value;
-pub mod webhooks;
 
-pub use clip_notes::{ClipNote, ClipNoteEdit};
-pub use compatibility::Compatibility;
-pub use document::{Document, RevisionInfo};
-pub use draft::{AcceptedEdit, Draft};
-pub use edit::{Edit, EditError, EditFields, check_own, split, without_nulls};
-pub use effective::{EffectiveConfig, LocalConfig, import};
-pub use error::suggestion;
-pub use error::{ConfigErrors, Origin, Problem};
-pub use items::RevisionNote;
-pub use json::Secrets;
-pub use key_set::KeySet;
-pub use listeners::Listener;
-pub use load::{LoadSource, LoadedConfig, Override, OverrideValue};
-pub use model::{
-    BootstrapConfig, ClusterTimings, Config, Encryption, LogConfig, LogLevel, LogRotation, Mode, PathConfig, PathSource,
+pub use self::change::document::{Document, RevisionInfo};
+pub use self::change::draft::{AcceptedEdit, Draft};
+pub use self::change::edit::{Edit, check_own, split, without_nulls};
+pub use self::change::effective::{EffectiveConfig, LocalConfig, import};
+pub use self::change::items::RevisionNote;
+pub use self::change::plan::{ChangeEffect, EffectKind};
+pub use self::change::{edge, formation, protected, users};
+pub use self::keys::compatibility::Compatibility;
+pub use self::keys::flat::ChangedKey;
+pub use self::keys::json::{EditFields, Secrets};
+pub use self::keys::key_set::KeySet;
+pub use self::keys::listener::{Encryption, Listener};
+pub use self::keys::shared::{Difference, KeyValues, SharedConfig};
+pub use self::keys::{docs, protocols, sample, section};
+pub use self::load::{LoadSource, LoadedConfig, Override, OverrideValue};
+pub use self::records::clip_notes::{ClipNote, ClipNoteEdit};
+pub use self::records::renames::PathRename;
+pub use self::settings::model::{
+    BootstrapConfig, ClusterTimings, Config, LogConfig, LogLevel, LogRotation, Mode, PathConfig, PathSource,
 };
-pub use paths::{PathSet, Paths, may_concern};
-pub use plan::{ChangeEffect, EffectKind};
-pub use renames::PathRename;
-pub use settings::ChangedKey;
-pub use shared::{Difference, KeyValues, SharedConfig};
-pub use sources::{SourceConfig, fingerprint as parse_fingerprint};
+pub use self::settings::paths::{PathSet, Paths, may_concern};
+pub use self::settings::sources::{SourceConfig, fingerprint as parse_fingerprint};
+pub use self::settings::{
+    acme, audio, auth, filler, forward, hooks, policy, record, redirect, renditions, transcode, upload, webhooks,
+};
+pub use self::syntax::error::{ConfigErrors, EditError, Origin, Problem, suggestion};
+pub use self::syntax::{command_words, encoding, network, pem, value};

@@ -1,6 +1,6 @@
 //! Configurations from text, for the tests of this crate and of those above it.
 
-use crate::auth::AuthConfig;
+use crate::settings::auth::AuthConfig;
 use crate::{Config, load};
 
 /// Loads a configuration from YAML text. Panics if it has errors.

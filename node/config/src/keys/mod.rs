@@ -2,23 +2,41 @@
 //!
 //! The loader, the documentation and the defaults all use this table, so they cannot diverge. A key without `since` is
 //! accepted, but has no effect.
+//!
+//! `check` validates one value, and `layers` collects the values with their origins. `json`, `shared` and `stored_keys` hold
+//! them as the API and the cluster do.
 
-mod auth;
-mod camera;
-mod deprecated;
-mod global;
-mod path;
-mod servers;
+pub(crate) mod catch_all;
+pub(crate) mod check;
+pub(crate) mod compatibility;
+pub mod docs;
+pub(crate) mod edge_profile;
+pub(crate) mod flat;
+pub(crate) mod hook_names;
+pub(crate) mod json;
+pub(crate) mod key_set;
+pub(crate) mod later_keys;
+pub(crate) mod layers;
+pub(crate) mod listener;
+pub(crate) mod misplaced;
+pub mod protocols;
+pub mod sample;
+pub mod section;
+pub(crate) mod shared;
+pub(crate) mod spelling;
+pub(crate) mod stored_keys;
+mod tables;
 
 use std::collections::HashMap;
 use std::sync::{LazyLock, OnceLock};
 
-use super::protocols::sections;
-use super::value::Value;
+use self::protocols::sections;
+use self::tables::{acme, auth, balance, camera, deprecated, global, path, servers, webhooks};
+use crate::syntax::value::Value;
 
-pub use deprecated::{DeprecatedKey, Replacement};
-pub(crate) use global::{BOOTSTRAP, CLUSTER};
-pub(crate) use path::INGEST;
+pub use self::tables::deprecated::{DeprecatedKey, Replacement};
+pub(crate) use self::tables::global::{BOOTSTRAP, CLUSTER};
+pub(crate) use self::tables::path::INGEST;
 
 /// A configuration key.
 #[derive(Debug)]
@@ -145,7 +163,7 @@ impl KeyTable {
     }
 
     /// The default of a key, which `parse` reads the first time.
-    pub(super) fn default(&self, name: &str, parse: impl FnOnce(&Key) -> Option<Value>) -> Option<Value> {
+    pub(crate) fn default(&self, name: &str, parse: impl FnOnce(&Key) -> Option<Value>) -> Option<Value> {
         let (key, default) = self.by_name.get(name)?;
         default.get_or_init(|| parse(key)).clone()
     }
@@ -171,13 +189,13 @@ pub static GLOBAL: LazyLock<KeyTable> = LazyLock::new(|| {
     let first = [
         group("General", global::GENERAL),
         group("Weft", global::WEFT),
-        group("Capacity and rebalancing", super::balance::KEYS),
+        group("Capacity and rebalancing", balance::KEYS),
         group("Authentication", auth::AUTH),
     ];
     let groups = first
         .into_iter()
         .chain(server_groups())
-        .chain([group("Webhooks", super::webhooks::KEYS), group("Paths", global::PATHS)]);
+        .chain([group("Webhooks", webhooks::KEYS), group("Paths", global::PATHS)]);
     KeyTable::new(groups, deprecated::GLOBAL)
 });
 
@@ -205,12 +223,22 @@ fn server_groups() -> impl Iterator<Item = KeyGroup> {
     ];
     let protocols =
         sections().filter(|section| !section.keys.is_empty()).map(|section| group(section.title, section.keys));
-    http.into_iter().chain(protocols).chain([group("MoQ", servers::MOQ), group("ACME", super::acme::KEYS)])
+    http.into_iter().chain(protocols).chain([group("MoQ", servers::MOQ), group("ACME", acme::KEYS)])
 }
 
 const fn group(title: &'static str, keys: &'static [Key]) -> KeyGroup {
     KeyGroup { title, keys }
 }
+
+/// The key that lists the networks whose callers count as having credentials.
+pub const PRIVILEGED_IPS: &str = "apiPrivilegedIPs";
+
+/// The key that tells the cameras of one name apart, also for a node that has missed the time between them.
+pub(crate) const ADDED_IN: &str = "addedInRevision";
+
+/// The keys whose entries have a short form.
+pub(crate) const RENDITIONS: &str = "renditions";
+pub(crate) const TRANSCODE: &str = "transcode";
 
 /// A day in milliseconds, for [`Kind::Duration`].
 pub(crate) const DAY: u64 = 86_400_000;

@@ -1,0 +1,414 @@
+//! The replicated configuration: one document per revision, which is stored as one text or as items (`items.rs`).
+//!
+//! In a cluster a document is *whole*: it defines all shared settings. On a standalone node it holds *edits* that are
+//! applied on top of the node's file, such as an added path or a changed key. Unknown fields are ignored, so that an
+//! older node can read documents from a newer one.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+use serde::{Deserialize, Serialize};
+use serde_json::Value as Json;
+
+use super::edit::UNVERSIONED;
+use super::names::clear_reused_names;
+use super::user_merge::EditedUsers;
+use super::users::{self, USERS};
+use crate::keys::shared::{Difference, KeyValues, SharedConfig};
+use crate::keys::stored_keys::{self, PathMap, StoredKeys};
+use crate::settings::auth::{LINKS, LOGINS, retain_links, stored_links};
+
+/// The content of one revision.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct Document {
+    /// The history leaves this revision out, like one that only changes links. The cluster expects it as the first field.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub minor: bool,
+    /// All shared settings, if the document is whole.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub whole: Option<SharedConfig>,
+    /// The edits on top of the file, if the document is not whole.
+    #[serde(skip_serializing_if = "Edits::is_empty")]
+    pub edits: Edits,
+    /// The metadata of this revision.
+    pub write: RevisionInfo,
+    /// The ids of the latest writes, ending with this one. Used to deduplicate retries, unless stored as items.
+    #[serde(skip_serializing_if = "VecDeque::is_empty")]
+    pub recent: VecDeque<String>,
+    /// The [`super::edit::Edit::fingerprint`] of those writes by id, where known. Older releases do not record it.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub fingerprints: BTreeMap<String, String>,
+}
+
+/// The time, author and summary of a revision.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct RevisionInfo {
+    /// Microseconds since the Unix epoch, by the clock of the node that received the request.
+    pub at_micros: i64,
+    /// The label of that node.
+    pub node: String,
+    /// The user who made the request, if known.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub user: Option<String>,
+    /// A summary of the request: `add path cam`, `import weft.yml`, `rollback to 12`.
+    pub what: String,
+    /// The dotted names of the changed keys, up to [`CHANGED_MAX`].
+    pub changed: Vec<String>,
+    /// The number of changed keys that are not listed.
+    pub more: usize,
+}
+
+/// Edits on top of a file. A `null` value removes the file's setting.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct Edits {
+    /// Top-level keys.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub global: KeyValues,
+    /// `pathDefaults`.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub path_defaults: KeyValues,
+    /// Edited paths; `None` for a deleted path.
+    #[serde(skip_serializing_if = "PathMap::is_empty")]
+    pub paths: PathMap<Option<PathEdit>>,
+    /// The users that do not follow the file. Without it, a list in `global` replaces all of the file's users.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub users: Option<EditedUsers>,
+    /// The configured paths that have links. Deleting one from the file ends them.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub linked_paths: BTreeSet<String>,
+}
+
+/// The edits of one path.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct PathEdit {
+    /// The path was added, and does not come from the file.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub added: bool,
+    /// Its keys.
+    pub keys: StoredKeys,
+}
+
+/// The maximum number of changed keys listed in a revision.
+const CHANGED_MAX: usize = 32;
+
+/// How many write ids a document keeps.
+const RECENT_MAX: usize = 128;
+
+impl RevisionInfo {
+    /// Lists the keys that the revision changes.
+    pub(crate) fn listing(self, differences: &[Difference]) -> Self {
+        let changed = differences.iter().take(CHANGED_MAX).map(|difference| difference.key.clone()).collect();
+        Self { changed, more: differences.len().saturating_sub(CHANGED_MAX), ..self }
+    }
+}
+
+impl Document {
+    /// Parses a revision's text; `None` if it is unreadable.
+    pub fn parse(text: &str) -> Option<Self> {
+        serde_json::from_str(text).ok()
+    }
+
+    /// Replaces an unreadable revision. That may have defined users, so all access is denied, regardless of the file.
+    pub fn closed() -> Self {
+        let global = [("authMethod".into(), "internal".into()), ("authInternalUsers".into(), Json::Array(Vec::new()))];
+        Self { edits: Edits { global: global.into(), ..Edits::default() }, ..Self::default() }
+    }
+
+    /// Serializes the document.
+    pub fn text(&self) -> String {
+        // Cannot fail: all map keys are strings.
+        serde_json::to_string(self).unwrap_or_default()
+    }
+
+    /// The effective shared settings on a node with this file.
+    pub fn over(&self, file: &SharedConfig) -> SharedConfig {
+        self.whole.clone().unwrap_or_else(|| self.edits.with_access(self.edits.over(file), file))
+    }
+
+    /// Like [`Self::over`], given the result for a document of the same kind that differs only in the `changed` paths
+    /// and in keys outside `paths`.
+    pub(crate) fn over_earlier(
+        &self,
+        file: &SharedConfig,
+        earlier: &SharedConfig,
+        changed: &BTreeSet<String>,
+    ) -> SharedConfig {
+        self.whole.clone().unwrap_or_else(|| {
+            let names = || changed.iter().map(String::as_str);
+            let (part, mut paths) = (self.edits.only(names()).over(&file.only(names())), earlier.paths.clone());
+            stored_keys::splice(&mut paths, names(), &part.paths);
+            self.edits.with_access(SharedConfig { paths, ..part }, file)
+        })
+    }
+
+    /// Builds the next document, which puts `wanted` into effect. Of its paths, only the `touched` ones may be new.
+    pub(crate) fn next(
+        &self,
+        (wanted, touched): (&SharedConfig, &BTreeSet<String>),
+        file: &SharedConfig,
+        whole: bool,
+        write: RevisionInfo,
+    ) -> Self {
+        let becomes_whole = whole && self.whole.is_none();
+        let minor = !becomes_whole && write.changed.iter().all(|key| UNVERSIONED.contains(&key.as_str()));
+        let next = Self { minor, write, ..self.clone() };
+        // A whole document stays whole, so the last remaining node keeps its cluster's configuration.
+        if whole || self.whole.is_some() {
+            return Self { whole: Some(wanted.clone()), edits: Edits::default(), ..next };
+        }
+        let names = || touched.iter().map(String::as_str);
+        let (part, mut paths) = (Edits::between(&file.only(names()), &wanted.only(names())), self.edits.paths.clone());
+        stored_keys::splice(&mut paths, names(), &part.paths);
+        let mut edits = Edits { paths, ..part };
+        edits.note_access(&self.edits, wanted, file);
+        Self { edits, ..next }
+    }
+
+    /// Records the ids and fingerprints of the requests that this revision carries out.
+    pub fn remember(&mut self, requests: &[(String, String)]) {
+        self.recent.extend(requests.iter().map(|(id, _)| id.clone()));
+        self.fingerprints.extend(requests.iter().filter(|(_, fingerprint)| !fingerprint.is_empty()).cloned());
+        self.recent.drain(..self.recent.len().saturating_sub(RECENT_MAX));
+        self.fingerprints.retain(|id, _| self.recent.contains(id));
+    }
+
+    /// The ids and fingerprints of the latest requests. A fingerprint is empty if it is not known.
+    pub fn requests(&self) -> impl Iterator<Item = (&str, &str)> {
+        self.recent.iter().map(|id| (id.as_str(), self.fingerprints.get(id).map_or("", String::as_str)))
+    }
+}
+
+impl Edits {
+    /// Whether nothing was edited.
+    pub fn is_empty(&self) -> bool {
+        *self == Self::default()
+    }
+
+    /// A copy with only these paths.
+    pub(crate) fn only<'a>(&self, names: impl IntoIterator<Item = &'a str>) -> Self {
+        let paths = stored_keys::only(&self.paths, names);
+        Self { paths, ..self.clone() }
+    }
+
+    /// The edits that turn `file` into `wanted`.
+    fn between(file: &SharedConfig, wanted: &SharedConfig) -> Self {
+        let edit = |name: &str| {
+            let keys = wanted.paths.get(name)?;
+            Some(match file.paths.get(name) {
+                None => PathEdit { added: true, keys: keys.clone() },
+                Some(old) => PathEdit { added: false, keys: StoredKeys::of(&between(&old.values(), &keys.values())) },
+            })
+        };
+        let paths = file.changed_paths(wanted).map(|name| (name.to_owned(), edit(name))).collect();
+        Self {
+            global: between(&file.global, &wanted.global),
+            path_defaults: between(&file.path_defaults, &wanted.path_defaults),
+            paths,
+            ..Self::default()
+        }
+    }
+
+    fn over(&self, file: &SharedConfig) -> SharedConfig {
+        let mut shared = file.clone();
+        apply_edits(&mut shared.global, &self.global);
+        apply_edits(&mut shared.path_defaults, &self.path_defaults);
+        for (name, edit) in &self.paths {
+            let keys = edit.as_ref().and_then(|edit| match file.paths.get(name) {
+                Some(old) => {
+                    let mut values = old.values();
+                    apply_edits(&mut values, &edit.keys.values());
+                    Some(StoredKeys::of(&values))
+                }
+                // Edits to a path that was removed from the file have no effect.
+                None => edit.added.then(|| edit.keys.clone()),
+            });
+            stored_keys::set(&mut shared.paths, name, keys);
+        }
+        shared
+    }
+
+    /// Applies what the file has done to users and links since these edits were stored.
+    fn with_access(&self, mut shared: SharedConfig, file: &SharedConfig) -> SharedConfig {
+        // This comes first, so that permissions which the file grants for the new path stay.
+        // It fails only on users that this release cannot read, and then nobody is admitted.
+        let _ = clear_reused_names(&mut shared);
+        if let Some(edited) = &self.users {
+            shared.global.insert(USERS.to_owned(), edited.merge(&users::stored(&shared.global), &file.global).into());
+        }
+        let is_deleted = |name: &str| self.linked_paths.contains(name) && !shared.paths.contains_key(name);
+        retain_links(&mut shared.global, |link| !is_deleted(link.path.as_str()));
+        shared
+    }
+
+    /// Records what [`Self::with_access`] needs, for edits that follow `earlier` ones.
+    fn note_access(&mut self, earlier: &Self, wanted: &SharedConfig, file: &SharedConfig) {
+        let linked = stored_links(&wanted.global).into_iter().map(|link| link.path.to_string());
+        self.linked_paths = linked.filter(|name| wanted.paths.contains_key(name)).collect();
+        let Some(Json::Array(after)) = wanted.global.get(USERS) else { return };
+        let list = users::stored(if earlier.global.contains_key(USERS) { &earlier.global } else { &file.global });
+        let edited = earlier.users.clone().unwrap_or_else(|| EditedUsers::of_whole_list(&list, &file.global));
+        let edited = edited.after_edit(&list, after, &file.global);
+        if !edited.is_empty() || self.global.contains_key(USERS) {
+            self.global.insert(USERS.to_owned(), after.clone().into());
+            self.users = Some(edited);
+        }
+    }
+
+    /// The users and links of a node with this file, as far as these edits store them.
+    pub fn stored_access(&self, file: &SharedConfig) -> KeyValues {
+        let mut keys = self.with_access(self.over(file), file).global;
+        keys.retain(|key, _| [USERS, LINKS, LOGINS].contains(&key.as_str()) && self.global.contains_key(key));
+        keys
+    }
+
+    /// Whether both store the same users and links.
+    pub fn has_same_access(&self, other: &Self) -> bool {
+        self.users == other.users
+            && self.linked_paths == other.linked_paths
+            && [USERS, LINKS, LOGINS].iter().all(|key| self.global.get(*key) == other.global.get(*key))
+    }
+
+    /// Whether an edit overrides the file's value for a dotted key.
+    pub(crate) fn shadows(&self, key: &str) -> bool {
+        if let Some(key) = key.strip_prefix("pathDefaults.") {
+            return self.path_defaults.contains_key(key);
+        }
+        let Some(rest) = key.strip_prefix("paths.") else {
+            return self.global.contains_key(key) && (key != USERS || self.users.is_none());
+        };
+        match (self.paths.get(rest), rest.rsplit_once('.')) {
+            (Some(None), _) => true,
+            (Some(Some(edit)), _) => edit.added,
+            (None, Some((name, key))) => match self.paths.get(name) {
+                Some(Some(edit)) => edit.keys.values().contains_key(key),
+                Some(None) => true,
+                None => false,
+            },
+            (None, None) => false,
+        }
+    }
+}
+
+fn between(file: &KeyValues, wanted: &KeyValues) -> KeyValues {
+    let set = wanted.iter().filter(|(key, value)| file.get(*key) != Some(*value));
+    let gone = file.keys().filter(|key| !wanted.contains_key(*key)).map(|key| (key.clone(), Json::Null));
+    set.map(|(key, value)| (key.clone(), value.clone())).chain(gone).collect()
+}
+
+fn apply_edits(values: &mut KeyValues, edits: &KeyValues) {
+    for (key, value) in edits {
+        if value.is_null() {
+            values.remove(key);
+        } else {
+            values.insert(key.clone(), value.clone());
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn shared(value: Json) -> SharedConfig {
+        serde_json::from_value(value).unwrap()
+    }
+
+    fn file() -> SharedConfig {
+        shared(json!({"pathDefaults": {"maxReaders": 3}, "paths": {"all_others": {}, "cam": {"source": "rtsp://a/b"}}}))
+    }
+
+    fn next(document: &Document, wanted: &SharedConfig, whole: bool) -> Document {
+        let before = document.over(&file());
+        let touched = before.changed_paths(wanted).map(str::to_owned).collect();
+        document.next((wanted, &touched), &file(), whole, RevisionInfo::default().listing(&before.differences(wanted)))
+    }
+
+    #[test]
+    fn edits_store_only_differences_from_file() {
+        let wanted = shared(json!({
+            "global": {"authMethod": "jwt"},
+            "paths": {"cam": {"source": "rtsp://a/b", "maxReaders": 1}, "new": {"standby": true}}
+        }));
+        let document = next(&Document::default(), &wanted, false);
+        let edits = serde_json::to_value(&document.edits).unwrap();
+        assert_eq!(
+            edits,
+            json!({
+                "global": {"authMethod": "jwt"},
+                "pathDefaults": {"maxReaders": null},
+                "paths": {
+                    "all_others": null,
+                    "cam": {"keys": {"maxReaders": 1}},
+                    "new": {"added": true, "keys": {"standby": true}}
+                }
+            })
+        );
+        assert_eq!(document.over(&file()), wanted);
+        assert_eq!(
+            document.write.changed,
+            [
+                "authMethod",
+                "pathDefaults.maxReaders",
+                "paths.all_others",
+                "paths.cam.maxReaders",
+                "paths.new",
+                "paths.new.standby"
+            ]
+        );
+        let back = Document::parse(&document.text()).unwrap();
+        assert_eq!(back, document);
+        // Later changes to the file still apply beneath the edits.
+        let mut changed = file();
+        changed.paths.insert_mut("cam".into(), StoredKeys::of(&[("source".into(), json!("rtsp://c/d"))].into()));
+        assert_eq!(
+            document.over(&changed).paths["cam"],
+            shared(json!({"paths": {"cam": {"source": "rtsp://c/d", "maxReaders": 1}}})).paths["cam"]
+        );
+        changed.paths.remove_mut("cam");
+        assert!(!document.over(&changed).paths.contains_key("cam"));
+    }
+
+    #[test]
+    fn edits_shadow_file_values() {
+        let wanted = shared(json!({
+            "global": {"authMethod": "jwt"}, "pathDefaults": {"maxReaders": 3},
+            "paths": {"cam": {"source": "rtsp://a/b", "maxReaders": 1}, "a.b": {}}
+        }));
+        let edits = next(&Document::default(), &wanted, false).edits;
+        let names = ["authMethod", "paths.cam.maxReaders", "paths.all_others", "paths.all_others.source", "paths.a.b"];
+        assert!(names.iter().all(|name| edits.shadows(name)));
+        let names = ["authJWTJWKS", "pathDefaults.maxReaders", "paths.cam", "paths.cam.source", "paths.other.source"];
+        assert!(!names.iter().any(|name| edits.shadows(name)));
+    }
+
+    #[test]
+    fn full_replacement_overrides_file() {
+        let wanted = shared(json!({"paths": {"x": {}}}));
+        let document = next(&Document::default(), &wanted, true);
+        assert_eq!(document.over(&file()), wanted);
+        assert_eq!(next(&document, &file(), false).whole, Some(file()));
+    }
+
+    #[test]
+    fn unknown_fields_are_ignored() {
+        let document =
+            Document::parse(r#"{"whole": {"paths": {}, "new": 1}, "write": {"node": "a"}, "more": 2}"#).unwrap();
+        assert_eq!((document.whole.is_some(), document.write.node.as_str()), (true, "a"));
+        assert_eq!(Document::parse("nothing of that kind"), None);
+    }
+
+    #[test]
+    fn recent_write_ids_are_bounded() {
+        let mut document = Document::default();
+        for n in 0..RECENT_MAX + 10 {
+            document.remember(&[(n.to_string(), "fingerprint".into())]);
+        }
+        assert_eq!((document.recent.len(), document.recent.back().map(String::as_str)), (RECENT_MAX, Some("137")));
+        assert_eq!(document.fingerprints.len(), RECENT_MAX);
+    }
+}

@@ -1,0 +1,204 @@
+//! Validates edits and collects them into the next revision.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use serde_json::Value as Json;
+use weft_base::text::sanitize;
+
+use super::document::{Document, RevisionInfo};
+use super::edit::{self, Edit};
+use super::effective::EffectiveConfig;
+use super::plan::{ChangeEffect, plan};
+use super::{names, protected};
+use crate::keys::catch_all::is_catch_all;
+use crate::keys::compatibility;
+use crate::keys::shared::{Difference, KeyValues, SharedConfig};
+use crate::settings::auth::{Action, LINKS, delete_ended_tokens};
+use crate::settings::paths::Paths;
+use crate::settings::sources::is_onvif;
+use crate::syntax::error::{EditError, Origin, Problem};
+
+/// A revision with the edits that have been accepted so far.
+pub struct Draft {
+    base: Arc<EffectiveConfig>,
+    shared: SharedConfig,
+    paths: Paths,
+    /// The paths that may differ from `base`.
+    touched: BTreeSet<String>,
+}
+
+/// An edit that has been applied to a [`Draft`], but not validated or accepted.
+pub struct DraftEdit {
+    /// The edit itself changes the links, as opposed to ending some as a consequence.
+    sets_links: bool,
+    wanted: SharedConfig,
+    touched: BTreeSet<String>,
+}
+
+/// The warnings and effects of an accepted edit.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct AcceptedEdit {
+    /// Warnings about the resulting configuration.
+    pub warnings: Vec<String>,
+    /// The edit's consequences.
+    pub plan: Vec<ChangeEffect>,
+}
+
+impl Draft {
+    /// Starts without edits.
+    pub fn new(base: Arc<EffectiveConfig>) -> Self {
+        // A link that the file or an earlier release has ended must not return with a permission.
+        let shared = base.without_ended_tokens();
+        Self { shared, paths: base.config.paths.clone(), touched: BTreeSet::new(), base }
+    }
+
+    /// Whether [`Edit::Settle`] has anything to store. A start without the file must not end anything for good.
+    pub fn needs_settling(base: &Arc<EffectiveConfig>) -> Result<bool, EditError> {
+        if base.document == Document::default() || !base.local.has_settings() {
+            return Ok(false);
+        }
+        let mut draft = Self::new(base.clone());
+        draft.accept(draft.prepare(&Edit::Settle)?)?;
+        Ok(!draft.document(false, RevisionInfo::default()).repeats(&base.document))
+    }
+
+    /// Works out the result of an edit. The draft does not change.
+    pub fn prepare(&self, edit: &Edit) -> Result<DraftEdit, EditError> {
+        let EffectiveConfig { document, local, .. } = &*self.base;
+        let mut wanted = self.shared.clone();
+        edit.apply(&mut wanted, document.whole.is_none().then_some(&local.shared))?;
+        let sets_links = wanted.global.get(LINKS) != self.shared.global.get(LINKS);
+        let mut touched: BTreeSet<String> = match edit.paths() {
+            Some(names) => names.into_iter().map(str::to_owned).collect(),
+            // An edit that the file has come to agree with must not outlast an import or a rollback.
+            None => (self.shared.changed_paths(&wanted).map(str::to_owned))
+                .chain(document.edits.paths.keys().cloned())
+                .collect(),
+        };
+        names::mark_new_paths(&self.shared, &mut wanted, edit, self.base.revision + 1);
+        names::clear_reused_names(&mut wanted)?;
+        if let Some((from, to)) = edit.renamed() {
+            touched.extend(names::follow_rename(&mut wanted, from, to)?);
+        }
+        if let Edit::Rollback(_, target) = edit {
+            names::end_links_to_other_sources(&self.shared, &mut wanted, target);
+        }
+        names::end_orphaned_links(&self.shared, &mut wanted, edit.renamed());
+        crate::records::renames::update(&mut wanted, edit.renamed());
+        Ok(DraftEdit { sets_links, wanted, touched })
+    }
+
+    /// A protected key that the edit would change. Ask before [`Self::accept`], whose messages could reveal information
+    /// about files.
+    pub fn protected_key(&self, edit: &DraftEdit) -> Option<String> {
+        let [before, after] = parts([&self.shared, &edit.wanted], &edit.touched);
+        protected::shared_changes(&before, &after).into_iter().find(|key| key != LINKS || edit.sets_links)
+    }
+
+    /// Whether the edit adds an action or a source that releases before 0.3.0 cannot read. They would drop the whole user.
+    pub fn adds_camera_control(&self, edit: &DraftEdit) -> bool {
+        let [before, after] = parts([&self.shared, &edit.wanted], &edit.touched).map(|part| camera_control_uses(&part));
+        after > before
+    }
+
+    /// Validates an edit like a file, and adds it to the draft. Returns its warnings.
+    pub fn accept(&mut self, edit: DraftEdit) -> Result<Vec<Problem>, EditError> {
+        let rebuild = |shared| self.base.local.rebuild(shared, (&self.paths, &edit.touched), &Origin::Request);
+        let mut rebuilt = rebuild(&edit.wanted);
+        if !rebuilt.problems.is_empty() {
+            // Existing problems, such as a newer release's keys, must not fail this request.
+            let known = match self.paths.inherits(&compatibility::expanded(&edit.wanted).path_defaults) {
+                true => rebuild(&self.shared),
+                false => self.base.local.rebuild(&self.shared, (&Paths::default(), &edit.touched), &Origin::Request),
+            };
+            let known: BTreeSet<String> = known.problems.into_iter().map(|problem| problem.message).collect();
+            rebuilt.problems.retain(|problem| !known.contains(&problem.message));
+            if !rebuilt.problems.is_empty() {
+                let error = edit::invalid(&rebuilt.problems);
+                return Err(match self.first_invalid_path(&edit, &known) {
+                    Some(name) => EditError::Invalid(format!("{error}; the first such path is `{}`", sanitize(name))),
+                    None => error,
+                });
+            }
+        }
+        self.shared = edit.wanted;
+        delete_ended_tokens(&mut self.shared, &rebuilt.config);
+        self.paths = rebuilt.config.paths;
+        self.touched.extend(edit.touched);
+        Ok(rebuilt.warnings)
+    }
+
+    /// Like [`Self::accept`], and describes the consequences. `prepared` is made from `edit`.
+    pub fn accept_with_plan(&mut self, prepared: DraftEdit, edit: &Edit) -> Result<AcceptedEdit, EditError> {
+        let before = self.shared.clone();
+        let paths = self.paths.clone();
+        let warnings = self.accept(prepared)?.into_iter().map(|warning| warning.message).collect();
+        Ok(AcceptedEdit { warnings, plan: plan([&before, &self.shared], [&paths, &self.paths], Some(edit)) })
+    }
+
+    /// Bisects an edit of several paths for one that has a problem which is not `known`.
+    fn first_invalid_path<'a>(&self, edit: &'a DraftEdit, known: &BTreeSet<String>) -> Option<&'a str> {
+        let fails = |names: &[&str]| {
+            let names = names.iter().map(|name| (*name).to_owned()).collect();
+            let rebuilt = self.base.local.rebuild(&edit.wanted, (&self.paths, &names), &Origin::Request);
+            rebuilt.problems.iter().any(|problem| !known.contains(&problem.message))
+        };
+        let all: Vec<&str> = edit.touched.iter().map(String::as_str).collect();
+        let mut names = Some(all.as_slice()).filter(|all| all.len() > 1 && !fails(&[]))?;
+        while names.len() > 1 {
+            let (first, second) = names.split_at(names.len() / 2);
+            names = if fails(first) { first } else { second };
+        }
+        fails(names).then_some(names[0])
+    }
+
+    /// All paths, with the edits.
+    pub const fn paths(&self) -> &Paths {
+        &self.paths
+    }
+
+    /// The paths that may have changed.
+    pub const fn touched(&self) -> &BTreeSet<String> {
+        &self.touched
+    }
+
+    /// Whether the edits are valid whatever happens to other paths.
+    pub fn is_independent(&self) -> bool {
+        let (before, after) = (&self.base.shared, &self.shared);
+        (&before.global, &before.path_defaults) == (&after.global, &after.path_defaults)
+            && !self.touched.iter().any(|name| is_catch_all(name))
+    }
+
+    /// The keys that the edits change.
+    pub fn differences(&self) -> Vec<Difference> {
+        let [before, after] = parts([&self.base.shared, &self.shared], &self.touched);
+        before.differences(&after)
+    }
+
+    /// Builds the next document, which is whole if the current one is or if `whole` is set.
+    pub fn document(&self, whole: bool, write: RevisionInfo) -> Document {
+        let EffectiveConfig { document, local, .. } = &*self.base;
+        document.next((&self.shared, &self.touched), &local.shared, whole, write.listing(&self.differences()))
+    }
+}
+
+fn parts(sides: [&SharedConfig; 2], names: &BTreeSet<String>) -> [SharedConfig; 2] {
+    sides.map(|shared| shared.only(names.iter().map(String::as_str)))
+}
+
+fn camera_control_uses(shared: &SharedConfig) -> usize {
+    fn actions(value: &Json) -> usize {
+        match value {
+            Json::Array(items) => items.iter().map(actions).sum(),
+            Json::Object(fields) => {
+                let action = fields.get("action").and_then(Json::as_str).and_then(Action::from_name);
+                usize::from(action.is_some_and(Action::controls_camera)) + fields.values().map(actions).sum::<usize>()
+            }
+            _ => 0,
+        }
+    }
+    let has_onvif = |keys: &KeyValues| keys.get("source").and_then(Json::as_str).is_some_and(is_onvif);
+    let sources = shared.paths.values().filter(|keys| has_onvif(&keys.values())).count();
+    shared.global.values().map(actions).sum::<usize>() + usize::from(has_onvif(&shared.path_defaults)) + sources
+}

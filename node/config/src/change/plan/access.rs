@@ -1,0 +1,164 @@
+//! Finds who gains or loses access by a change. It cannot know what an endpoint or a token allows.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde_json::{Value as Json, json};
+use weft_base::text::sanitize;
+use weft_proto::id::PathName;
+
+use super::{ChangeEffect, EffectKind};
+use crate::change::edit::Edit;
+use crate::change::users::{self, name_of};
+use crate::keys::shared::{KeyValues, SharedConfig};
+use crate::keys::{self, json, key_set};
+use crate::settings::auth::{Action, Permission};
+use crate::settings::paths::plain_name;
+
+const ANYBODY: &str = "any";
+
+/// One permission of one user.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+struct UserPermission {
+    user: String,
+    /// Empty for all paths; `None` if the action has no path.
+    path: Option<String>,
+    /// Empty for all addresses.
+    networks: String,
+    action: String,
+}
+
+pub(super) fn effects(before: &SharedConfig, after: &SharedConfig, edit: Option<&Edit>) -> Vec<ChangeEffect> {
+    let entries = [before, after].map(|shared| entries_in_effect(&shared.global));
+    let [old, new] = entries.each_ref().map(|entries| permissions(entries));
+    let mut effects = user_effects(&entries[0], &entries[1], matches!(edit, Some(Edit::Rollback(..))));
+    effects.extend(describe(EffectKind::AccessGained, &new - &old));
+    effects.extend(describe(EffectKind::AccessLost, &old - &new));
+
+    let names = edit.and_then(Edit::paths).unwrap_or_else(|| before.changed_paths(after).collect());
+    let added = names.into_iter().filter(|name| !before.paths.contains_key(*name) && after.paths.contains_key(*name));
+    let added: BTreeSet<PathName> = added.filter_map(plain_name).collect();
+    if added.is_empty() {
+        return effects;
+    }
+    let former = edit.and_then(Edit::renamed).and_then(|(from, _)| plain_name(from));
+    let mut covered = BTreeSet::new();
+    let mut uncovered = BTreeSet::new();
+    // It is no news that a permission for all paths covers a new one.
+    for one in old.intersection(&new).filter(|one| one.path.as_ref().is_some_and(|path| !path.is_empty())) {
+        let Ok(permission) = Permission::parse(&json!({"action": one.action, "path": one.path})) else { continue };
+        let was_covered = former.as_ref().is_some_and(|former| permission.covers(former));
+        for path in added.iter().filter(|path| permission.covers(path) != was_covered) {
+            let exact = UserPermission { path: Some(path.to_string()), ..one.clone() };
+            if !was_covered {
+                covered.insert(exact);
+            } else if !new.contains(&exact) {
+                uncovered.insert(exact);
+            }
+        }
+    }
+    effects.extend(describe(EffectKind::PathCovered, covered));
+    effects.extend(describe(EffectKind::PathUncovered, uncovered));
+    effects
+}
+
+/// The internal users that count with the configured method, and that method's exclusions as an entry of `any`.
+fn entries_in_effect(global: &KeyValues) -> Vec<Json> {
+    let mut entries = users::stored(global);
+    let key = match global.get("authMethod").and_then(Json::as_str) {
+        Some("http") => "authHTTPExclude",
+        Some("jwt") => "authJWTExclude",
+        _ => return entries,
+    };
+    let has_users = global.get("authInternalUsersFirst").is_some_and(|value| value == true);
+    entries.retain(|entry| has_users && (name_of(entry) != ANYBODY || !networks(entry).is_empty()));
+    let default = || key_set::default_value(&keys::GLOBAL, key).as_ref().map(json::of);
+    entries.push(json!({"user": ANYBODY, "permissions": global.get(key).cloned().or_else(default)}));
+    entries
+}
+
+fn networks(entry: &Json) -> String {
+    match &entry["ips"] {
+        Json::Array(networks) => networks.iter().map(text).collect::<Vec<_>>().join(", "),
+        other => text(other).to_owned(),
+    }
+}
+
+fn text(value: &Json) -> &str {
+    value.as_str().unwrap_or_default()
+}
+
+fn permissions(entries: &[Json]) -> BTreeSet<UserPermission> {
+    let mut all = BTreeSet::new();
+    for entry in entries {
+        for permission in entry["permissions"].as_array().into_iter().flatten() {
+            let action = text(&permission["action"]).to_owned();
+            let path =
+                Action::from_name(&action).is_some_and(Action::has_path).then(|| text(&permission["path"]).to_owned());
+            all.insert(UserPermission { user: name_of(entry).to_owned(), path, networks: networks(entry), action });
+        }
+    }
+    all
+}
+
+fn user_effects(before: &[Json], after: &[Json], is_rollback: bool) -> Vec<ChangeEffect> {
+    let mut passwords = BTreeMap::<&str, [BTreeSet<&str>; 2]>::new();
+    for (side, entries) in [before, after].into_iter().enumerate() {
+        for entry in entries.iter().filter(|entry| name_of(entry) != ANYBODY) {
+            passwords.entry(name_of(entry)).or_default()[side].insert(text(&entry["pass"]));
+        }
+    }
+    let mut effects = Vec::new();
+    for (name, [old, new]) in passwords.into_iter().filter(|(_, [old, new])| old != new) {
+        let mut add = |kind, predicate| effects.push(about(name, kind, predicate));
+        let drops_password = new.contains("") && !old.contains("");
+        if old.is_empty() {
+            add(EffectKind::UserAdded, "is added");
+        } else if new.is_empty() {
+            add(EffectKind::UserRemoved, "is removed");
+        } else if !drops_password {
+            add(
+                EffectKind::PasswordChanged,
+                if is_rollback { "gets an earlier password back" } else { "gets another password" },
+            );
+        }
+        if drops_password {
+            add(EffectKind::PasswordRemoved, "is admitted with any password");
+        }
+    }
+    effects
+}
+
+/// Makes one effect of all actions that a user has on a path.
+fn describe(kind: EffectKind, permissions: BTreeSet<UserPermission>) -> Vec<ChangeEffect> {
+    let mut groups = BTreeMap::<_, Vec<String>>::new();
+    for UserPermission { user, path, networks, action } in permissions {
+        groups.entry((user, path, networks)).or_default().push(action);
+    }
+    let mut effects = Vec::new();
+    for ((user, path, networks), actions) in groups {
+        let target = match path.as_deref() {
+            None => String::new(),
+            Some("") => " on all paths".to_owned(),
+            Some(path) => format!(" on `{path}`"),
+        };
+        let ips = Some(networks).filter(|networks| !networks.is_empty());
+        let origin = ips.as_ref().map(|ips| format!(" from {ips}")).unwrap_or_default();
+        let access = format!("{}{target}{origin}", actions.join(", "));
+        let predicate = match kind {
+            EffectKind::AccessGained => format!("gains {access}"),
+            EffectKind::PathCovered => format!("has {access}, by a permission that exists already"),
+            EffectKind::PathUncovered => format!("loses {access}, by a pattern that matches only the old name"),
+            _ => format!("loses {access}"),
+        };
+        effects.push(ChangeEffect { actions, path, ips, ..about(&user, kind, &sanitize(&predicate)) });
+    }
+    effects
+}
+
+fn about(user: &str, kind: EffectKind, predicate: &str) -> ChangeEffect {
+    let subject = if user == ANYBODY { "anybody without a login".to_owned() } else { users::describe(user) };
+    ChangeEffect {
+        user: (!user.contains(':')).then(|| user.to_owned()),
+        ..ChangeEffect::new(kind, format!("{subject} {predicate}"))
+    }
+}

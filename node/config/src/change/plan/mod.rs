@@ -1,0 +1,85 @@
+//! Works out what a change does to users, access, links and retentions, and which paths will not follow a new default.
+//!
+//! Every way of making a change shows this plan, together with the effects on footage that the nodes report. Performs no I/O.
+
+mod access;
+mod effect;
+mod retention;
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeMap;
+
+use weft_base::text::{count, sanitize};
+
+pub use self::effect::{ChangeEffect, EffectKind};
+use super::edit::Edit;
+use crate::keys::shared::SharedConfig;
+use crate::keys::{self, Kind};
+use crate::settings::auth::stored_links;
+use crate::settings::paths::Paths;
+
+/// The most effects of one kind. An import can have any number.
+const EFFECTS_MAX: usize = 100;
+
+/// Lists the effects of an `edit`, or of a changed file. For an edit of some paths, it looks at no others.
+pub(crate) fn plan([before, after]: [&SharedConfig; 2], paths: [&Paths; 2], edit: Option<&Edit>) -> Vec<ChangeEffect> {
+    let mut effects = access::effects(before, after, edit);
+    effects.extend(link_effects(before, after));
+    effects.extend(overridden_defaults(before, after));
+    effects.extend(retention::effects(paths, edit));
+    effects.sort_by_key(|effect| effect.kind);
+    let shorten = |same: &[ChangeEffect]| {
+        let (listed, more) = same.split_at(same.len().min(EFFECTS_MAX));
+        let rest = || ChangeEffect::new(EffectKind::More, format!("and {} more like that", more.len()));
+        listed.iter().cloned().chain((!more.is_empty()).then(rest)).collect::<Vec<_>>()
+    };
+    effects.chunk_by(|a, b| a.kind == b.kind).flat_map(shorten).collect()
+}
+
+fn link_effects(before: &SharedConfig, after: &SharedConfig) -> Vec<ChangeEffect> {
+    let is_added = |name: &str| after.paths.contains_key(name) && !before.paths.contains_key(name);
+    let remaining: BTreeMap<_, _> = stored_links(&after.global).into_iter().map(|link| (link.id, link.path)).collect();
+    let mut effects = Vec::new();
+    for link in stored_links(&before.global).into_iter().filter(|link| !link.time_left().is_zero()) {
+        let (kind, path, fate) = match remaining.get(&link.id) {
+            Some(path) if *path == link.path && is_added(path.as_str()) => {
+                (EffectKind::PathCovered, path, "exists already, and opens the new path".to_owned())
+            }
+            Some(path) if *path == link.path => continue,
+            Some(path) => (EffectKind::LinkMoved, path, format!("moves to `{path}`")),
+            None => (EffectKind::LinkEnded, &link.path, "ends".to_owned()),
+        };
+        let action = link.action.as_str();
+        let note = if link.note.is_empty() { String::new() } else { format!(" ({})", sanitize(&link.note)) };
+        effects.push(ChangeEffect {
+            actions: vec![action.to_owned()],
+            path: Some(path.to_string()),
+            link: Some(link.id.to_string()),
+            ..ChangeEffect::new(kind, format!("a {action} link to `{}`{note} {fate}", link.path))
+        });
+    }
+    effects
+}
+
+fn overridden_defaults(before: &SharedConfig, after: &SharedConfig) -> Vec<ChangeEffect> {
+    let mut effects = Vec::new();
+    for (key, default) in
+        after.path_defaults.iter().filter(|(key, value)| before.path_defaults.get(*key) != Some(value))
+    {
+        // A path with the same value is listed too if that may be a secret, or the plan would confirm a guess.
+        let is_public = keys::PATH.find(key).is_some_and(|key| matches!(key.kind, Kind::Duration(..)));
+        let is_other = |own: &serde_json::Value| own != default || !is_public && (own.is_string() || own.is_array());
+        let exceptions = after
+            .paths
+            .iter()
+            .filter(|(_, keys)| keys.text().contains(key) && keys.values().get(key).is_some_and(is_other));
+        let names: Vec<_> = exceptions.map(|(name, _)| name).collect();
+        let paths = count(names.len(), "path");
+        let sentence =
+            |names: &str| format!("the new `{key}` does not apply to {paths} with a setting for it: {names}");
+        let effect = ChangeEffect::on_paths(EffectKind::DefaultOverridden, names, sentence);
+        effects.extend(effect.map(|effect| ChangeEffect { key: Some(key.clone()), ..effect }));
+    }
+    effects
+}

@@ -1,0 +1,151 @@
+//! Merges the users of a standalone node's file with those that were edited through the API, name by name.
+//!
+//! A document stores the whole merged list, because that is what earlier releases read. [`EditedUsers`] says which names
+//! the API has edited. The file decides all others, and whatever the API has left alone in those.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+use serde_json::Value as Json;
+
+use super::protected::normalized;
+use super::users::{USERS, name_of, stored};
+use crate::keys::shared::KeyValues;
+use crate::settings::auth::Action;
+
+const LOGIN_FIELDS: [&str; 2] = ["pass", "ips"];
+
+/// The names whose entries do not follow the file.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct EditedUsers(BTreeMap<String, UserOrigin>);
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(tag = "origin", rename_all = "camelCase")]
+enum UserOrigin {
+    /// The API has added the user.
+    Api,
+    /// The API has changed or deleted a user of the file. The file had the entries `base` then.
+    File { base: Vec<Json> },
+    /// An earlier release has stored the user, who may have been added through the API or deleted from the file.
+    #[serde(other)]
+    Unknown,
+}
+
+/// The entries of each name, in a form that can be compared.
+fn by_name(records: &[Json]) -> BTreeMap<&str, Vec<Json>> {
+    let mut users = BTreeMap::<_, Vec<_>>::new();
+    for record in records {
+        users.entry(name_of(record)).or_default().push(normalized(record));
+    }
+    users
+}
+
+impl EditedUsers {
+    /// For a list that has replaced the file's users as a whole. Merging it gives the same list.
+    pub(crate) fn of_whole_list(list: &[Json], file: &KeyValues) -> Self {
+        let mut edited = Self::default().after_edit(&stored(file), list, file);
+        for origin in edited.0.values_mut().filter(|origin| **origin == UserOrigin::Api && file.contains_key(USERS)) {
+            *origin = UserOrigin::Unknown;
+        }
+        edited
+    }
+
+    /// Returns the users in effect, given the stored `list`.
+    pub(crate) fn merge(&self, list: &[Json], file: &KeyValues) -> Vec<Json> {
+        let file_records = stored(file);
+        let in_file = by_name(&file_records);
+        let in_list = by_name(list);
+        // The default entries admit everybody, so they can stay but never return.
+        let has_list = file.contains_key(USERS);
+        let mut replaced = BTreeMap::new();
+        for name in in_list.keys().chain(in_file.keys()) {
+            let [ours, theirs] = [&in_list, &in_file].map(|users| users.get(name).map_or(&[][..], Vec::as_slice));
+            let entries = match self.0.get(*name) {
+                None if ours == theirs => continue,
+                None if has_list => theirs.to_vec(),
+                None => Vec::new(),
+                Some(UserOrigin::File { .. }) if theirs.is_empty() => Vec::new(),
+                Some(UserOrigin::File { base }) if has_list && base != theirs && is_edited_in_place(base, ours) => {
+                    merge_entries(base, ours, theirs)
+                }
+                Some(_) => continue,
+            };
+            replaced.insert(*name, entries);
+        }
+        let kept = list.iter().filter(|record| !replaced.contains_key(name_of(record)));
+        let merged: Vec<Json> = kept.chain(replaced.values().flatten()).cloned().collect();
+        // A file that has come to agree also decides the order.
+        if !replaced.is_empty() && by_name(&merged) == in_file { file_records.clone() } else { merged }
+    }
+
+    /// Notes a change from the stored `list` to `after`. A user who is the same as in the file follows the file again.
+    pub(crate) fn after_edit(self, list: &[Json], after: &[Json], file: &KeyValues) -> Self {
+        let before = self.merge(list, file);
+        let file_records = stored(file);
+        let [in_list, before, after, in_file] = [list, &before, after, &file_records].map(by_name);
+        let mut edited = self.0;
+        for name in before.keys().chain(after.keys()).filter(|name| before.get(*name) != after.get(*name)) {
+            edited.insert((*name).to_owned(), UserOrigin::Api);
+        }
+        edited.retain(|name, origin| {
+            let name = name.as_str();
+            if let Some(entries) = in_file.get(name) {
+                *origin = UserOrigin::File { base: entries.clone() };
+            }
+            // It outlasts a time in which the file lacks the user too.
+            let is_deletion = [&in_list, &before, &after].iter().all(|users| !users.contains_key(name));
+            is_deletion || after.get(name) != in_file.get(name)
+        });
+        Self(edited)
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// The users that an earlier release has stored, and that the file lacks.
+    pub fn of_unknown_origin(&self) -> impl Iterator<Item = &str> {
+        self.0.iter().filter(|(_, origin)| **origin == UserOrigin::Unknown).map(|(name, _)| name.as_str())
+    }
+}
+
+/// Whether each entry can still be recognized by its login or its permissions.
+fn is_edited_in_place(base: &[Json], ours: &[Json]) -> bool {
+    let is_related = |(old, new): (&Json, &Json)| has_same_login(old, new) || old["permissions"] == new["permissions"];
+    base.len() == ours.len() && (base.len() == 1 || base.iter().zip(ours).all(is_related))
+}
+
+fn has_same_login(one: &Json, other: &Json) -> bool {
+    LOGIN_FIELDS.iter().all(|field| one[field] == other[field])
+}
+
+/// Applies the file's edits of a user (`theirs`) to the API's (`ours`). A new entry is left out, because it could undo a
+/// restriction.
+fn merge_entries(base: &[Json], ours: &[Json], theirs: &[Json]) -> Vec<Json> {
+    let merge = |(position, entry): (usize, &Json)| {
+        let has_login = |old: &Json| has_same_login(old, entry);
+        let in_place = (base.len() == theirs.len()).then_some(position);
+        let same = base.iter().position(|old| old == entry).or(in_place.filter(|at| has_login(&base[*at])));
+        let at = same.or_else(|| base.iter().position(has_login)).or(in_place)?;
+        let mut merged = entry.clone();
+        for field in LOGIN_FIELDS.into_iter().filter(|field| ours[at][field] != base[at][field]) {
+            merged[field] = ours[at][field].clone();
+        }
+        merged["permissions"] = merge_permissions([&base[at], &ours[at], entry]).into();
+        Some(normalized(&merged))
+    };
+    theirs.iter().enumerate().filter_map(merge).collect()
+}
+
+/// A permission that either side has removed is gone.
+fn merge_permissions(entries: [&Json; 3]) -> Vec<Json> {
+    let [base, ours, theirs] = entries.map(|entry| entry["permissions"].as_array().map_or(&[][..], Vec::as_slice));
+    // A rename replaces a permission, or copies one for playback. The result ends when the file drops the original.
+    let has_lost_original = |added: &Json| {
+        let mut dropped = base.iter().filter(|old| old["action"] == added["action"] && !theirs.contains(old));
+        dropped.any(|old| !ours.contains(old) || old["action"] == Action::Playback.as_str())
+    };
+    let from_file = theirs.iter().filter(|one| ours.contains(one) || !base.contains(one));
+    let from_api = ours.iter().filter(|one| !base.contains(one) && !theirs.contains(one) && !has_lost_original(one));
+    from_file.chain(from_api).cloned().collect()
+}

@@ -1,0 +1,116 @@
+//! The authentication keys.
+
+use crate::keys::Kind::{self, Bool, Choice, Duration, Int, Records, Secret, Text, Texts};
+use crate::keys::{DAY, Key, key};
+
+const OPEN_MEDIA: &str = "[{user: any, permissions: [{action: publish}, {action: read}, {action: playback}]}, \
+    {user: any, ips: ['127.0.0.1', '::1'], permissions: [{action: api}, {action: metrics}, {action: pprof}]}]";
+
+const PERMISSIONS: Kind = Records(&["action", "path"]);
+
+pub(crate) static AUTH: &[Key] = &[
+    shared("authMethod", Choice(&["internal", "http", "jwt"]), "internal", "Authentication method."),
+    shared(
+        "authInternalUsers",
+        Records(&["user", "pass", "ips", "permissions"]),
+        OPEN_MEDIA,
+        "Users and permissions. By default everybody may publish and read; API and metrics only from this machine.",
+    ),
+    shared("internalUserIDs", Texts, "[]", "Maintained by the API: keeps the ids of the users that it has changed.")
+        .since("0.3.0"),
+    shared(
+        "formerPaths",
+        Texts,
+        "[]",
+        "Maintained by the API: old names of paths, whose permissions for playback end when they are used again.",
+    )
+    .since("0.4.0"),
+    shared(
+        "authLinks",
+        Records(&["id", "action", "path", "expires", "user", "note", "secret"]),
+        "[]",
+        "Maintained by the API: the links that expire. Imports and rollbacks leave them as they are.",
+    )
+    .since("0.3.0"),
+    shared(
+        "authLogins",
+        Records(&["id", "user", "note", "created", "secret"]),
+        "[]",
+        "Maintained by the API: the browsers that stay logged in. Imports and rollbacks leave them as they are.",
+    )
+    .since("0.4.0"),
+    shared(
+        "protectionNotes",
+        Records(&["path", "start", "end", "note"]),
+        "[]",
+        "Maintained by the API: the notes on protected footage. Imports and rollbacks leave them as they are.",
+    )
+    .since("0.4.0"),
+    shared(
+        "renamedPaths",
+        Records(&["from", "to"]),
+        "[]",
+        "Maintained by the API: earlier names of paths, by which the console finds their older footage.",
+    )
+    .since("0.4.0"),
+    shared(
+        "authInternalUsersFirst",
+        Bool,
+        "no",
+        "With `http` or `jwt`, let `authInternalUsers` decide for the names and networks that it lists.",
+    )
+    .since("0.2.0"),
+    shared("authHTTPAddress", Secret, "", "URL of the authentication server, for `http`."),
+    shared("authHTTPFingerprint", Text, "", "Fingerprint of that server's certificate."),
+    shared("authHTTPExclude", PERMISSIONS, "[]", "Actions that skip HTTP authentication."),
+    shared("authHTTPCacheDuration", Duration(0, 600_000), "0s", "How long responses are cached; 0s disables caching."),
+    shared("authHTTPRecheckInterval", Duration(0, DAY), "0s", "How often each session is rechecked; 0s is never."),
+    shared(
+        "authHTTPListedPaths",
+        Int(0, 1000),
+        "100",
+        "How many paths the server is asked about at a login to the console, unless its response lists `paths`.",
+    )
+    .since("0.4.0"),
+    shared(
+        "authHTTPStreamKeys",
+        Bool,
+        "no",
+        "Treat a publisher's path as a secret stream key. The server's response gives the public `path` and `user`.",
+    )
+    .since("0.2.0"),
+    shared("authHTTPCameraActions", Bool, "no", "Ask the server about `ptz` and `talk`, instead of refusing them.")
+        .since("0.3.0"),
+    shared("authJWTJWKS", Text, "", "URL of the JWKS, for `jwt`."),
+    shared("authJWTJWKSFingerprint", Text, "", "Fingerprint of that server's certificate."),
+    shared("authJWTJWKSRefresh", Duration(1_000, DAY), "1h", "Fetch the keys again when they are this old."),
+    shared("authJWTClaimKey", Text, "mediamtx_permissions", "The claim that holds the permissions."),
+    shared("authJWTExclude", PERMISSIONS, "[]", "Actions that need no token."),
+    shared(
+        "authJWTExpiry",
+        Choice(&["disconnect", "ignore"]),
+        "disconnect",
+        "What happens to a running session when its token expires.",
+    )
+    .since("0.2.0"),
+    shared("authJWTIssuer", Text, "", "Required issuer of tokens."),
+    shared("authJWTAudience", Text, "", "Required audience of tokens."),
+    shared(
+        "authJWTIssuers",
+        Records(&["issuer", "jwks", "fingerprint", "audience", "claimKey"]),
+        "[]",
+        "Additional issuers, each with its own JWKS. Audience and claim default to the keys above.",
+    ),
+];
+
+/// Per-path credentials, which predate `authInternalUsers`. They still work, but the reference omits them.
+pub(crate) const PUBLISH_USER: Key = shared("publishUser", Text, "", "");
+pub(crate) const PUBLISH_PASS: Key = shared("publishPass", Secret, "", "");
+pub(crate) const PUBLISH_IPS: Key = shared("publishIPs", Texts, "[]", "");
+pub(crate) const READ_USER: Key = shared("readUser", Text, "", "");
+pub(crate) const READ_PASS: Key = shared("readPass", Secret, "", "");
+pub(crate) const READ_IPS: Key = shared("readIPs", Texts, "[]", "");
+
+const fn shared(name: &'static str, kind: Kind, default: &'static str, doc: &'static str) -> Key {
+    key(name, kind, default, doc).shared().served()
+}

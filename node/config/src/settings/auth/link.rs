@@ -1,0 +1,259 @@
+//! Links that expire: each grants one action on one path to whoever has its token.
+//!
+//! The shared key `authLinks` holds a hash of each token as its id. So any node can check a token, even an edge without its
+//! uplink, while only a change of the configuration can make one.
+
+use std::collections::BTreeSet;
+use std::time::{Duration, SystemTime};
+
+use serde::Serialize;
+use serde_json::{Value as Json, json};
+use uuid::Uuid;
+use weft_base::clock::{from_unix_micros, rfc3339};
+use weft_proto::id::PathName;
+use weft_proto::time::parse_iso8601;
+
+use super::{Access, AccessRule, Action, StoredSecret, UserConfig};
+use crate::keys::layers::Layers;
+use crate::keys::shared::{KeyValues, SharedConfig};
+use crate::limits::{LINKS_MAX, LINKS_PER_USER_MAX};
+use crate::settings::model::Config;
+use crate::settings::paths::Paths;
+use crate::syntax::error::{EditError, Origin};
+
+/// The key.
+pub(crate) const LINKS: &str = "authLinks";
+
+/// A token has this prefix and 32 hexadecimal digits, so that no protocol needs to escape it.
+const TOKEN_PREFIX: &str = "weftlink";
+
+/// An entry of `authLinks`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct AccessLink {
+    /// The hash of its token.
+    pub id: Uuid,
+    /// `read`, `playback` or `publish`.
+    pub action: Action,
+    /// The only path that it opens.
+    pub path: PathName,
+    /// When it ends.
+    pub expires: SystemTime,
+    /// The name of its maker, if known.
+    pub user: String,
+    /// What it is for.
+    pub note: String,
+    /// Ties it to its maker's entry of `authInternalUsers`. Empty if the maker has none.
+    maker: String,
+}
+
+/// A change of the links.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub enum LinkEdit {
+    /// Adds a link, and drops those that have ended by this time.
+    Add(#[serde(skip)] Box<AccessLink>, SystemTime),
+    /// Removes a link.
+    Revoke(Uuid),
+}
+
+impl AccessLink {
+    /// Creates a link and its token. With a `maker`, it ends when that user's password or permission changes.
+    pub fn new(action: Action, path: PathName, expires: SystemTime, maker: Option<&UserConfig>) -> (Self, String) {
+        let token = format!("{TOKEN_PREFIX}{}", Uuid::new_v4().simple());
+        let id = hash(&token);
+        let maker = maker.map(|user| maker_tag(id, user)).unwrap_or_default();
+        (Self { id, action, path, expires, user: String::new(), note: String::new(), maker }, token)
+    }
+
+    /// The id of a token's link; `None` if the text is no such token.
+    pub fn id_of(token: &str) -> Option<Uuid> {
+        token.strip_prefix(TOKEN_PREFIX).filter(|digits| digits.len() == 32).map(|_| hash(token))
+    }
+
+    /// Whether this is the access that it grants until it expires.
+    pub fn allows(&self, access: &Access<'_>) -> bool {
+        self.action == access.action && access.path == Some(&self.path)
+    }
+
+    /// Zero once it has expired.
+    pub fn time_left(&self) -> Duration {
+        self.expires.duration_since(SystemTime::now()).unwrap_or_default()
+    }
+
+    /// Whether this user has made it, with the present password.
+    pub fn is_made_by(&self, user: &UserConfig) -> bool {
+        self.maker == maker_tag(self.id, user)
+    }
+
+    pub(super) fn parse(record: &Json) -> Result<Self, String> {
+        let text = |field: &str| record[field].as_str().unwrap_or_default().to_owned();
+        let link = || {
+            Some(Self {
+                id: text("id").parse().ok()?,
+                action: Action::from_name(&text("action")).filter(|action| action.is_linkable())?,
+                path: PathName::new(&text("path")).ok()?,
+                expires: from_unix_micros(parse_iso8601(&text("expires"))?.unix_micros()),
+                user: text("user"),
+                note: text("note"),
+                maker: text("secret"),
+            })
+        };
+        link().ok_or_else(|| "only /v3/links/add can make a link".to_owned())
+    }
+
+    /// Whether its maker could still make it. An administrator can also pass on what is `anonymous` or bound to an address.
+    pub(super) fn is_upheld(&self, users: &[UserConfig], anonymous: &[AccessRule]) -> bool {
+        // The name comes first, because hashing for each user would be slow.
+        let is_maker =
+            |user: &&UserConfig| user.name.plain().is_none_or(|name| name == self.user) && self.is_made_by(user);
+        let entries = || users.iter().filter(is_maker);
+        let permits =
+            |rule: &AccessRule| rule.permissions.iter().any(|one| one.action == self.action && one.covers(&self.path));
+        self.maker.is_empty()
+            || entries().any(|user| user.may_share(self.action, &self.path))
+            || entries().any(|user| user.rule.mentions(Action::Api))
+                && entries().map(|user| &user.rule).chain(anonymous).any(permits)
+    }
+
+    /// The record without anything about its maker.
+    pub(crate) fn anonymous_record(&self) -> Json {
+        let Self { id, action, path, expires, .. } = self;
+        json!({"id": id.to_string(), "action": action.as_str(), "path": path.as_str(), "expires": rfc3339(*expires)})
+    }
+
+    fn record(&self) -> Json {
+        let mut record = self.anonymous_record();
+        for (field, text) in [("user", &self.user), ("note", &self.note), ("secret", &self.maker)] {
+            record[field] = text.as_str().into();
+        }
+        record
+    }
+}
+
+impl LinkEdit {
+    /// A summary for the history.
+    pub(crate) fn what(&self) -> String {
+        match self {
+            Self::Add(link, _) => format!("add a link to {} {}", link.action.as_str(), link.path),
+            Self::Revoke(id) => format!("revoke link {id}"),
+        }
+    }
+
+    pub(crate) fn apply(&self, global: &mut KeyValues) -> Result<(), EditError> {
+        let mut links = stored_links(global);
+        match self {
+            Self::Add(link, now) => {
+                links.retain(|known| known.expires > *now);
+                let own = links.iter().filter(|known| !link.maker.is_empty() && known.user == link.user).count();
+                if links.len() >= LINKS_MAX || own >= LINKS_PER_USER_MAX {
+                    return Err(EditError::Invalid(format!(
+                        "there can be {LINKS_MAX} links, and {LINKS_PER_USER_MAX} for each user: revoke some"
+                    )));
+                }
+                links.push((**link).clone());
+            }
+            Self::Revoke(id) => links.retain(|link| link.id != *id),
+        }
+        global.insert(LINKS.to_owned(), links.iter().map(AccessLink::record).collect());
+        Ok(())
+    }
+}
+
+/// The stored links, whether or not they have ended.
+pub(crate) fn stored_links(global: &KeyValues) -> Vec<AccessLink> {
+    global.get(LINKS).and_then(Json::as_array).into_iter().flatten().flat_map(AccessLink::parse).collect()
+}
+
+/// Deletes or changes stored links.
+pub(crate) fn retain_links(global: &mut KeyValues, keep: impl FnMut(&mut AccessLink) -> bool) {
+    let before = stored_links(global);
+    let mut links = before.clone();
+    links.retain_mut(keep);
+    if links != before {
+        global.insert(LINKS.to_owned(), links.iter().map(AccessLink::record).collect());
+    }
+}
+
+/// Deletes the links whose makers have lost the permission, and the logins that have ended. `config` is built from `shared`.
+pub(crate) fn delete_ended_tokens(shared: &mut SharedConfig, config: &Config) {
+    let upheld: BTreeSet<_> = config.auth.links.iter().map(|link| link.id).collect();
+    retain_links(&mut shared.global, |link| upheld.contains(&link.id));
+    super::saved_login::delete_ended_logins(&mut shared.global, &config.auth.logins);
+}
+
+/// The links whose makers could still make them.
+pub(crate) fn upheld_links(shared: &SharedConfig) -> Vec<AccessLink> {
+    if !shared.global.contains_key(LINKS) {
+        return Vec::new();
+    }
+    let mut layers = Layers::default();
+    layers.replace_shared(&shared.only([]), &Origin::Default);
+    super::read(&layers, &Paths::default()).0.links
+}
+
+pub(super) fn hash(text: &str) -> Uuid {
+    Uuid::from_bytes(StoredSecret::sha256(text).first_chunk().copied().unwrap_or_default())
+}
+
+/// It would allow guessing the password, so it is stored as a secret.
+pub(super) fn maker_tag(id: Uuid, user: &UserConfig) -> String {
+    hash(&format!("{id} {}", user.revision)).to_string()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{Edit, import};
+
+    const GUARD: &str = "authInternalUsers: [{user: guard, pass: x, permissions: [{action: read, path: door}]}]";
+
+    fn shared(text: &str) -> SharedConfig {
+        import("weft.yml", text).unwrap().shared
+    }
+
+    fn add(shared: &mut SharedConfig, now: u64) -> Result<(), EditError> {
+        let auth = crate::settings::auth::AuthConfig::from_yaml(GUARD);
+        let now = SystemTime::UNIX_EPOCH + Duration::from_secs(now);
+        let door = PathName::new("door").unwrap();
+        let (link, token) = AccessLink::new(Action::Read, door, now + Duration::from_secs(60), auth.users().first());
+        assert_eq!(AccessLink::id_of(&token), Some(link.id));
+        LinkEdit::Add(Box::new(AccessLink { user: "guard".into(), ..link }), now).apply(&mut shared.global)
+    }
+
+    #[test]
+    fn link_ends_with_its_makers_permission() {
+        for (from, to, remains) in [
+            ("path: door", "path: '~^do'", true),
+            ("action: read", "action: api", false),
+            ("}]}]", "}, {action: api}], ips: [10.0.0.1]}]", true),
+            ("permissions:", "permissions: [{action: api}]}, {user: any, permissions:", true),
+            ("pass: x", "pass: y", false),
+            ("path: door", "path: yard", false),
+            ("pass: x", "pass: x, ips: [10.0.0.1]", false),
+        ] {
+            let mut config = shared(GUARD);
+            add(&mut config, 0).unwrap();
+            Edit::Import("weft.yml".into(), shared(&GUARD.replace(from, to))).apply(&mut config, None).unwrap();
+            assert_eq!(upheld_links(&config).len(), usize::from(remains), "{to}");
+        }
+    }
+
+    #[test]
+    fn rollback_does_not_restore_a_revoked_link() {
+        let mut config = shared(GUARD);
+        add(&mut config, 0).unwrap();
+        let before = config.clone();
+        LinkEdit::Revoke(upheld_links(&config)[0].id).apply(&mut config.global).unwrap();
+        Edit::Rollback(1, before).apply(&mut config, None).unwrap();
+        assert_eq!(upheld_links(&config), []);
+    }
+
+    #[test]
+    fn expired_links_free_their_places() {
+        let mut config = shared(GUARD);
+        (0..LINKS_PER_USER_MAX).for_each(|_| add(&mut config, 0).unwrap());
+        assert!(add(&mut config, 59).is_err());
+        add(&mut config, 60).unwrap();
+        assert_eq!(upheld_links(&config).len(), 1);
+    }
+}

@@ -1,0 +1,212 @@
+//! The authentication settings. `weft_serve::auth` enforces them.
+
+mod link;
+mod permission;
+mod read;
+mod rules;
+mod saved_login;
+mod secret;
+#[cfg(test)]
+mod tests;
+
+use std::time::Duration;
+
+use url::Url;
+use weft_proto::id::PathName;
+
+pub use self::link::{AccessLink, LinkEdit};
+pub(crate) use self::link::{LINKS, delete_ended_tokens, retain_links, stored_links, upheld_links};
+pub use self::permission::{Access, AccessRule, Action, Permission, is_localhost};
+pub(crate) use self::read::{depends_on_paths, read};
+pub(crate) use self::rules::check;
+pub(crate) use self::saved_login::LOGINS;
+pub use self::saved_login::{LoginEdit, SavedLogin};
+pub use self::secret::StoredSecret;
+
+/// The `auth…` keys.
+#[derive(Clone, Debug, PartialEq)]
+pub struct AuthConfig {
+    /// Access that needs no credentials: the entries of user `any`, or the method's exclusions.
+    pub anonymous: Vec<AccessRule>,
+    /// The method that checks all other access.
+    pub method: AuthMethod,
+    /// Users that are checked before an endpoint or JWTs: `authInternalUsersFirst`.
+    pub first_users: Vec<UserConfig>,
+    /// The links whose makers still have their permission. Some may have expired.
+    pub links: Vec<AccessLink>,
+    /// The saved logins whose users still have the same password.
+    pub logins: Vec<SavedLogin>,
+    /// The user wrote `api: yes`. MediaMTX's API is off by default, so a file without it does not mean to expose one.
+    pub is_api_explicit: bool,
+    /// On an edge, which has no plain passwords, whether the core nodes can check proofs.
+    pub proofs_at_core: Option<bool>,
+    /// The permissions that allow more than they seem to: the key that has each, and a warning.
+    pub ignored_paths: Vec<(&'static str, String)>,
+    /// The precaution of a node that has just entered a cluster.
+    pub precaution: Option<JoinPrecaution>,
+}
+
+/// A restriction that keeps strangers out while the access rules of a node and its cluster may differ.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum JoinPrecaution {
+    /// The cluster's rules are not known yet, so media clients wait.
+    HoldClients,
+    /// The node has brought footage that its cluster would show to anonymous clients, so other nodes cannot read it.
+    HideFootage,
+}
+
+/// `authMethod` with its keys.
+#[derive(Clone, Debug, PartialEq)]
+pub enum AuthMethod {
+    /// Named internal users.
+    Internal(Vec<UserConfig>),
+    /// An HTTP endpoint.
+    Http(EndpointConfig),
+    /// JWTs from these issuers.
+    Jwt(Vec<IssuerConfig>),
+}
+
+/// An entry of `authInternalUsers`.
+#[derive(Clone, Debug, PartialEq)]
+pub struct UserConfig {
+    /// `user`.
+    pub name: StoredSecret,
+    /// `pass`; without one, any password is accepted.
+    pub password: Option<StoredSecret>,
+    /// Changes with the name or password, and is the same on all nodes. As sensitive as a password hash.
+    pub revision: u64,
+    /// `ips` and `permissions`.
+    pub rule: AccessRule,
+}
+
+/// The `authHTTP…` keys.
+#[derive(Clone, Debug, PartialEq)]
+pub struct EndpointConfig {
+    /// The endpoint's URL and certificate.
+    pub server: AuthServerConfig,
+    /// `authHTTPCacheDuration`.
+    pub cache_duration: Duration,
+    /// `authHTTPRecheckInterval`.
+    pub recheck_interval: Option<Duration>,
+    /// `authHTTPListedPaths`.
+    pub listed_paths: usize,
+    /// `authHTTPStreamKeys`.
+    pub has_stream_keys: bool,
+    /// `authHTTPCameraActions`.
+    pub decides_camera_actions: bool,
+}
+
+/// One issuer of JWTs.
+#[derive(Clone, Debug, PartialEq)]
+pub struct IssuerConfig {
+    /// The server of its public keys.
+    pub jwks: AuthServerConfig,
+    /// `authJWTJWKSRefresh`.
+    pub refresh: Duration,
+    /// The required `iss` claim.
+    pub issuer: Option<String>,
+    /// The value that the `aud` claim must contain.
+    pub audience: Option<String>,
+    /// `authJWTExpiry: disconnect`.
+    pub expiry_ends_sessions: bool,
+    /// The claim with the permissions.
+    pub claim_key: String,
+    /// Changes with the URL, issuer, audience and claim, and is the same on all nodes.
+    pub revision: u64,
+}
+
+/// An endpoint, or the server of a JWKS.
+#[derive(Clone, Debug, PartialEq)]
+pub struct AuthServerConfig {
+    /// An HTTP or HTTPS URL.
+    pub url: Url,
+    /// The SHA-256 of its certificate.
+    pub fingerprint: Option<[u8; 32]>,
+    /// The name of the fingerprint's configuration key, for messages.
+    pub fingerprint_key: &'static str,
+}
+
+impl UserConfig {
+    /// Whether the user may pass a permission on. A link works from any address, so one with `ips` may not.
+    pub fn may_share(&self, action: Action, path: &PathName) -> bool {
+        let access = Access { action, path: Some(path), address: crate::syntax::network::UNKNOWN_CLIENT };
+        self.password.is_some() && self.rule.networks.is_empty() && self.rule.allows(&access)
+    }
+}
+
+impl AuthServerConfig {
+    /// Whether this node is an edge that must call the server through a core node.
+    pub fn is_at_core(&self) -> bool {
+        self.url.host_str() == Some(crate::keys::edge_profile::CORE_HOST)
+    }
+}
+
+impl AuthConfig {
+    /// The internal users that are in effect, whatever the method.
+    pub fn users(&self) -> &[UserConfig] {
+        if let AuthMethod::Internal(users) = &self.method { users } else { &self.first_users }
+    }
+
+    /// Whether anybody can log in to the API, with a password or through another server.
+    pub fn has_administrator(&self) -> bool {
+        let AuthMethod::Internal(users) = &self.method else { return true };
+        users.iter().any(|user| user.password.is_some() && user.rule.mentions(Action::Api))
+    }
+
+    /// The link with this id, unless it has ended.
+    pub fn link(&self, id: uuid::Uuid) -> Option<&AccessLink> {
+        self.links.iter().find(|link| link.id == id && !link.time_left().is_zero())
+    }
+
+    /// The saved login with this id and the entries of its user, unless it has ended.
+    pub fn saved_login(&self, id: uuid::Uuid) -> Option<(&SavedLogin, Vec<&UserConfig>)> {
+        let login = self.logins.iter().find(|login| login.id == id)?;
+        Some((login, self.users().iter().filter(|user| login.is_of(user)).collect()))
+    }
+
+    /// Whether the path that a publisher requests is a secret stream key.
+    pub const fn has_stream_keys(&self) -> bool {
+        matches!(&self.method, AuthMethod::Http(endpoint) if endpoint.has_stream_keys)
+    }
+
+    /// Whether an endpoint is the method, and must not be asked about this action. Many accept whatever they do not know.
+    pub const fn withholds_from_endpoint(&self, action: Action) -> bool {
+        action.controls_camera() && matches!(&self.method, AuthMethod::Http(it) if !it.decides_camera_actions)
+    }
+
+    /// Whether this access needs no credentials.
+    pub fn allows_anonymous(&self, access: &Access<'_>) -> bool {
+        let is_meant = |rule: &AccessRule| !rule.networks.is_empty() || !self.needs_explicit_api(access);
+        self.anonymous.iter().any(|rule| rule.allows(access) && is_meant(rule))
+    }
+
+    /// Whether a remote host requests the API although the configuration lacks `api: yes`.
+    pub fn needs_explicit_api(&self, access: &Access<'_>) -> bool {
+        access.action == Action::Api && !self.is_api_explicit && !is_localhost(access.address)
+    }
+
+    /// Whether anonymous clients from any address may perform the action on at least one path.
+    pub fn is_open(&self, action: Action) -> bool {
+        self.anonymous.iter().any(|rule| rule.networks.is_empty() && rule.mentions(action))
+    }
+
+    /// Like [`Self::is_open`], but on all paths.
+    pub fn is_open_on_all_paths(&self, action: Action) -> bool {
+        self.anonymous.iter().any(|rule| rule.networks.is_empty() && rule.is_blanket(action))
+    }
+
+    /// The key that configures anonymous access.
+    pub const fn anonymous_key(&self) -> &'static str {
+        match self.method {
+            AuthMethod::Internal(_) => "authInternalUsers",
+            AuthMethod::Http(_) => "authHTTPExclude",
+            AuthMethod::Jwt(_) => "authJWTExclude",
+        }
+    }
+
+    /// Whether challenge-response authentication can work. It needs all names and passwords in plaintext.
+    pub fn accepts_proofs(&self) -> bool {
+        let is_plain = |user: &UserConfig| user.password.iter().chain([&user.name]).all(|one| one.plain().is_some());
+        matches!(&self.method, AuthMethod::Internal(users) if self.proofs_at_core.unwrap_or_else(|| users.iter().all(is_plain)))
+    }
+}

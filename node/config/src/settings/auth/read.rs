@@ -1,0 +1,349 @@
+//! Builds the [`AuthConfig`] from the layers.
+//!
+//! A revision that the cluster has committed must be applied even if it has errors. An invalid entry is therefore
+//! skipped entirely, which can only remove permissions.
+
+use std::sync::Arc;
+
+use serde_json::{Value as Json, json};
+use url::Url;
+use weft_base::text::sanitize;
+
+use super::permission::PathPattern;
+use super::{
+    AccessLink, AccessRule, Action, AuthConfig, AuthMethod, AuthServerConfig, EndpointConfig, IssuerConfig, Permission,
+    StoredSecret, UserConfig,
+};
+use crate::keys;
+use crate::keys::catch_all::is_catch_all;
+use crate::keys::key_set::KeySet;
+use crate::keys::layers::{Layers, Setting};
+use crate::settings::paths::Paths;
+use crate::settings::{rules, sources};
+use crate::syntax::error::{Origin, Problem};
+use crate::syntax::network::IpRange;
+use crate::syntax::value::Value;
+
+/// Returns the configuration and the problems of the entries that were skipped.
+pub(crate) fn read(layers: &Layers, paths: &Paths) -> (AuthConfig, Vec<Problem>) {
+    let keys = KeySet::of(&keys::GLOBAL, &[&layers.global]);
+    let is_api_explicit = keys.is_set("api") && keys.bool("api");
+    let mut reader = AuthReader { layers, keys, problems: Vec::new() };
+    let (mut anonymous, method) = match reader.keys.text("authMethod").as_str() {
+        // A newer release may have committed a value that this one cannot read. Using the default would fail open.
+        _ if layers.refused.iter().any(|key| restricts_access(key)) => (Vec::new(), AuthMethod::Internal(Vec::new())),
+        "http" => (reader.exclusions("authHTTPExclude"), reader.endpoint()),
+        "jwt" => (reader.exclusions("authJWTExclude"), AuthMethod::Jwt(reader.issuers())),
+        _ => reader.users(paths),
+    };
+    let mut first_users = Vec::new();
+    if reader.keys.bool("authInternalUsersFirst") && !matches!(method, AuthMethod::Internal(_)) {
+        for entry in reader.each("authInternalUsers", UserEntry::parse) {
+            match entry {
+                UserEntry::Named(user) => first_users.push(user),
+                // Sample files spell out the default entry, which would admit everyone before the method runs.
+                UserEntry::Anybody(rule) if rule.networks.is_empty() => {}
+                UserEntry::Anybody(rule) => anonymous.push(rule),
+            }
+        }
+    }
+    let ignored_paths = ignored_paths(&reader.keys);
+    let proofs_at_core = layers.edge.as_ref().map(|edge| edge.accepts_proofs);
+    let mut links = reader.each(super::LINKS, AccessLink::parse);
+    let users = if let AuthMethod::Internal(users) = &method { users } else { &first_users };
+    links.retain(|link| link.is_upheld(users, &anonymous));
+    let mut logins = reader.each(super::LOGINS, super::SavedLogin::parse);
+    logins.retain(|login| users.iter().any(|user| login.is_of(user)));
+    let config = AuthConfig {
+        anonymous,
+        method,
+        first_users,
+        links,
+        logins,
+        is_api_explicit,
+        proofs_at_core,
+        ignored_paths,
+        precaution: None,
+    };
+    (config, reader.problems)
+}
+
+/// Finds the permissions in effect whose `path` is ignored.
+fn ignored_paths(keys: &KeySet) -> Vec<(&'static str, String)> {
+    let method = keys.text("authMethod");
+    let lists = [
+        ("authInternalUsers", method == "internal" || keys.bool("authInternalUsersFirst")),
+        ("authHTTPExclude", method == "http"),
+        ("authJWTExclude", method == "jwt"),
+    ];
+    let mut found = Vec::new();
+    for (key, _) in lists.into_iter().filter(|(_, is_used)| *is_used) {
+        for (number, record) in (1..).zip(keys.records(key)) {
+            let permissions = record["permissions"].as_array().map_or(std::slice::from_ref(&record), Vec::as_slice);
+            // A name may be hashed, and is then as secret as a password.
+            let name = record["user"].as_str().filter(|name| !name.contains(':'));
+            let user = name.map(|name| format!(" (user `{}`)", sanitize(name))).unwrap_or_default();
+            let ignored =
+                permissions.iter().flat_map(Permission::parse).filter_map(|permission| permission.ignored_path());
+            found.extend(ignored.map(|warning| (key, format!("entry {number} of `{key}`{user}: {warning}"))));
+        }
+    }
+    found.dedup();
+    found
+}
+
+/// Whether the access rules depend on `paths`, because some have deprecated credentials.
+pub(crate) fn depends_on_paths(layers: &Layers) -> bool {
+    let is_refused = |(_, keys): &(_, [&str; 3])| keys.iter().any(|key| layers.refused.contains(key));
+    path_credentials(layers).is_some() || PATH_KEYS.iter().any(is_refused)
+}
+
+/// The first of a path's deprecated credentials that has a value.
+pub(super) fn path_credentials(layers: &Layers) -> Option<(&'static str, &Setting)> {
+    let levels = layers.paths.values().map(|path| &path.values).chain([&layers.path_defaults]);
+    let is_empty = |value: &Value| *value == Value::Text(String::new()) || *value == Value::List(Vec::new());
+    let mut settings = levels.flatten().map(|(key, setting)| (*key, setting));
+    settings.find(|(key, setting)| PATH_KEYS.iter().any(|(_, keys)| keys.contains(key)) && !is_empty(&setting.value))
+}
+
+/// Explains why all or part of `authInternalUsers` has no effect with an endpoint or JWTs.
+pub(super) fn ignored_users(keys: &KeySet) -> Option<&'static str> {
+    let entries = parse_users(keys);
+    if keys.text("authMethod") == "internal" || entries.is_empty() || entries == default_users() {
+        None
+    } else if !keys.bool("authInternalUsersFirst") {
+        Some(
+            "`authInternalUsers` has no effect with this `authMethod`: write `authInternalUsersFirst: yes` to use both",
+        )
+    } else {
+        let is_open = |entry: &UserEntry| matches!(entry, UserEntry::Anybody(rule) if rule.networks.is_empty());
+        let message =
+            "`user: any` without `ips` has no effect with this `authMethod`: use `authHTTPExclude` or `authJWTExclude`";
+        entries.iter().any(is_open).then_some(message)
+    }
+}
+
+fn parse_users(keys: &KeySet) -> Vec<UserEntry> {
+    keys.records("authInternalUsers").iter().flat_map(UserEntry::parse).collect()
+}
+
+fn default_users() -> Vec<UserEntry> {
+    parse_users(&KeySet::of(&keys::GLOBAL, &[]))
+}
+
+fn restricts_access(key: &str) -> bool {
+    ["authMethod", "authInternalUsers", "authJWTIssuer", "authJWTAudience"].contains(&key)
+        || PATH_KEYS.iter().any(|(_, keys)| keys.contains(&key))
+}
+
+struct AuthReader<'a> {
+    layers: &'a Layers,
+    keys: KeySet,
+    problems: Vec<Problem>,
+}
+
+#[derive(PartialEq)]
+enum UserEntry {
+    Anybody(AccessRule),
+    Named(UserConfig),
+}
+
+impl AuthReader<'_> {
+    fn users(&mut self, paths: &Paths) -> (Vec<AccessRule>, AuthMethod) {
+        let mut entries = self.each("authInternalUsers", UserEntry::parse);
+        let is_default = entries == default_users();
+        if let Some((key, setting)) = path_credentials(self.layers) {
+            if is_default {
+                // Of the defaults, keep only this machine's access to the API.
+                entries.retain(|entry| matches!(entry, UserEntry::Anybody(rule) if rule.mentions(Action::Api)));
+                entries.extend(self.users_of_paths(paths));
+            } else {
+                let message = format!("`{key}` cannot be used beside `authInternalUsers`: move it there");
+                self.problems.push(Problem::new(&setting.origin, message));
+            }
+        }
+        let (mut anonymous, mut users) = (Vec::new(), Vec::new());
+        for entry in entries {
+            match entry {
+                UserEntry::Anybody(rule) => anonymous.push(rule),
+                UserEntry::Named(user) => users.push(user),
+            }
+        }
+        if is_default {
+            // The default is MediaMTX's, but Weft has always accepted the whole loopback network.
+            let local = anonymous.iter_mut().filter(|rule| rule.mentions(Action::Api));
+            local.for_each(|rule| rule.networks.extend(IpRange::parse("127.0.0.0/8")));
+        }
+        (anonymous, AuthMethod::Internal(users))
+    }
+
+    /// Creates a publish user and a read user for each entry of `paths`.
+    fn users_of_paths(&mut self, paths: &Paths) -> Vec<UserEntry> {
+        let (shared, mut entries) = (Arc::new(paths.clone()), Vec::new());
+        for (name, _) in paths.iter() {
+            let layer = self.layers.paths.get(name);
+            let levels = layer.map(|layer| &layer.values).into_iter().chain([&self.layers.path_defaults]);
+            let keys = KeySet::of(&keys::PATH, &levels.collect::<Vec<_>>());
+            let pattern = match name.starts_with('~') || is_catch_all(name) {
+                true => PathPattern::Entry(name.to_owned(), shared.clone()),
+                false => PathPattern::Exact(name.to_owned()),
+            };
+            for (actions, [user, pass, ips]) in PATH_KEYS {
+                let permissions = actions.iter().map(|&action| Permission { action, paths: pattern.clone() });
+                let user_name = non_empty(keys.text(user)).unwrap_or_else(|| ANY_USER.to_owned());
+                let record = json!({"user": user_name, "pass": keys.text(pass), "ips": keys.texts(ips)});
+                match UserEntry::with_permissions(&record, permissions.collect()) {
+                    Ok(entry) => entries.push(entry),
+                    Err(why) => self.problems.push(Problem::new(
+                        layer.map_or(&Origin::Default, |layer| &layer.origin),
+                        format!("`{user}`, `{pass}` and `{ips}` of path `{name}`: {why}"),
+                    )),
+                }
+            }
+        }
+        entries
+    }
+
+    fn exclusions(&mut self, key: &str) -> Vec<AccessRule> {
+        vec![AccessRule { networks: Vec::new(), permissions: self.each(key, Permission::parse) }]
+    }
+
+    fn endpoint(&mut self) -> AuthMethod {
+        let Some(server) = self.server(["authHTTPAddress", "authHTTPFingerprint"]) else {
+            return AuthMethod::Internal(Vec::new());
+        };
+        AuthMethod::Http(EndpointConfig {
+            server,
+            cache_duration: self.keys.duration("authHTTPCacheDuration"),
+            recheck_interval: Some(self.keys.duration("authHTTPRecheckInterval")).filter(|every| !every.is_zero()),
+            listed_paths: self.keys.int("authHTTPListedPaths") as usize,
+            has_stream_keys: self.keys.bool("authHTTPStreamKeys"),
+            decides_camera_actions: self.keys.bool("authHTTPCameraActions"),
+        })
+    }
+
+    fn issuers(&mut self) -> Vec<IssuerConfig> {
+        let keys = self.keys.clone();
+        let mut issuers = self.each("authJWTIssuers", |record| {
+            let jwks = server(["jwks", "fingerprint"], [text(record, "jwks")?, text(record, "fingerprint")?])?;
+            let name =
+                non_empty(text(record, "issuer")?).ok_or("`issuer` is missing: write the `iss` of its tokens")?;
+            Ok(issuer(&keys, jwks, name, text(record, "audience")?, text(record, "claimKey")?))
+        });
+        if keys.records("authJWTIssuers").is_empty() || !keys.text("authJWTJWKS").is_empty() {
+            let jwks = self.server(["authJWTJWKS", "authJWTJWKSFingerprint"]);
+            let name = keys.text("authJWTIssuer");
+            issuers.extend(jwks.map(|jwks| issuer(&keys, jwks, name, String::new(), String::new())));
+        }
+        issuers
+    }
+
+    fn server(&mut self, keys: [&'static str; 2]) -> Option<AuthServerConfig> {
+        let origin = rules::origin(self.layers, if self.keys.is_set(keys[0]) { keys[0] } else { "authMethod" });
+        let read = server(keys, keys.map(|key| self.keys.text(key)));
+        read.map_err(|why| self.problems.push(Problem::new(&origin, why))).ok()
+    }
+
+    /// Parses the entries of a list, reporting and skipping invalid ones.
+    fn each<T>(&mut self, key: &str, parse: impl Fn(&Json) -> Result<T, String>) -> Vec<T> {
+        let (records, origin) = (self.keys.records(key), rules::origin(self.layers, key));
+        let entry = |(record, number): (&Json, usize)| {
+            let problem = |why| Problem::new(&origin, format!("entry {number} of `{key}`: {why}"));
+            parse(record).map_err(|why| self.problems.push(problem(why))).ok()
+        };
+        records.iter().zip(1..).filter_map(entry).collect()
+    }
+}
+
+impl UserEntry {
+    fn parse(record: &Json) -> Result<Self, String> {
+        let permissions = match &record["permissions"] {
+            Json::Null => Vec::new(),
+            Json::Array(permissions) => permissions.iter().map(Permission::parse).collect::<Result<_, _>>()?,
+            _ => return Err("`permissions` expects a list like `[{action: read}]`".into()),
+        };
+        Self::with_permissions(record, permissions)
+    }
+
+    fn with_permissions(record: &Json, permissions: Vec<Permission>) -> Result<Self, String> {
+        let rule = AccessRule { networks: networks(&record["ips"])?, permissions };
+        match (text(record, "user")?.as_str(), text(record, "pass")?.as_str()) {
+            ("", _) => Err("`user` is missing; write `any` for everybody".into()),
+            (ANY_USER, "") => Ok(Self::Anybody(rule)),
+            (ANY_USER, _) => Err("a password needs a user with a name other than `any`".into()),
+            (name, password) => Ok(Self::Named(UserConfig {
+                name: StoredSecret::parse(name)?,
+                password: (!password.is_empty()).then(|| StoredSecret::parse(password)).transpose()?,
+                revision: revision(&[name, password]),
+                rule,
+            })),
+        }
+    }
+}
+
+fn networks(ips: &Json) -> Result<Vec<IpRange>, String> {
+    let expected = "expected a list of addresses like `10.0.0.1` or blocks like `10.0.0.0/8`";
+    let parse = |text: &str| IpRange::parse(text).ok_or_else(|| format!("{expected}, found `{}`", sanitize(text)));
+    match ips {
+        Json::Null => Ok(Vec::new()),
+        Json::Array(ips) => ips.iter().map(|ip| parse(ip.as_str().unwrap_or_default())).collect(),
+        Json::String(ips) => ips.split_terminator(',').map(parse).collect(),
+        _ => Err(expected.into()),
+    }
+}
+
+fn server(keys: [&'static str; 2], [url, written]: [String; 2]) -> Result<AuthServerConfig, String> {
+    let [url_key, fingerprint_key] = keys;
+    let url = Url::parse(&url).ok().filter(|url| matches!(url.scheme(), "http" | "https"));
+    let url = url.ok_or_else(|| format!("`{url_key}` expects a URL that begins with http:// or https://"))?;
+    let fingerprint = sources::fingerprint(&written);
+    if fingerprint.is_none() && !written.is_empty() {
+        return Err(format!("`{fingerprint_key}` expects the 64 hexadecimal digits of a SHA-256"));
+    }
+    Ok(AuthServerConfig { url, fingerprint, fingerprint_key })
+}
+
+/// An empty audience or claim key defaults to the top-level setting.
+fn issuer(keys: &KeySet, jwks: AuthServerConfig, name: String, audience: String, claim_key: String) -> IssuerConfig {
+    let audience = non_empty(audience).unwrap_or_else(|| keys.text("authJWTAudience"));
+    let claim_key = non_empty(claim_key).unwrap_or_else(|| keys.text("authJWTClaimKey"));
+    let revision = revision(&[jwks.url.as_str(), &name, &audience, &claim_key]);
+    let refresh = keys.duration("authJWTJWKSRefresh");
+    let expiry_ends_sessions = keys.text("authJWTExpiry") == "disconnect";
+    IssuerConfig {
+        jwks,
+        refresh,
+        expiry_ends_sessions,
+        issuer: non_empty(name),
+        audience: non_empty(audience),
+        claim_key,
+        revision,
+    }
+}
+
+/// Viewers' tokens carry the revision between nodes, so this hash must not change between releases.
+fn revision(parts: &[&str]) -> u64 {
+    let hash = StoredSecret::sha256(&parts.join("\0"));
+    u64::from_be_bytes(std::array::from_fn(|at| hash[at]))
+}
+
+fn text(record: &Json, field: &str) -> Result<String, String> {
+    match &record[field] {
+        Json::Null => Ok(String::new()),
+        Json::String(text) => Ok(text.clone()),
+        _ => Err(format!("`{field}` expects a string; put it in quotes")),
+    }
+}
+
+fn non_empty(text: String) -> Option<String> {
+    Some(text).filter(|text| !text.is_empty())
+}
+
+/// The user name that matches every client.
+const ANY_USER: &str = "any";
+
+/// The deprecated credential keys of a path, and the actions that they protect.
+const PATH_KEYS: [(&[Action], [&str; 3]); 2] = [
+    (&[Action::Publish], ["publishUser", "publishPass", "publishIPs"]),
+    (&[Action::Read, Action::Playback], ["readUser", "readPass", "readIPs"]),
+];
