@@ -21,10 +21,15 @@ mod syntax;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
 
-pub use self::change::document::{Document, RevisionInfo};
+pub use self::change::document::{Document, Formation, RevisionInfo};
 pub use self::change::draft::{AcceptedEdit, Draft};
-pub use self::change::edit::{Edit, check_own, split, without_nulls};
-pub use self::change::effective::{EffectiveConfig, LocalConfig, import};
+pub use self::change::edit::{Edit, check_own, is_echo, split, without_nulls};
+pub use self::change::effective::{EffectiveConfig, LocalConfig};
+pub use self::change::import::{ImportFile, ImportedConfig};
+pub use self::change::overrides::OverriddenKey;
+pub use self::change::supplied::SuppliedSetting;
+pub use self::keys::place::KeyPlace;
+pub use self::records::{Contents, Records};
 pub use self::change::items::RevisionNote;
 pub use self::change::plan::{ChangeEffect, EffectKind};
 pub use self::change::{edge, formation, protected, users};

@@ -8,6 +8,12 @@ pub fn config(yaml: &str) -> Config {
     load::text("weft.yml", yaml).unwrap_or_else(|errors| panic!("{errors}")).config
 }
 
+/// The shared settings of YAML text.
+#[cfg(test)]
+pub(crate) fn shared(yaml: &str) -> crate::SharedConfig {
+    crate::SharedConfig::of(&load::text("weft.yml", yaml).unwrap_or_else(|errors| panic!("{errors}")).layers)
+}
+
 impl AuthConfig {
     /// Loads the authentication settings from YAML text.
     pub fn from_yaml(yaml: &str) -> Self {

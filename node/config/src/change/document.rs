@@ -9,19 +9,20 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 
-use super::edit::UNVERSIONED;
 use super::names::clear_reused_names;
 use super::user_merge::EditedUsers;
 use super::users::{self, USERS};
+use crate::keys::ADDED_IN;
+use crate::keys::place::KeyPlace;
 use crate::keys::shared::{Difference, KeyValues, SharedConfig};
 use crate::keys::stored_keys::{self, PathMap, StoredKeys};
-use crate::settings::auth::{LINKS, LOGINS, retain_links, stored_links};
+use crate::records::{Contents, Records};
 
 /// The content of one revision.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Document {
-    /// The history leaves this revision out, like one that only changes links. The cluster expects it as the first field.
+    /// This revision changes only records, and the history leaves it out. The cluster expects it as the first field.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub minor: bool,
     /// All shared settings, if the document is whole.
@@ -30,7 +31,10 @@ pub struct Document {
     /// The edits on top of the file, if the document is not whole.
     #[serde(skip_serializing_if = "Edits::is_empty")]
     pub edits: Edits,
-    /// The metadata of this revision.
+    /// The records. Their stored form is among the top-level keys.
+    #[serde(skip)]
+    pub records: Records,
+    /// The metadata of this revision. A minor one repeats that of the revision before it.
     pub write: RevisionInfo,
     /// The ids of the latest writes, ending with this one. Used to deduplicate retries, unless stored as items.
     #[serde(skip_serializing_if = "VecDeque::is_empty")]
@@ -57,6 +61,30 @@ pub struct RevisionInfo {
     pub changed: Vec<String>,
     /// The number of changed keys that are not listed.
     pub more: usize,
+    /// Set if a cluster has chosen this revision when it formed. Read it with [`Self::formation`].
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub formed: Option<Formation>,
+}
+
+/// Whose files a new cluster could choose from.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum Formation {
+    /// Those of all nodes.
+    Complete,
+    /// A node was absent.
+    #[serde(other)]
+    Incomplete,
+}
+
+impl Formation {
+    /// The end of the revision's summary. Releases before 0.5.0 have nothing else to go by, so it must not change.
+    pub const fn remark(self) -> &'static str {
+        match self {
+            Self::Complete => " at formation",
+            Self::Incomplete => ", with a node missing, at formation",
+        }
+    }
 }
 
 /// Edits on top of a file. A `null` value removes the file's setting.
@@ -98,6 +126,13 @@ const CHANGED_MAX: usize = 32;
 const RECENT_MAX: usize = 128;
 
 impl RevisionInfo {
+    /// Set if a cluster has chosen this revision when it formed.
+    pub fn formation(&self) -> Option<Formation> {
+        let of_earlier_release =
+            || [Formation::Incomplete, Formation::Complete].into_iter().find(|it| self.what.ends_with(it.remark()));
+        self.formed.or_else(of_earlier_release)
+    }
+
     /// Lists the keys that the revision changes.
     pub(crate) fn listing(self, differences: &[Difference]) -> Self {
         let changed = differences.iter().take(CHANGED_MAX).map(|difference| difference.key.clone()).collect();
@@ -108,7 +143,9 @@ impl RevisionInfo {
 impl Document {
     /// Parses a revision's text; `None` if it is unreadable.
     pub fn parse(text: &str) -> Option<Self> {
-        serde_json::from_str(text).ok()
+        let mut document: Self = serde_json::from_str(text).ok()?;
+        document.records = Records::take_from(document.global_mut());
+        Some(document)
     }
 
     /// Replaces an unreadable revision. That may have defined users, so all access is denied, regardless of the file.
@@ -119,52 +156,74 @@ impl Document {
 
     /// Serializes the document.
     pub fn text(&self) -> String {
+        let mut stored = self.clone();
+        self.records.store_in(stored.global_mut(), self.whole.is_none());
         // Cannot fail: all map keys are strings.
-        serde_json::to_string(self).unwrap_or_default()
+        serde_json::to_string(&stored).unwrap_or_default()
     }
 
-    /// The effective shared settings on a node with this file.
-    pub fn over(&self, file: &SharedConfig) -> SharedConfig {
-        self.whole.clone().unwrap_or_else(|| self.edits.with_access(self.edits.over(file), file))
+    fn global_mut(&mut self) -> &mut KeyValues {
+        self.whole.as_mut().map_or(&mut self.edits.global, |whole| &mut whole.global)
+    }
+
+    /// The settings and records on a node with this file.
+    pub fn over(&self, file: &SharedConfig) -> Contents {
+        self.completed(file, || self.edits.over(file))
     }
 
     /// Like [`Self::over`], given the result for a document of the same kind that differs only in the `changed` paths
     /// and in keys outside `paths`.
-    pub(crate) fn over_earlier(
-        &self,
-        file: &SharedConfig,
-        earlier: &SharedConfig,
-        changed: &BTreeSet<String>,
-    ) -> SharedConfig {
-        self.whole.clone().unwrap_or_else(|| {
+    pub(crate) fn over_earlier(&self, file: &SharedConfig, earlier: &SharedConfig, changed: &BTreeSet<String>) -> Contents {
+        self.completed(file, || {
             let names = || changed.iter().map(String::as_str);
             let (part, mut paths) = (self.edits.only(names()).over(&file.only(names())), earlier.paths.clone());
             stored_keys::splice(&mut paths, names(), &part.paths);
-            self.edits.with_access(SharedConfig { paths, ..part }, file)
+            SharedConfig { paths, ..part }
         })
+    }
+
+    fn completed(&self, file: &SharedConfig, edited: impl FnOnce() -> SharedConfig) -> Contents {
+        let mut contents = Contents { shared: self.whole.clone().unwrap_or_else(edited), records: self.records.clone() };
+        if self.whole.is_none() {
+            self.edits.follow_access(&mut contents, file);
+        }
+        contents
     }
 
     /// Builds the next document, which puts `wanted` into effect. Of its paths, only the `touched` ones may be new.
     pub(crate) fn next(
         &self,
-        (wanted, touched): (&SharedConfig, &BTreeSet<String>),
+        (wanted, touched): (&Contents, &BTreeSet<String>),
         file: &SharedConfig,
         whole: bool,
         write: RevisionInfo,
     ) -> Self {
-        let becomes_whole = whole && self.whole.is_none();
-        let minor = !becomes_whole && write.changed.iter().all(|key| UNVERSIONED.contains(&key.as_str()));
-        let next = Self { minor, write, ..self.clone() };
+        let mut next = Self { records: wanted.records.clone(), ..self.clone() };
+        let names = || touched.iter().map(String::as_str);
         // A whole document stays whole, so the last remaining node keeps its cluster's configuration.
         if whole || self.whole.is_some() {
-            return Self { whole: Some(wanted.clone()), edits: Edits::default(), ..next };
+            (next.whole, next.edits) = (Some(wanted.shared.clone()), Edits::default());
+        } else {
+            let part = Edits::between(&file.only(names()), &wanted.shared.only(names()));
+            stored_keys::splice(&mut next.edits.paths, names(), &part.paths);
+            next.edits = Edits { paths: next.edits.paths, ..part };
+            next.edits.note_access(&self.edits, wanted, file);
         }
-        let names = || touched.iter().map(String::as_str);
-        let (part, mut paths) = (Edits::between(&file.only(names()), &wanted.only(names())), self.edits.paths.clone());
-        stored_keys::splice(&mut paths, names(), &part.paths);
-        let mut edits = Edits { paths, ..part };
-        edits.note_access(&self.edits, wanted, file);
-        Self { edits, ..next }
+        let edited = |document: &Self| {
+            let Edits { global, path_defaults, paths, .. } = document.edits.only(names());
+            (document.whole.is_some(), global.into_keys().collect::<Vec<_>>(), path_defaults, paths)
+        };
+        next.minor = write.changed.is_empty() && edited(&next) == edited(self);
+        if !next.minor {
+            next.write = write;
+        }
+        next
+    }
+
+    /// Whether this document, which follows `earlier`, has nothing new to store.
+    pub fn repeats(&self, earlier: &Self) -> bool {
+        let [ours, theirs] = [self, earlier].map(|it| (&it.records, it.edits.only([])));
+        self.minor && ours == theirs
     }
 
     /// Records the ids and fingerprints of the requests that this revision carries out.
@@ -231,23 +290,23 @@ impl Edits {
     }
 
     /// Applies what the file has done to users and links since these edits were stored.
-    fn with_access(&self, mut shared: SharedConfig, file: &SharedConfig) -> SharedConfig {
+    fn follow_access(&self, contents: &mut Contents, file: &SharedConfig) {
         // This comes first, so that permissions which the file grants for the new path stay.
         // It fails only on users that this release cannot read, and then nobody is admitted.
-        let _ = clear_reused_names(&mut shared);
+        let _ = clear_reused_names(contents, |key| self.global.contains_key(key));
+        let Contents { shared, records } = contents;
         if let Some(edited) = &self.users {
             shared.global.insert(USERS.to_owned(), edited.merge(&users::stored(&shared.global), &file.global).into());
         }
         let is_deleted = |name: &str| self.linked_paths.contains(name) && !shared.paths.contains_key(name);
-        retain_links(&mut shared.global, |link| !is_deleted(link.path.as_str()));
-        shared
+        records.links.retain(|link| !is_deleted(link.path.as_str()));
     }
 
-    /// Records what [`Self::with_access`] needs, for edits that follow `earlier` ones.
-    fn note_access(&mut self, earlier: &Self, wanted: &SharedConfig, file: &SharedConfig) {
-        let linked = stored_links(&wanted.global).into_iter().map(|link| link.path.to_string());
-        self.linked_paths = linked.filter(|name| wanted.paths.contains_key(name)).collect();
-        let Some(Json::Array(after)) = wanted.global.get(USERS) else { return };
+    /// Records what [`Self::follow_access`] needs, for edits that follow `earlier` ones.
+    fn note_access(&mut self, earlier: &Self, wanted: &Contents, file: &SharedConfig) {
+        let linked = wanted.records.links.iter().map(|link| link.path.to_string());
+        self.linked_paths = linked.filter(|name| wanted.shared.paths.contains_key(name)).collect();
+        let Some(Json::Array(after)) = wanted.shared.global.get(USERS) else { return };
         let list = users::stored(if earlier.global.contains_key(USERS) { &earlier.global } else { &file.global });
         let edited = earlier.users.clone().unwrap_or_else(|| EditedUsers::of_whole_list(&list, &file.global));
         let edited = edited.after_edit(&list, after, &file.global);
@@ -257,38 +316,42 @@ impl Edits {
         }
     }
 
-    /// The users and links of a node with this file, as far as these edits store them.
-    pub fn stored_access(&self, file: &SharedConfig) -> KeyValues {
-        let mut keys = self.with_access(self.over(file), file).global;
-        keys.retain(|key, _| [USERS, LINKS, LOGINS].contains(&key.as_str()) && self.global.contains_key(key));
-        keys
-    }
-
-    /// Whether both store the same users and links.
-    pub fn has_same_access(&self, other: &Self) -> bool {
-        self.users == other.users
-            && self.linked_paths == other.linked_paths
-            && [USERS, LINKS, LOGINS].iter().all(|key| self.global.get(*key) == other.global.get(*key))
-    }
-
-    /// Whether an edit overrides the file's value for a dotted key.
-    pub(crate) fn shadows(&self, key: &str) -> bool {
-        if let Some(key) = key.strip_prefix("pathDefaults.") {
-            return self.path_defaults.contains_key(key);
-        }
-        let Some(rest) = key.strip_prefix("paths.") else {
-            return self.global.contains_key(key) && (key != USERS || self.users.is_none());
+    /// The paths whose edits say more than is needed to get from `file` to what is in `effect`.
+    pub(crate) fn agreed_paths(&self, file: &SharedConfig, effect: &SharedConfig) -> BTreeSet<String> {
+        let may_agree = |name: &str, edit: &Option<PathEdit>| {
+            file.paths.contains_key(name) || edit.as_ref().is_none_or(|edit| !edit.added)
         };
-        match (self.paths.get(rest), rest.rsplit_once('.')) {
-            (Some(None), _) => true,
-            (Some(Some(edit)), _) => edit.added,
-            (None, Some((name, key))) => match self.paths.get(name) {
-                Some(Some(edit)) => edit.keys.values().contains_key(key),
-                Some(None) => true,
-                None => false,
-            },
-            (None, None) => false,
+        let names = || self.paths.iter().filter(|(name, edit)| may_agree(name, edit)).map(|(name, _)| name.as_str());
+        let needed = Self::between(&file.only(names()), &effect.only(names())).paths;
+        let has_keys = |edit: &PathEdit| edit.keys.values().keys().any(|key| key != ADDED_IN);
+        let says_more = |name: &&str| match (self.paths.get(*name), needed.get(*name)) {
+            // An added path must outlive its entry in the file, until that agrees with all of it.
+            (Some(Some(stored)), Some(Some(needed))) if stored.added && has_keys(needed) => false,
+            (stored, needed) => stored != needed,
+        };
+        names().filter(says_more).map(str::to_owned).collect()
+    }
+
+    /// The edited settings, except those of paths that `file` lacks.
+    pub(crate) fn places(&self, file: &SharedConfig) -> Vec<KeyPlace> {
+        let follows_file = |key: &&String| *key == USERS && self.users.as_ref().is_some_and(EditedUsers::is_empty);
+        let mut places: Vec<_> = self.global.keys().filter(|key| !follows_file(key)).cloned().map(KeyPlace::Global).collect();
+        places.extend(self.path_defaults.keys().cloned().map(KeyPlace::Defaults));
+        let fewer: Vec<_> = match self.paths.size() < file.paths.size() {
+            true => self.paths.keys().collect(),
+            false => file.paths.keys().collect(),
+        };
+        for name in fewer.into_iter().filter(|name| file.paths.contains_key(*name)) {
+            match self.paths.get(name) {
+                Some(Some(edit)) => {
+                    let keys = edit.keys.values().into_keys().filter(|key| key != ADDED_IN);
+                    places.extend(keys.map(|key| KeyPlace::PathKey(name.clone(), key)));
+                }
+                Some(None) => places.push(KeyPlace::Path(name.clone())),
+                None => {}
+            }
         }
+        places
     }
 }
 
@@ -323,9 +386,9 @@ mod tests {
     }
 
     fn next(document: &Document, wanted: &SharedConfig, whole: bool) -> Document {
-        let before = document.over(&file());
+        let before = document.over(&file()).shared;
         let touched = before.changed_paths(wanted).map(str::to_owned).collect();
-        document.next((wanted, &touched), &file(), whole, RevisionInfo::default().listing(&before.differences(wanted)))
+        document.next((&Contents { shared: wanted.clone(), ..Contents::default() }, &touched), &file(), whole, RevisionInfo::default().listing(&before.differences(wanted)))
     }
 
     #[test]
@@ -348,7 +411,7 @@ mod tests {
                 }
             })
         );
-        assert_eq!(document.over(&file()), wanted);
+        assert_eq!(document.over(&file()).shared, wanted);
         assert_eq!(
             document.write.changed,
             [
@@ -366,31 +429,18 @@ mod tests {
         let mut changed = file();
         changed.paths.insert_mut("cam".into(), StoredKeys::of(&[("source".into(), json!("rtsp://c/d"))].into()));
         assert_eq!(
-            document.over(&changed).paths["cam"],
+            document.over(&changed).shared.paths["cam"],
             shared(json!({"paths": {"cam": {"source": "rtsp://c/d", "maxReaders": 1}}})).paths["cam"]
         );
         changed.paths.remove_mut("cam");
-        assert!(!document.over(&changed).paths.contains_key("cam"));
-    }
-
-    #[test]
-    fn edits_shadow_file_values() {
-        let wanted = shared(json!({
-            "global": {"authMethod": "jwt"}, "pathDefaults": {"maxReaders": 3},
-            "paths": {"cam": {"source": "rtsp://a/b", "maxReaders": 1}, "a.b": {}}
-        }));
-        let edits = next(&Document::default(), &wanted, false).edits;
-        let names = ["authMethod", "paths.cam.maxReaders", "paths.all_others", "paths.all_others.source", "paths.a.b"];
-        assert!(names.iter().all(|name| edits.shadows(name)));
-        let names = ["authJWTJWKS", "pathDefaults.maxReaders", "paths.cam", "paths.cam.source", "paths.other.source"];
-        assert!(!names.iter().any(|name| edits.shadows(name)));
+        assert!(!document.over(&changed).shared.paths.contains_key("cam"));
     }
 
     #[test]
     fn full_replacement_overrides_file() {
         let wanted = shared(json!({"paths": {"x": {}}}));
         let document = next(&Document::default(), &wanted, true);
-        assert_eq!(document.over(&file()), wanted);
+        assert_eq!(document.over(&file()).shared, wanted);
         assert_eq!(next(&document, &file(), false).whole, Some(file()));
     }
 

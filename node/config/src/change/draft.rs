@@ -9,12 +9,14 @@ use weft_base::text::sanitize;
 use super::document::{Document, RevisionInfo};
 use super::edit::{self, Edit};
 use super::effective::EffectiveConfig;
-use super::plan::{ChangeEffect, plan};
+use super::plan::{ChangeEffect, PlanSide, plan};
 use super::{names, protected};
 use crate::keys::catch_all::is_catch_all;
 use crate::keys::compatibility;
 use crate::keys::shared::{Difference, KeyValues, SharedConfig};
-use crate::settings::auth::{Action, LINKS, delete_ended_tokens};
+use crate::records::Contents;
+use crate::settings::auth::Action;
+use crate::settings::model::Config;
 use crate::settings::paths::Paths;
 use crate::settings::sources::is_onvif;
 use crate::syntax::error::{EditError, Origin, Problem};
@@ -22,17 +24,15 @@ use crate::syntax::error::{EditError, Origin, Problem};
 /// A revision with the edits that have been accepted so far.
 pub struct Draft {
     base: Arc<EffectiveConfig>,
-    shared: SharedConfig,
-    paths: Paths,
+    contents: Contents,
+    config: Config,
     /// The paths that may differ from `base`.
     touched: BTreeSet<String>,
 }
 
 /// An edit that has been applied to a [`Draft`], but not validated or accepted.
 pub struct DraftEdit {
-    /// The edit itself changes the links, as opposed to ending some as a consequence.
-    sets_links: bool,
-    wanted: SharedConfig,
+    wanted: Contents,
     touched: BTreeSet<String>,
 }
 
@@ -48,9 +48,8 @@ pub struct AcceptedEdit {
 impl Draft {
     /// Starts without edits.
     pub fn new(base: Arc<EffectiveConfig>) -> Self {
-        // A link that the file or an earlier release has ended must not return with a permission.
-        let shared = base.without_ended_tokens();
-        Self { shared, paths: base.config.paths.clone(), touched: BTreeSet::new(), base }
+        let contents = Contents { shared: base.shared.clone(), records: base.records.clone() };
+        Self { contents, config: base.config.clone(), touched: BTreeSet::new(), base }
     }
 
     /// Whether [`Edit::Settle`] has anything to store. A start without the file must not end anything for good.
@@ -66,51 +65,50 @@ impl Draft {
     /// Works out the result of an edit. The draft does not change.
     pub fn prepare(&self, edit: &Edit) -> Result<DraftEdit, EditError> {
         let EffectiveConfig { document, local, .. } = &*self.base;
-        let mut wanted = self.shared.clone();
+        let (before, mut wanted) = (&self.contents, self.contents.clone());
         edit.apply(&mut wanted, document.whole.is_none().then_some(&local.shared))?;
-        let sets_links = wanted.global.get(LINKS) != self.shared.global.get(LINKS);
         let mut touched: BTreeSet<String> = match edit.paths() {
             Some(names) => names.into_iter().map(str::to_owned).collect(),
-            // An edit that the file has come to agree with must not outlast an import or a rollback.
-            None => (self.shared.changed_paths(&wanted).map(str::to_owned))
-                .chain(document.edits.paths.keys().cloned())
-                .collect(),
+            None => before.shared.changed_paths(&wanted.shared).map(str::to_owned).collect(),
         };
-        names::mark_new_paths(&self.shared, &mut wanted, edit, self.base.revision + 1);
-        names::clear_reused_names(&mut wanted)?;
+        names::mark_new_paths((&before.shared, &mut wanted.shared), (edit, &touched), self.base.revision + 1);
+        if edit.paths().is_none() || *edit == Edit::Settle {
+            touched.extend(document.edits.agreed_paths(&local.shared, &before.shared));
+        }
+        names::clear_reused_names(&mut wanted, |_| edit.paths().is_some())?;
         if let Some((from, to)) = edit.renamed() {
             touched.extend(names::follow_rename(&mut wanted, from, to)?);
         }
         if let Edit::Rollback(_, target) = edit {
-            names::end_links_to_other_sources(&self.shared, &mut wanted, target);
+            names::end_links_to_other_sources(&before.shared, &mut wanted, target);
         }
-        names::end_orphaned_links(&self.shared, &mut wanted, edit.renamed());
-        crate::records::renames::update(&mut wanted, edit.renamed());
-        Ok(DraftEdit { sets_links, wanted, touched })
+        names::end_orphaned_links(before, &mut wanted, edit.renamed());
+        wanted.records.update_renames(&wanted.shared, edit.renamed());
+        Ok(DraftEdit { wanted, touched })
     }
 
     /// A protected key that the edit would change. Ask before [`Self::accept`], whose messages could reveal information
     /// about files.
     pub fn protected_key(&self, edit: &DraftEdit) -> Option<String> {
-        let [before, after] = parts([&self.shared, &edit.wanted], &edit.touched);
-        protected::shared_changes(&before, &after).into_iter().find(|key| key != LINKS || edit.sets_links)
+        let [before, after] = parts([&self.contents.shared, &edit.wanted.shared], &edit.touched);
+        protected::shared_changes(&before, &after).into_iter().next()
     }
 
     /// Whether the edit adds an action or a source that releases before 0.3.0 cannot read. They would drop the whole user.
     pub fn adds_camera_control(&self, edit: &DraftEdit) -> bool {
-        let [before, after] = parts([&self.shared, &edit.wanted], &edit.touched).map(|part| camera_control_uses(&part));
+        let [before, after] = parts([&self.contents.shared, &edit.wanted.shared], &edit.touched).map(|part| camera_control_uses(&part));
         after > before
     }
 
     /// Validates an edit like a file, and adds it to the draft. Returns its warnings.
     pub fn accept(&mut self, edit: DraftEdit) -> Result<Vec<Problem>, EditError> {
-        let rebuild = |shared| self.base.local.rebuild(shared, (&self.paths, &edit.touched), &Origin::Request);
-        let mut rebuilt = rebuild(&edit.wanted);
+        let rebuild = |shared| self.base.local.rebuild(shared, (&self.config.paths, &edit.touched), &Origin::Request);
+        let mut rebuilt = rebuild(&edit.wanted.shared);
         if !rebuilt.problems.is_empty() {
             // Existing problems, such as a newer release's keys, must not fail this request.
-            let known = match self.paths.inherits(&compatibility::expanded(&edit.wanted).path_defaults) {
-                true => rebuild(&self.shared),
-                false => self.base.local.rebuild(&self.shared, (&Paths::default(), &edit.touched), &Origin::Request),
+            let known = match self.config.paths.inherits(&compatibility::expanded(&edit.wanted.shared).path_defaults) {
+                true => rebuild(&self.contents.shared),
+                false => self.base.local.rebuild(&self.contents.shared, (&Paths::default(), &edit.touched), &Origin::Request),
             };
             let known: BTreeSet<String> = known.problems.into_iter().map(|problem| problem.message).collect();
             rebuilt.problems.retain(|problem| !known.contains(&problem.message));
@@ -122,26 +120,27 @@ impl Draft {
                 });
             }
         }
-        self.shared = edit.wanted;
-        delete_ended_tokens(&mut self.shared, &rebuilt.config);
-        self.paths = rebuilt.config.paths;
+        self.contents = edit.wanted;
+        self.contents.records.retain_upheld(&rebuilt.config.auth);
+        self.config = rebuilt.config;
         self.touched.extend(edit.touched);
         Ok(rebuilt.warnings)
     }
 
     /// Like [`Self::accept`], and describes the consequences. `prepared` is made from `edit`.
     pub fn accept_with_plan(&mut self, prepared: DraftEdit, edit: &Edit) -> Result<AcceptedEdit, EditError> {
-        let before = self.shared.clone();
-        let paths = self.paths.clone();
+        let (Contents { shared, records }, config) = (self.contents.clone(), self.config.clone());
         let warnings = self.accept(prepared)?.into_iter().map(|warning| warning.message).collect();
-        Ok(AcceptedEdit { warnings, plan: plan([&before, &self.shared], [&paths, &self.paths], Some(edit)) })
+        let before = PlanSide { shared: &shared, records: &records, config: &config };
+        let after = PlanSide { shared: &self.contents.shared, records: &self.contents.records, config: &self.config };
+        Ok(AcceptedEdit { warnings, plan: plan([before, after], Some(edit)) })
     }
 
     /// Bisects an edit of several paths for one that has a problem which is not `known`.
     fn first_invalid_path<'a>(&self, edit: &'a DraftEdit, known: &BTreeSet<String>) -> Option<&'a str> {
         let fails = |names: &[&str]| {
             let names = names.iter().map(|name| (*name).to_owned()).collect();
-            let rebuilt = self.base.local.rebuild(&edit.wanted, (&self.paths, &names), &Origin::Request);
+            let rebuilt = self.base.local.rebuild(&edit.wanted.shared, (&self.config.paths, &names), &Origin::Request);
             rebuilt.problems.iter().any(|problem| !known.contains(&problem.message))
         };
         let all: Vec<&str> = edit.touched.iter().map(String::as_str).collect();
@@ -155,7 +154,7 @@ impl Draft {
 
     /// All paths, with the edits.
     pub const fn paths(&self) -> &Paths {
-        &self.paths
+        &self.config.paths
     }
 
     /// The paths that may have changed.
@@ -165,21 +164,22 @@ impl Draft {
 
     /// Whether the edits are valid whatever happens to other paths.
     pub fn is_independent(&self) -> bool {
-        let (before, after) = (&self.base.shared, &self.shared);
+        let (before, after) = (&self.base.shared, &self.contents.shared);
         (&before.global, &before.path_defaults) == (&after.global, &after.path_defaults)
+            && self.base.records == self.contents.records
             && !self.touched.iter().any(|name| is_catch_all(name))
     }
 
     /// The keys that the edits change.
     pub fn differences(&self) -> Vec<Difference> {
-        let [before, after] = parts([&self.base.shared, &self.shared], &self.touched);
+        let [before, after] = parts([&self.base.shared, &self.contents.shared], &self.touched);
         before.differences(&after)
     }
 
     /// Builds the next document, which is whole if the current one is or if `whole` is set.
     pub fn document(&self, whole: bool, write: RevisionInfo) -> Document {
         let EffectiveConfig { document, local, .. } = &*self.base;
-        document.next((&self.shared, &self.touched), &local.shared, whole, write.listing(&self.differences()))
+        document.next((&self.contents, &self.touched), &local.shared, whole, write.listing(&self.differences()))
     }
 }
 

@@ -7,20 +7,19 @@ use serde::Serialize;
 use serde_json::Value as Json;
 use weft_base::text::sanitize;
 
+use super::effective::EffectiveConfig;
 use super::protected::PRIVILEGED_IPS;
-use super::users::UserEdit;
+use super::users::{self, UserEdit};
 use crate::keys::json::{self, EditFields};
 use crate::keys::layers::{KeyLevel, Layers};
 use crate::keys::shared::{self, KeyValues, SharedConfig, is_shared, join_messages};
 use crate::keys::stored_keys::StoredKeys;
-use crate::keys::{self, KeyTable, Replacement, Scope, hook_names};
-use crate::records::clip_notes::{CLIP_NOTES, ClipNoteEdit};
-use crate::settings::auth::{LINKS, LOGINS, LinkEdit, LoginEdit};
+use crate::keys::{self, KeyTable, Replacement, Scope, compatibility, hook_names};
+use crate::records::clip_notes::ClipNoteEdit;
+use crate::records::{Contents, Records};
+use crate::settings::auth::{LinkEdit, LoginEdit};
 use crate::syntax::error::{EditError, Origin, Problem};
 use crate::syntax::url_secrets::REDACTED;
-
-/// The shared keys that hold state instead of settings. The history, imports and rollbacks leave them out.
-pub(crate) const UNVERSIONED: [&str; 3] = [LINKS, LOGINS, CLIP_NOTES];
 
 /// A change to the shared configuration.
 #[derive(Clone, Debug, PartialEq)]
@@ -49,10 +48,14 @@ pub enum Edit {
     DeletePath(String),
     /// Changes several paths, either all or none.
     Batch(Vec<Self>),
-    /// Replaces the whole configuration with that of the named file.
+    /// Replaces all settings with those of the named file.
     Import(String, SharedConfig),
-    /// Restores the configuration of an earlier revision.
-    Rollback(u64, SharedConfig),
+    /// Restores the settings of an earlier revision, with the ids and former names that belong to them.
+    Rollback(u64, Box<Contents>),
+    /// Replaces everything with what a backup had.
+    Restore(Box<Contents>),
+    /// Changes no setting. Ends the edits that the file agrees with, and stores what the file has done to users and links.
+    Settle,
 }
 
 impl Edit {
@@ -74,6 +77,8 @@ impl Edit {
             Self::Import(file, shared) => ("import", file.as_str(), canonical(shared)),
             // Only the revision: the configuration depends on the current file, which is not part of the request.
             Self::Rollback(revision, _) => ("rollback", "", revision.to_string()),
+            Self::Restore(contents) => ("restore", "", canonical(&contents.shared)),
+            Self::Settle => ("settle", "", String::new()),
         };
         let digest = digest::digest(&digest::SHA256, Json::from(vec![tag, name, &fields]).to_string().as_bytes());
         digest.as_ref().iter().take(FINGERPRINT_BYTES).map(|byte| format!("{byte:02x}")).collect()
@@ -101,11 +106,10 @@ const FINGERPRINT_BYTES: usize = 16;
 
 impl Edit {
     /// A summary for the history.
-    pub fn what(&self) -> String {
+    pub fn what(&self, before: &EffectiveConfig) -> String {
         match self {
-            Self::Global(fields) if fields.is_empty() => "update users and links".into(),
             Self::Global(_) => "patch global".into(),
-            Self::User(edit) => edit.what(),
+            Self::User(edit) => edit.what(before),
             Self::Link(edit) => edit.what(),
             Self::Login(edit) => edit.what(),
             Self::ClipNote(_) => "change the notes on protected footage".into(),
@@ -118,22 +122,26 @@ impl Edit {
             Self::Batch(edits) => format!("batch of {} path changes", edits.len()),
             Self::Import(file, _) => format!("import {file}"),
             Self::Rollback(revision, _) => format!("rollback to {revision}"),
+            Self::Restore(_) => "restore the file in the backup".into(),
+            Self::Settle => "end the changes that the file agrees with".into(),
         }
     }
 
     /// Names the paths, keys or user that the change concerns, without any value.
-    pub fn subject(&self, before: &SharedConfig) -> String {
+    pub fn subject(&self, before: &EffectiveConfig) -> String {
         let keys = |fields: &EditFields| fields.keys().map(String::as_str).collect::<Vec<_>>().join(", ");
         match self {
             Self::User(edit @ UserEdit::Patch(_, fields)) => {
-                format!("{} ({})", edit.subject(&before.global), keys(fields))
+                format!("{} ({})", users::describe(&edit.name(before)), keys(fields))
             }
-            Self::User(edit) => edit.subject(&before.global),
+            Self::User(edit) => users::describe(&edit.name(before)),
             Self::Global(fields) | Self::Defaults(fields) => keys(fields),
             Self::PatchPath(name, fields) => format!("{name} ({})", keys(fields)),
             Self::RenamePath(from, to) => format!("{from} to {to}"),
-            Self::Link(_) | Self::Login(_) | Self::ClipNote(_) | Self::Import(..) | Self::Rollback(..) => self.what(),
-            _ => self.paths().unwrap_or_default().join(", "),
+            _ => match self.paths() {
+                Some(paths) if !paths.is_empty() => paths.join(", "),
+                _ => self.what(before),
+            },
         }
     }
 
@@ -142,7 +150,7 @@ impl Edit {
         match self {
             Self::Batch(edits) => Some(edits.iter().filter_map(Self::path).collect()),
             Self::RenamePath(from, to) => Some(vec![from, to]),
-            Self::Import(..) | Self::Rollback(..) => None,
+            Self::Import(..) | Self::Rollback(..) | Self::Restore(_) => None,
             _ => Some(self.path().into_iter().collect()),
         }
     }
@@ -172,8 +180,9 @@ impl Edit {
     }
 
     /// Applies the change. `file` holds the file's settings, if edits are layered on top of it. After an error,
-    /// `config` may be partly changed.
-    pub(crate) fn apply(&self, config: &mut SharedConfig, file: Option<&SharedConfig>) -> Result<(), EditError> {
+    /// `contents` may be partly changed.
+    pub(crate) fn apply(&self, contents: &mut Contents, file: Option<&SharedConfig>) -> Result<(), EditError> {
+        let Contents { shared: config, records } = contents;
         match self {
             Self::Global(fields) => {
                 let (set, unset) = checked(KeyLevel::Global, fields, &config.global)?;
@@ -186,27 +195,27 @@ impl Edit {
                     }
                 }
             }
-            Self::User(edit) => edit.apply(&mut config.global)?,
+            Self::User(edit) => edit.apply(contents)?,
             Self::Defaults(fields) => {
-                let fields = hook_names::to_current(fields, &[&config.path_defaults]);
+                let fields = path_fields(fields, &config.path_defaults, config);
                 let changes = checked(KeyLevel::PathDefaults, &fields, &config.path_defaults)?;
                 patch(&mut config.path_defaults, changes);
             }
-            Self::Link(edit) => edit.apply(&mut config.global)?,
-            Self::Login(edit) => edit.apply(&mut config.global)?,
-            Self::ClipNote(edit) => edit.apply(&mut config.global)?,
+            Self::Link(edit) => edit.apply(&mut records.links)?,
+            Self::Login(edit) => edit.apply(&mut records.logins)?,
+            Self::ClipNote(edit) => edit.apply(&mut records.notes)?,
             Self::AddPath(name, _) | Self::RenamePath(_, name) if config.paths.contains_key(name) => {
                 return Err(EditError::Exists);
             }
             Self::AddPath(name, fields) | Self::ReplacePath(name, fields) => {
                 let old = config.paths.get(name).map(StoredKeys::values).unwrap_or_default();
-                let fields = hook_names::to_current(fields, &[&old, &config.path_defaults]);
+                let fields = path_fields(fields, &old, config);
                 let (set, _) = checked(KeyLevel::Path(name), &without_nulls(&keys::PATH, fields), &old)?;
                 config.paths.insert_mut(name.clone(), StoredKeys::of(&set));
             }
             Self::PatchPath(name, fields) => {
                 let mut path = config.paths.get(name).ok_or(EditError::NotFound)?.values();
-                let fields = hook_names::to_current(fields, &[&path, &config.path_defaults]);
+                let fields = path_fields(fields, &path, config);
                 let changes = checked(KeyLevel::Path(name), &fields, &path)?;
                 patch(&mut path, changes);
                 config.paths.insert_mut(name.clone(), StoredKeys::of(&path));
@@ -222,24 +231,36 @@ impl Edit {
                 for edit in edits {
                     let name = edit.path().unwrap_or_default();
                     let named = |error| EditError::Invalid(format!("path `{}`: {error}", sanitize(name)));
-                    edit.apply(config, file).map_err(named)?;
+                    edit.apply(contents, file).map_err(named)?;
                 }
             }
-            Self::Import(_, shared) | Self::Rollback(_, shared) => {
-                // A revoked link or login must not come back.
-                let kept = UNVERSIONED.map(|key| (key, config.global.remove(key)));
-                config.clone_from(shared);
-                for (key, records) in kept {
-                    if let Some(records) = records {
-                        config.global.insert(key.to_owned(), records);
-                    } else if config.global.get(key).is_some_and(|records| records[0].is_object()) {
-                        config.global.remove(key);
-                    }
-                }
+            Self::Import(_, shared) => config.clone_from(shared),
+            Self::Rollback(_, target) => {
+                let Records { links, logins, notes, .. } = std::mem::take(records);
+                *records = Records { links, logins, notes, ..target.records.clone() };
+                config.clone_from(&target.shared);
             }
+            Self::Restore(backup) => contents.clone_from(backup),
+            Self::Settle => {}
         }
         Ok(())
     }
+}
+
+/// Whether a request sends back all that a GET has shown. It then means only the keys that it changes.
+pub fn is_echo(table: &KeyTable, fields: &EditFields) -> bool {
+    fields.len() * 2 > table.keys().count()
+}
+
+/// The fields of a request for a path, or for `pathDefaults`, that has the keys `own`.
+fn path_fields(fields: &EditFields, own: &KeyValues, config: &SharedConfig) -> EditFields {
+    let mut fields = hook_names::to_current(fields, &[own, &config.path_defaults]);
+    if is_echo(&keys::PATH, &fields) {
+        // Otherwise the path would no longer follow its defaults.
+        let inherited = all(&keys::PATH, &[&compatibility::expanded(config).path_defaults], |_| None, json::Secrets::Redacted);
+        fields.retain(|key, value| own.contains_key(key) || inherited.get(key) != Some(value));
+    }
+    fields
 }
 
 /// Drops the keys that are `null`, which serializers write for unset fields. Unknown keys stay, to be reported.
@@ -298,8 +319,7 @@ pub(crate) fn checked(
         let kind = key.map_or(keys::Kind::Text, |key| key.kind);
         match json::with_secrets(&kind, written, old.get(name)) {
             Some(value) => layers.apply_json(level, name, &Origin::Request, &value),
-            None => layers
-                .problem(&Origin::Request, format!("`{name}` is the placeholder {}: send the real secret", REDACTED)),
+            None => layers.problem(&Origin::Request, placeholder_message(name)),
         }
     }
     // A request must be valid even in keys that nothing uses yet.
@@ -312,11 +332,15 @@ pub(crate) fn checked(
         return Err(EditError::Invalid(join_messages(&problems)));
     }
     let set = match level {
-        KeyLevel::Global => SharedConfig::of(&layers).global,
+        KeyLevel::Global => shared::values(&layers.global),
         KeyLevel::PathDefaults => shared::values(&layers.path_defaults),
         KeyLevel::Path(name) => layers.paths.get(name).map(|path| shared::values(&path.values)).unwrap_or_default(),
     };
     Ok((set, unset))
+}
+
+fn placeholder_message(key: &str) -> String {
+    format!("`{key}` is the placeholder {REDACTED}: send the real secret, which `?secrets=true` shows for a path")
 }
 
 /// Splits a request's top-level fields into shared keys and this node's own.
@@ -337,6 +361,7 @@ pub fn split(fields: EditFields) -> Result<(EditFields, BTreeMap<String, Json>),
                 ));
             }
             PRIVILEGED_IPS => problems.push(format!("`{name}` cannot be changed through the API: set it in the file")),
+            record if keys::RECORD_KEYS.contains(record) => {}
             _ if found.is_some_and(is_shared) => drop(shared.insert(name, value)),
             _ => drop(own.insert(name, value)),
         }
@@ -346,30 +371,7 @@ pub fn split(fields: EditFields) -> Result<(EditFields, BTreeMap<String, Json>),
 
 /// Validates the names and values of this node's own keys in a request. Cross-key rules are checked later.
 pub fn check_own(own: &BTreeMap<String, Json>, old: &KeyValues) -> Result<(KeyValues, Vec<String>), EditError> {
-    let fields: EditFields = own.iter().map(|(key, value)| (key.clone(), value.clone())).collect();
-    let mut layers = Layers::default();
-    let mut unset = Vec::new();
-    for (name, written) in &fields {
-        match keys::GLOBAL.find(name) {
-            Some(key) if written.is_null() && !key.kind.is_list() => unset.push(name.clone()),
-            found => {
-                let kind = found.map_or(keys::Kind::Text, |key| key.kind);
-                let value = json::with_secrets(&kind, written, old.get(name));
-                layers.apply_json(KeyLevel::Global, name, &Origin::Request, &value.unwrap_or_else(|| written.clone()));
-            }
-        }
-    }
-    // A request must be valid even in keys that nothing uses yet.
-    let problems: Vec<Problem> = layers
-        .problems
-        .drain(..)
-        .chain(layers.deferred_problems.drain(..).map(|deferred_problem| deferred_problem.problem))
-        .collect();
-    if !problems.is_empty() {
-        return Err(EditError::Invalid(join_messages(&problems)));
-    }
-    let set = layers.global.iter().map(|(name, setting)| ((*name).to_owned(), json::of(&setting.value)));
-    Ok((set.collect(), unset))
+    checked(KeyLevel::Global, &own.clone().into_iter().collect(), old)
 }
 
 /// Turns problems into the error for the caller.
@@ -424,7 +426,7 @@ mod tests {
                 paths: [(name.to_owned(), StoredKeys::default())].into_iter().collect(),
                 ..SharedConfig::default()
             };
-            Edit::Rollback(12, shared).fingerprint()
+            Edit::Rollback(12, Box::new(Contents { shared, ..Contents::default() })).fingerprint()
         };
         assert_eq!(rollback("a"), rollback("b"), "independent of the current file");
         assert_eq!(patch("{}"), "8349cb5547b1ec0a4ca287b92e5a752b", "the same in every release");

@@ -11,21 +11,23 @@ use weft_proto::id::PathName;
 use super::document::Document;
 use super::edit;
 use super::formation::restricted_actions;
-use super::names::FORMER_PATHS;
-use super::plan::{ChangeEffect, plan};
+use super::overrides::OverriddenKey;
+use super::plan::{ChangeEffect, PlanSide, plan};
+use super::supplied::SuppliedSetting;
 use crate::keys::catch_all::is_catch_all;
 use crate::keys::flat::{ChangedKey, FlatSettings};
 use crate::keys::json::{self, Secrets};
 use crate::keys::layers::Layers;
+use crate::keys::place::KeyPlace;
 use crate::keys::shared::{Difference, KeyValues, SharedConfig, is_shared};
 use crate::keys::{self, Key, Kind, compatibility};
 use crate::load::LoadedConfig;
-use crate::records::renames::RENAMES;
-use crate::settings::auth::{AccessRule, Action, UserConfig, delete_ended_tokens};
+use crate::records::{Contents, Records};
+use crate::settings::auth::{AccessRule, Action, StoredSecret, UserConfig};
 use crate::settings::model::Config;
 use crate::settings::paths::Paths;
 use crate::settings::rebuild::{Rebuilt, rebuild};
-use crate::syntax::error::{ConfigErrors, Origin, Problem};
+use crate::syntax::error::{Origin, Problem};
 
 /// A node's local configuration: its file, environment, flags, and edits of its own keys.
 #[derive(Clone, Debug)]
@@ -36,6 +38,10 @@ pub struct LocalConfig {
     pub shared: SharedConfig,
     /// The configuration file, if there is one.
     pub file: Option<PathBuf>,
+    /// The SHA-256 of that file's text.
+    pub(crate) file_hash: Option<[u8; 32]>,
+    /// The shared settings that come from variables and flags.
+    pub supplied: Vec<SuppliedSetting>,
     /// The actions that are open by default, and that these settings restrict.
     pub restricted: Vec<Action>,
     /// The access that needs no credentials with these settings.
@@ -51,10 +57,14 @@ pub struct EffectiveConfig {
     pub local: Arc<LocalConfig>,
     /// The revision of the document; 0 before the first.
     pub revision: u64,
+    /// The latest revision that is not minor, which is the one that users see. Whoever reads the history sets it.
+    pub settings_revision: u64,
     /// The replicated document.
     pub document: Document,
     /// The effective shared settings.
     pub shared: SharedConfig,
+    /// The records, without the links and logins that these settings have ended.
+    pub records: Records,
     /// The complete typed configuration.
     pub config: Config,
     /// The keys outside `paths` that are set, for comparing configurations.
@@ -63,16 +73,20 @@ pub struct EffectiveConfig {
     pub warnings: Vec<Problem>,
     /// The actions that [`Self::uphold_restrictions`] has taken from anonymous clients.
     pub withheld: Vec<Action>,
+    /// The paths that have been deleted or renamed since the configuration that this one follows.
+    pub removed_paths: Vec<PathName>,
 }
 
 impl LocalConfig {
     /// Creates it from a loaded configuration.
     pub fn of(loaded: &LoadedConfig) -> Self {
-        let layers = Layers { paths: Default::default(), warnings: Vec::new(), ..loaded.layers.clone() };
+        let layers = Layers { paths: Default::default(), file: None, warnings: Vec::new(), ..loaded.layers.clone() };
         let restricted = restricted_actions(&loaded.config.auth);
         Self {
             shared: SharedConfig::of(&loaded.layers),
             file: loaded.file.clone(),
+            file_hash: loaded.layers.file.as_ref().map(|file| StoredSecret::sha256(&file.text)),
+            supplied: SuppliedSetting::all(&loaded.layers),
             layers,
             restricted,
             anonymous: loaded.config.auth.anonymous.clone(),
@@ -85,17 +99,29 @@ impl LocalConfig {
         self.layers.file_has_keys
     }
 
+    /// Whether a file, a variable or a flag has said anything.
+    pub(crate) fn has_settings(&self) -> bool {
+        self.file_has_keys() || !self.supplied.is_empty()
+    }
+
+    /// The value of a key inside a section, by its dotted name.
+    pub(crate) fn section_value(&self, dotted: &str) -> Option<Json> {
+        self.layers.sections.get(dotted).map(|setting| json::of(&setting.value))
+    }
+
     /// The node-local top-level keys that are set.
     pub fn own(&self) -> KeyValues {
         let own = self.layers.global.iter().filter(|(name, _)| edit::is_own(name));
         own.map(|(name, setting)| ((*name).to_owned(), json::of(&setting.value))).collect()
     }
 
-    /// The node-local keys that have changed in the file since `before` but are overridden by an edit.
-    pub fn own_shadowed(&self, before: &Self) -> Vec<String> {
-        let (now, was) = (&self.layers.beneath, &before.layers.beneath);
-        let differs = |key: &&String| was.get(*key).is_some_and(|value| Some(value) != now.get(*key));
-        now.keys().filter(differs).cloned().collect()
+    /// The node-local keys that an edit overrides.
+    pub(crate) fn overridden(&self) -> impl Iterator<Item = OverriddenKey> {
+        self.layers.beneath.iter().filter_map(|(key, beneath)| {
+            let in_file = beneath.as_ref().map(json::of);
+            let in_effect = self.layers.global.get(key.as_str()).map(|setting| json::of(&setting.value));
+            (in_file != in_effect).then(|| OverriddenKey { place: KeyPlace::Global(key.clone()), in_file, in_effect })
+        })
     }
 
     /// See [`rebuild`].
@@ -116,37 +142,60 @@ impl EffectiveConfig {
     /// Computes the effective configuration for a revision. Settings that this node does not understand, such as those
     /// of a newer release, are skipped with a warning.
     pub fn of(local: Arc<LocalConfig>, revision: u64, document: Document) -> Self {
-        let shared = document.over(&local.shared);
-        Self::build(local, (revision, document), shared, (&Paths::default(), &BTreeSet::new()))
+        let contents = document.over(&local.shared);
+        Self::build(local, (revision, document), contents, (&Paths::default(), &BTreeSet::new()))
     }
 
     /// Like [`Self::of`], but reuses the paths that have not changed. `changed` names the others, if they are known.
     pub fn followed_by(&self, revision: u64, document: Document, changed: Option<BTreeSet<String>>) -> Self {
         let file = &self.local.shared;
-        let (shared, changed) = match changed.filter(|_| document.whole.is_some() == self.document.whole.is_some()) {
+        let is_same_kind = document.whole.is_some() == self.document.whole.is_some();
+        let (contents, changed) = match changed.filter(|_| is_same_kind) {
             Some(changed) => (document.over_earlier(file, &self.shared, &changed), changed),
             None => {
-                let shared = document.over(file);
-                let changed = self.shared.changed_paths(&shared).map(str::to_owned).collect();
-                (shared, changed)
+                let contents = document.over(file);
+                let changed = self.shared.changed_paths(&contents.shared).map(str::to_owned).collect();
+                (contents, changed)
             }
         };
-        Self::build(self.local.clone(), (revision, document), shared, (&self.config.paths, &changed))
+        let mut next = Self::build(self.local.clone(), (revision, document), contents, (&self.config.paths, &changed));
+        // Entering a cluster deletes no camera, and neither does a change of an edge's scope.
+        if is_same_kind && next.shared.edge.is_none() {
+            let names = changed.iter().filter_map(|name| PathName::new(name).ok());
+            let is_removed = |name: &PathName| self.config.paths.has_name(name) && !next.config.paths.has_name(name);
+            next.removed_paths = names.filter(is_removed).collect();
+        }
+        next
     }
 
     fn build(
         local: Arc<LocalConfig>,
         (revision, document): (u64, Document),
-        shared: SharedConfig,
+        Contents { shared, mut records }: Contents,
         earlier: (&Paths, &BTreeSet<String>),
     ) -> Self {
-        let Rebuilt { config, settings, problems, warnings } =
+        let Rebuilt { mut config, settings, problems, warnings } =
             local.rebuild(&shared, earlier, &Origin::Agreed(revision));
         let problems = problems.iter().map(|problem| {
             Problem::new(&problem.origin, format!("{}; this node ignores the setting", problem.message))
         });
         let warnings = problems.chain(warnings).collect();
-        Self { local, revision, document, shared, config, settings, warnings, withheld: Vec::new() }
+        records.retain_upheld(&config.auth);
+        config.auth.links.clone_from(&records.links);
+        config.auth.logins.clone_from(&records.logins);
+        Self {
+            local,
+            revision,
+            settings_revision: revision,
+            document,
+            shared,
+            records,
+            config,
+            settings,
+            warnings,
+            withheld: Vec::new(),
+            removed_paths: Vec::new(),
+        }
     }
 
     /// The keys whose values differ from `before`. This compares all paths.
@@ -159,26 +208,9 @@ impl EffectiveConfig {
         changed
     }
 
-    /// The paths that this revision has deleted or renamed, as far as its note lists them.
-    pub fn removed_paths(&self, before: &Self) -> Vec<PathName> {
-        let names =
-            self.document.write.changed.iter().filter_map(|key| PathName::new(key.strip_prefix("paths.")?).ok());
-        names.filter(|name| before.config.paths.has_name(name) && self.config.paths.lacks_name(name)).collect()
-    }
-
     /// The consequences of a changed file. This compares all paths.
     pub fn plan_since(&self, before: &Self) -> Vec<ChangeEffect> {
-        plan(
-            [&before.without_ended_tokens(), &self.without_ended_tokens()],
-            [&before.config.paths, &self.config.paths],
-            None,
-        )
-    }
-
-    pub(crate) fn without_ended_tokens(&self) -> SharedConfig {
-        let mut shared = self.shared.clone();
-        delete_ended_tokens(&mut shared, &self.config);
-        shared
+        plan([before, self].map(|Self { shared, records, config, .. }| PlanSide { shared, records, config }), None)
     }
 
     /// How this node's file differs from the cluster's configuration; empty if the file is in effect. Of the paths that
@@ -201,19 +233,10 @@ impl EffectiveConfig {
         let unlisted = whole.paths.keys().filter(|name| !file.paths.contains_key(*name));
         let names = listed.take(DIFFERING_PATHS_MAX).chain(unlisted.take(DIFFERING_PATHS_MAX));
         let names: Vec<&str> = names.map(String::as_str).collect();
-        let mut differences = whole.only(names.iter().copied()).differences(&file.only(names));
-        let is_maintained = |key: &str| edit::UNVERSIONED.contains(&key) || [FORMER_PATHS, RENAMES].contains(&key);
-        differences.retain(|difference| !is_maintained(&difference.key));
-        differences
+        whole.only(names.iter().copied()).differences(&file.only(names))
     }
 
-    /// The keys that have changed in the file since `before` but are overridden by an edit.
-    pub fn shadowed(&self, before: &SharedConfig) -> Vec<String> {
-        let changed = before.differences(&self.local.shared).into_iter().map(|difference| difference.key);
-        changed.filter(|key| self.document.edits.shadows(key)).collect()
-    }
-
-    /// The top-level keys as the API shows them.
+    /// The top-level settings as the API shows them.
     pub fn shown_global(&self) -> Map<String, Json> {
         let own = |key: &Key| match key.kind {
             Kind::Section(table) => Some(section(&self.local.layers, key.name, table)),
@@ -269,29 +292,4 @@ fn section(layers: &Layers, parent: &str, table: &'static [Key]) -> Json {
 fn default(key: &Key) -> Json {
     let node = crate::syntax::tree::YamlNode::raw(&Origin::Default, key.default);
     keys::check::check(&node, key.name, &key.kind, &mut Vec::new()).map_or(Json::Null, |value| json::of(&value))
-}
-
-/// The result of reading a file for import.
-pub struct ImportedConfig {
-    /// The file's shared settings.
-    pub shared: SharedConfig,
-    /// The node-local keys, which are not imported.
-    pub own: Vec<String>,
-    /// Warnings for the user.
-    pub warnings: Vec<Problem>,
-    /// Whether `all_others` is among the paths only because the file lists none.
-    pub(crate) has_implicit_path: bool,
-}
-
-/// Loads a file's text for import, without environment variables or flags.
-pub fn import(name: &str, text: &str) -> Result<ImportedConfig, ConfigErrors> {
-    let loaded = crate::load::text(name, text)?;
-    if !loaded.layers.file_has_keys {
-        let message = format!("{name} is empty: importing it would remove all paths and users");
-        return Err(ConfigErrors(vec![Problem::new(&Origin::Default, message)]));
-    }
-    let shared = SharedConfig::of(&loaded.layers);
-    let own = loaded.layers.global.keys().filter(|name| edit::is_own(name)).map(|name| (*name).to_owned());
-    let has_implicit_path = loaded.layers.has_implicit_path();
-    Ok(ImportedConfig { shared, own: own.collect(), warnings: loaded.warnings, has_implicit_path })
 }

@@ -2,7 +2,6 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::edit::UNVERSIONED;
 use super::effective::EffectiveConfig;
 use crate::keys::catch_all::ALL_OTHERS;
 use crate::keys::shared::{KeyValues, SharedConfig};
@@ -12,7 +11,7 @@ const OPEN_BY_DEFAULT: [Action; 3] = [Action::Publish, Action::Read, Action::Pla
 
 /// Whether a top-level key decides who has access.
 pub fn is_access_key(key: &str) -> bool {
-    key.starts_with("auth") && !UNVERSIONED.contains(&key)
+    key.starts_with("auth")
 }
 
 /// The actions that everybody may perform by default, but not with these settings.

@@ -23,7 +23,7 @@ pub struct RevisionNote {
     pub write: RevisionInfo,
     /// Whether its document is whole.
     pub whole: bool,
-    /// See [`Document::minor`].
+    /// See [`Document::minor`]. The cluster expects it as the last field.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub minor: bool,
 }
@@ -87,9 +87,10 @@ impl Document {
 
     /// A copy with only these paths, and without metadata.
     pub fn only<'a>(&self, names: impl IntoIterator<Item = &'a str>) -> Self {
+        let records = self.records.clone();
         match &self.whole {
-            Some(whole) => Self { whole: Some(whole.only(names)), ..Self::default() },
-            None => Self { edits: self.edits.only(names), ..Self::default() },
+            Some(whole) => Self { whole: Some(whole.only(names)), records, ..Self::default() },
+            None => Self { edits: self.edits.only(names), records, ..Self::default() },
         }
     }
 

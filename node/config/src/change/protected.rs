@@ -114,7 +114,7 @@ pub(crate) fn normalized(value: &Json) -> Json {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::import;
+    use crate::testing::shared;
     use crate::keys::Kind;
 
     #[test]
@@ -131,7 +131,6 @@ mod tests {
     fn only_api_users_are_protected() {
         let before = "authInternalUsers: [{user: a, pass: x, permissions: [{action: api}]}, \
             {user: c, pass: w, permissions: [{action: api }]}, {user: b, pass: y1, permissions: [{action: read}]}]";
-        let shared = |text: &str| import("f", text).unwrap().shared;
         for (from, to, is_protected) in [
             ("y1", "z", false),
             ("api}", "read}", false),
@@ -149,8 +148,7 @@ mod tests {
     #[test]
     fn only_effective_values_are_compared() {
         let changed = |paths: &str| {
-            let shared =
-                |paths| import("f", &format!("pathDefaults: {{runOnRead: x}}\npaths: {paths}")).unwrap().shared;
+            let shared = |paths| shared(&format!("pathDefaults: {{runOnRead: x}}\npaths: {paths}"));
             shared_changes(&shared("{a: {}}"), &shared(paths)).join(" ")
         };
         assert_eq!(changed("{a: {runOnRead: x, runOnUnread: '', maxReaders: 1}, b: {}}"), "");

@@ -1,7 +1,7 @@
 //! Edits single entries of `authInternalUsers`, which the API addresses by id.
 //!
 //! The entries have no field for an id, and earlier releases would refuse one. So an id is derived from the entry's
-//! contents, except the password. When an edit changes that, `internalUserIDs` maps the new derived id to the original.
+//! contents, except the password. When an edit changes that, a record maps the new derived id to the original.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,21 +12,19 @@ use uuid::Uuid;
 use weft_base::text::sanitize;
 
 use super::edit;
+use super::effective::EffectiveConfig;
 use super::protected::normalized;
 use crate::keys::GLOBAL;
 use crate::keys::json::{self, EditFields};
 use crate::keys::key_set::default_value;
 use crate::keys::layers::KeyLevel;
-use crate::keys::shared::{KeyValues, SharedConfig};
+use crate::keys::shared::KeyValues;
 use crate::limits::LOGIN_BYTES_MAX;
-use crate::settings::auth::retain_links;
+use crate::records::{Contents, Records};
 use crate::syntax::error::EditError;
 use crate::syntax::url_secrets::REDACTED;
 
 pub(crate) const USERS: &str = "authInternalUsers";
-
-/// Holds entries of the form `DERIVED=ORIGINAL`.
-const IDS: &str = "internalUserIDs";
 
 /// A change of one user.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -45,32 +43,35 @@ pub enum UserEdit {
 }
 
 impl UserEdit {
-    /// A summary for the history. It has no name, which may be a hash.
-    pub(crate) fn what(&self) -> String {
-        match self {
-            Self::Add(id, _) => format!("add user {id}"),
-            Self::Patch(id, _) => format!("patch user {id}"),
-            Self::Replace(id, _) => format!("replace user {id}"),
-            Self::Setup(..) => "add the first administrator".into(),
-            Self::Delete(id) => format!("delete user {id}"),
-        }
+    /// A summary for the history.
+    pub(crate) fn what(&self, before: &EffectiveConfig) -> String {
+        let verb = match self {
+            Self::Add(..) => "add",
+            Self::Patch(..) => "patch",
+            Self::Replace(..) => "replace",
+            Self::Delete(_) => "delete",
+            Self::Setup(..) => return "add the first administrator".into(),
+        };
+        let name = self.name(before);
+        // A hashed name is as secret as a password.
+        if name.contains(':') { format!("{verb} {}", describe(&name)) } else { format!("{verb} user {}", sanitize(&name)) }
     }
 
-    /// Names the user.
-    pub(crate) fn subject(&self, before: &KeyValues) -> String {
+    /// The name of the user, or else its id.
+    pub(crate) fn name(&self, before: &EffectiveConfig) -> String {
         match self {
             Self::Add(_, fields) | Self::Setup(_, fields, _) => {
-                describe(fields.get("user").and_then(Json::as_str).unwrap_or_default())
+                fields.get("user").and_then(Json::as_str).unwrap_or_default().to_owned()
             }
             Self::Patch(id, _) | Self::Replace(id, _) | Self::Delete(id) => {
-                let user = identified(before).into_iter().find(|(known, _)| known == id);
-                user.map_or_else(|| id.to_string(), |(_, user)| describe(name_of(&user)))
+                let user = identified(&before.shared.global, &before.records).into_iter().find(|(known, _)| known == id);
+                user.map_or_else(|| id.to_string(), |(_, user)| name_of(&user).to_owned())
             }
         }
     }
 
-    pub(crate) fn apply(&self, global: &mut KeyValues) -> Result<(), EditError> {
-        let mut users = identified(global);
+    pub(crate) fn apply(&self, contents: &mut Contents) -> Result<(), EditError> {
+        let mut users = identified(&contents.shared.global, &contents.records);
         let position = |id: &Uuid| users.iter().position(|(known, _)| known == id).ok_or(EditError::NoUser);
         match self {
             Self::Add(id, _) if position(id).is_ok() => return Err(EditError::Invalid("user already exists".into())),
@@ -84,36 +85,32 @@ impl UserEdit {
             Self::Delete(id) => drop(users.remove(position(id)?)),
             Self::Setup(id, fields, kept) => {
                 // Anybody may have made a link without a login.
-                retain_links(global, |link| !link.user.is_empty() || kept.iter().any(|it| it == link.action.as_str()));
+                let links = &mut contents.records.links;
+                links.retain(|link| !link.user.is_empty() || kept.iter().any(|it| it == link.action.as_str()));
                 users.retain_mut(|(_, user)| user["user"] != "any" || keep_actions(user, kept));
                 users.push((*id, changed(json!({}), fields, &Json::Null)?));
             }
         }
-        store(global, users)
+        store(contents, users)
     }
 }
 
 /// Validates and stores the users, who keep their ids.
-fn store(global: &mut KeyValues, users: Vec<(Uuid, Json)>) -> Result<(), EditError> {
-    let (ids, records): (Vec<Uuid>, Vec<Json>) = users.into_iter().unzip();
-    let list = EditFields::from_iter([(USERS.to_owned(), records.into())]);
-    global.extend(edit::checked(KeyLevel::Global, &list, &KeyValues::new())?.0);
-    let moved = derived_ids(&stored(global)).into_iter().zip(ids).filter(|(derived, id)| derived != id);
-    let pairs: Vec<String> = moved.map(|(derived, id)| format!("{derived}={id}")).collect();
-    if pairs.is_empty() {
-        global.remove(IDS);
-    } else {
-        global.insert(IDS.to_owned(), pairs.into());
-    }
+fn store(Contents { shared, records }: &mut Contents, users: Vec<(Uuid, Json)>) -> Result<(), EditError> {
+    let (ids, entries): (Vec<Uuid>, Vec<Json>) = users.into_iter().unzip();
+    let list = EditFields::from_iter([(USERS.to_owned(), entries.into())]);
+    shared.global.extend(edit::checked(KeyLevel::Global, &list, &shared.global)?.0);
+    let pairs = derived_ids(&stored(&shared.global)).into_iter().zip(ids);
+    records.user_ids = pairs.filter(|(derived, id)| derived != id).collect();
     Ok(())
 }
 
 /// Edits the permissions of each user.
-pub(crate) fn edit_permissions(global: &mut KeyValues, edit: impl FnMut(&mut Vec<Json>)) -> Result<(), EditError> {
-    let before = identified(global);
+pub(crate) fn edit_permissions(contents: &mut Contents, edit: impl FnMut(&mut Vec<Json>)) -> Result<(), EditError> {
+    let before = identified(&contents.shared.global, &contents.records);
     let mut users = before.clone();
     users.iter_mut().filter_map(|(_, user)| user.get_mut("permissions")?.as_array_mut()).for_each(edit);
-    if users == before { Ok(()) } else { store(global, users) }
+    if users == before { Ok(()) } else { store(contents, users) }
 }
 
 /// Removes a user's permissions for other actions. Returns whether any are left.
@@ -125,9 +122,9 @@ fn keep_actions(user: &mut Json, actions: &[String]) -> bool {
 }
 
 /// Returns the users in order, with their ids and without their passwords.
-pub fn shown(shared: &SharedConfig) -> Vec<(Uuid, Json)> {
+pub fn shown(config: &EffectiveConfig) -> Vec<(Uuid, Json)> {
     let show = |record| GLOBAL.find(USERS).map_or(Json::Null, |key| json::shown(&key.kind, &json!([record]))[0].take());
-    identified(&shared.global).into_iter().map(|(id, record)| (id, show(record))).collect()
+    identified(&config.shared.global, &config.records).into_iter().map(|(id, record)| (id, show(record))).collect()
 }
 
 /// Derives an id from a text.
@@ -173,15 +170,10 @@ pub(crate) fn stored(global: &KeyValues) -> Vec<Json> {
     if let Some(Json::Array(records)) = list { records } else { Vec::new() }
 }
 
-fn identified(global: &KeyValues) -> Vec<(Uuid, Json)> {
-    let parse = |pair: &Json| {
-        let (derived, id) = pair.as_str()?.split_once('=')?;
-        Some((derived.parse().ok()?, id.parse().ok()?))
-    };
-    let pairs = global.get(IDS).and_then(Json::as_array).into_iter().flatten();
-    let mut originals: BTreeMap<Uuid, Uuid> = pairs.filter_map(parse).collect();
-    let records = stored(global);
-    let derived = derived_ids(&records);
+fn identified(global: &KeyValues, records: &Records) -> Vec<(Uuid, Json)> {
+    let mut originals = records.user_ids.clone();
+    let entries = stored(global);
+    let derived = derived_ids(&entries);
     let present: BTreeSet<&Uuid> = derived.iter().collect();
     originals.retain(|derived, _| present.contains(derived));
     // The list may have been edited as a whole, and now hold a user who looks like an edited one did before.
@@ -195,7 +187,7 @@ fn identified(global: &KeyValues) -> Vec<(Uuid, Json)> {
             id
         })
     };
-    derived.iter().map(id).zip(records).collect()
+    derived.iter().map(id).zip(entries).collect()
 }
 
 /// The password is left out, because its hash would allow guessing it. Equal entries are numbered.
@@ -215,12 +207,12 @@ fn derived_ids(records: &[Json]) -> Vec<Uuid> {
 mod tests {
     use super::*;
 
-    fn shared(users: &str) -> SharedConfig {
-        crate::import("weft.yml", &format!("authInternalUsers: {users}")).unwrap().shared
+    fn contents(users: &str) -> Contents {
+        Contents { shared: crate::testing::shared(&format!("authInternalUsers: {users}")), ..Contents::default() }
     }
 
-    fn ids(shared: &SharedConfig) -> Vec<Uuid> {
-        shown(shared).into_iter().map(|(id, _)| id).collect()
+    fn ids(contents: &Contents) -> Vec<Uuid> {
+        identified(&contents.shared.global, &contents.records).into_iter().map(|(id, _)| id).collect()
     }
 
     fn fields(json: &Json) -> EditFields {
@@ -229,8 +221,8 @@ mod tests {
 
     #[test]
     fn ids_survive_edits() {
-        let mut shared = shared("[{user: a, pass: x}, {user: a, pass: y}, {user: b, pass: z}]");
-        let [first, twin, last] = ids(&shared)[..] else { panic!() };
+        let mut edited = contents("[{user: a, pass: x}, {user: a, pass: y}, {user: b, pass: z}]");
+        let [first, twin, last] = ids(&edited)[..] else { panic!() };
         let added = id_of("new");
         for edit in [
             UserEdit::Delete(first),
@@ -238,44 +230,44 @@ mod tests {
             UserEdit::Add(added, fields(&json!({"user": "b", "pass": "w"}))),
             UserEdit::Replace(twin, fields(&json!({"id": twin, "pos": 1, "user": "d", "pass": REDACTED}))),
         ] {
-            edit.apply(&mut shared.global).unwrap();
+            edit.apply(&mut edited).unwrap();
         }
-        assert_eq!(ids(&shared), [twin, last, added]);
+        assert_eq!(ids(&edited), [twin, last, added]);
         let expected = json!([
             {"pass": "y", "user": "d"}, {"ips": ["10.0.0.1"], "pass": "z", "user": "c"}, {"pass": "w", "user": "b"}
         ]);
-        assert_eq!(shared.global[USERS], expected);
-        assert_eq!(UserEdit::Delete(first).apply(&mut shared.global), Err(EditError::NoUser));
+        assert_eq!(edited.shared.global[USERS], expected);
+        assert_eq!(UserEdit::Delete(first).apply(&mut edited), Err(EditError::NoUser));
     }
 
     #[test]
     fn ids_stay_unique_when_the_list_is_replaced() {
-        let mut edited = shared("[{user: a}]");
+        let mut edited = contents("[{user: a}]");
         let original = ids(&edited)[0];
-        UserEdit::Patch(original, fields(&json!({"user": "b"}))).apply(&mut edited.global).unwrap();
-        edited.global.extend(shared("[{user: a}, {user: b}]").global);
+        UserEdit::Patch(original, fields(&json!({"user": "b"}))).apply(&mut edited).unwrap();
+        edited.shared = contents("[{user: a}, {user: b}]").shared;
         assert!(matches!(ids(&edited)[..], [other, kept] if kept == original && other != original));
     }
 
     #[test]
     fn ids_do_not_depend_on_the_password() {
-        assert_eq!(ids(&shared("[{user: a, pass: x}]")), ids(&shared("[{user: a, pass: y, ips: []}]")));
+        assert_eq!(ids(&contents("[{user: a, pass: x}]")), ids(&contents("[{user: a, pass: y, ips: []}]")));
     }
 
     #[test]
     fn first_user_joins_the_defaults() {
-        let mut shared = SharedConfig::default();
-        let mut expected = ids(&shared);
+        let mut edited = Contents::default();
+        let mut expected = ids(&edited);
         expected.push(id_of("new"));
-        UserEdit::Add(id_of("new"), fields(&json!({"user": "a"}))).apply(&mut shared.global).unwrap();
-        assert_eq!((expected.len(), ids(&shared)), (3, expected));
+        UserEdit::Add(id_of("new"), fields(&json!({"user": "a"}))).apply(&mut edited).unwrap();
+        assert_eq!((expected.len(), ids(&edited)), (3, expected));
     }
 
     #[test]
     fn invalid_users_are_refused() {
         let long = json!({"user": "a".repeat(LOGIN_BYTES_MAX + 1)});
         for user in [json!({"user": "a", "pass": REDACTED}), json!({"user": "a", "password": "x"}), long] {
-            let result = UserEdit::Add(id_of("new"), fields(&user)).apply(&mut KeyValues::new());
+            let result = UserEdit::Add(id_of("new"), fields(&user)).apply(&mut Contents::default());
             assert!(matches!(result, Err(EditError::Invalid(_))), "{user}");
         }
     }

@@ -15,10 +15,21 @@ pub fn markdown() -> String {
     section(&mut page, "cluster.bootstrap", keys::BOOTSTRAP);
     page.push_str("\n## Path keys\n\nUnder `pathDefaults`, and under each name in `paths`.\n");
     table(&mut page, &keys::PATH);
+    records(&mut page);
     deprecated(&mut page, "Deprecated keys", &keys::GLOBAL);
     deprecated(&mut page, "Deprecated path keys", &keys::PATH);
     without_effect(&mut page);
     page
+}
+
+fn records(page: &mut String) {
+    page.push_str(
+        "\n## Records\n\n`/v3/config/global/get` also shows these keys. They are not settings: in a file or a PATCH they \
+         have no effect.\n\n| Key | |\n|---|---|\n",
+    );
+    for key in keys::RECORD_KEYS.all() {
+        let _ = writeln!(page, "| `{}` | {} |", key.name, key.doc);
+    }
 }
 
 /// The top-level keys that most installations set.

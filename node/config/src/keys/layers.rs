@@ -13,7 +13,7 @@ use super::check::{check, parse_raw};
 use super::key_set::default_value;
 use super::{DeprecatedKey, Key, KeyTable, Kind, Replacement, later_keys, misplaced};
 use crate::keys;
-use crate::syntax::error::{Location, Origin, Problem, suggestion};
+use crate::syntax::error::{Location, Origin, Problem, SourceFile, suggestion};
 use crate::syntax::tree::{Quoting, YamlEntry, YamlNode, YamlValue};
 use crate::syntax::value::{Address, Value};
 
@@ -51,6 +51,8 @@ pub(crate) struct Layers {
     pub(crate) paths: BTreeMap<String, PathLayer>,
     /// Keys of sections by dotted name, such as `cluster.node`.
     pub(crate) sections: BTreeMap<String, Setting>,
+    /// The file, if there is one.
+    pub(crate) file: Option<Arc<SourceFile>>,
     /// Whether the file has a `paths` key, which disables the implicit `all_others`.
     pub(crate) file_has_paths: bool,
     /// Whether there is a file with at least one key.
@@ -59,6 +61,8 @@ pub(crate) struct Layers {
     pub(crate) edge: Option<super::edge_profile::EdgeProfile>,
     /// The values that top-level keys had before API edits were applied.
     pub(crate) beneath: BTreeMap<String, Option<Value>>,
+    /// The lists whose entries variables have changed, by dotted name, with their values before that.
+    pub(crate) patched_lists: BTreeMap<String, Option<Json>>,
     /// Global keys whose value was rejected. Cross-key rules skip them.
     pub(crate) refused: BTreeSet<&'static str>,
     /// List entries added by deprecated keys.
@@ -162,8 +166,12 @@ impl Layers {
     }
 
     fn apply_unknown(&mut self, level: KeyLevel<'_>, name: &str, origin: &Origin, node: &YamlNode) {
-        // Clients send back and save the `name` that the API shows in a path.
-        if name == "name" && !matches!(level, KeyLevel::Global) && matches!(node.body, YamlValue::Scalar(..)) {
+        // Clients send back and save all that the API shows: the records, and the `name` in a path.
+        let is_only_shown = match level {
+            KeyLevel::Global => keys::RECORD_KEYS.contains(name),
+            _ => name == "name" && matches!(node.body, YamlValue::Scalar(..)),
+        };
+        if is_only_shown {
             return;
         }
         let hint = misplaced::hint(level, name, node);

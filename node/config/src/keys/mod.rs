@@ -19,6 +19,7 @@ pub(crate) mod later_keys;
 pub(crate) mod layers;
 pub(crate) mod listener;
 pub(crate) mod misplaced;
+pub(crate) mod place;
 pub mod protocols;
 pub mod sample;
 pub mod section;
@@ -37,6 +38,7 @@ use crate::syntax::value::Value;
 pub use self::tables::deprecated::{DeprecatedKey, Replacement};
 pub(crate) use self::tables::global::{BOOTSTRAP, CLUSTER};
 pub(crate) use self::tables::path::INGEST;
+pub use self::tables::records::{RECORD_KEYS, RecordKeys};
 
 /// A configuration key.
 #[derive(Debug)]

@@ -46,21 +46,29 @@ impl Layers {
             }
         }
         for (key, (origin, list)) in lists {
+            self.patched_lists.insert(key.clone(), self.stated_list(&key));
             self.apply_dotted(&key, &origin, &Arc::new(json::node(&list, &origin)));
         }
     }
 
     /// The current value of a list.
     fn list(&self, dotted: &str) -> Option<Json> {
-        let (set, default) = if let Some(key) = dotted.strip_prefix("pathDefaults.") {
-            (self.path_defaults.get(key), default_value(&keys::PATH, key))
-        } else if let Some((name, key)) = dotted.strip_prefix("paths.").and_then(|rest| rest.rsplit_once('.')) {
-            (self.paths.get(name).and_then(|path| path.values.get(key)), None)
-        } else {
-            let set = self.sections.get(dotted).or_else(|| self.global.get(dotted));
-            (set, default_value(&keys::GLOBAL, dotted))
+        let default = || match dotted.strip_prefix("pathDefaults.") {
+            Some(key) => default_value(&keys::PATH, key),
+            None => default_value(&keys::GLOBAL, dotted),
         };
-        set.map(|setting| setting.value.clone()).or(default).map(|value| json::of(&value))
+        self.stated_list(dotted).or_else(|| default().as_ref().map(json::of))
+    }
+
+    fn stated_list(&self, dotted: &str) -> Option<Json> {
+        let set = if let Some(key) = dotted.strip_prefix("pathDefaults.") {
+            self.path_defaults.get(key)
+        } else if let Some((name, key)) = dotted.strip_prefix("paths.").and_then(|rest| rest.rsplit_once('.')) {
+            self.paths.get(name)?.values.get(key)
+        } else {
+            self.sections.get(dotted).or_else(|| self.global.get(dotted))
+        };
+        set.map(|setting| json::of(&setting.value))
     }
 
     /// Appends the entries from deprecated keys to the lists that replaced them.

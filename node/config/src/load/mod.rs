@@ -4,6 +4,7 @@ mod env;
 mod env_lists;
 #[cfg(test)]
 mod env_tests;
+mod placeholders;
 #[cfg(test)]
 mod switching_tests;
 #[cfg(test)]
@@ -14,12 +15,14 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use serde_json::Value as Json;
 use weft_base::sys::fs::config_search;
 use weft_base::unreadable::{self, is_absent};
 
 use crate::keys::compatibility;
 use crate::keys::flat::FlatSettings;
 use crate::keys::layers::{KeyLevel, Layers};
+use crate::keys::place::KeyPlace;
 use crate::keys::shared::KeyValues;
 use crate::settings::auth::Action;
 use crate::settings::model::{Config, Mode};
@@ -84,6 +87,13 @@ impl LoadedConfig {
         self.layers.file_has_paths
     }
 
+    /// The node keys whose edits through the API say the same as the file, the variables and the flags.
+    pub fn agreed_edits(&self) -> impl Iterator<Item = &str> {
+        let in_effect = |key: &str| self.layers.global.get(key).map(|setting| &setting.value);
+        let agreed = self.layers.beneath.iter().filter(move |(key, beneath)| beneath.as_ref() == in_effect(key));
+        agreed.map(|(key, _)| key.as_str())
+    }
+
     /// The origin of a top-level or section key, by its dotted name.
     pub fn place(&self, key: &str) -> Origin {
         let set = self.layers.sections.get(key).or_else(|| self.layers.global.get(key));
@@ -126,6 +136,7 @@ impl Config {
             }
         }
         layers.apply_added();
+        placeholders::refuse(&mut layers);
         for (key, value) in &source.edits {
             let beneath = layers.global.get(key.as_str()).map(|setting| setting.value.clone());
             layers.beneath.insert(key.clone(), beneath);
@@ -142,14 +153,46 @@ impl Config {
 }
 
 /// Loads a configuration from `text` alone. `name` is the file name for messages.
+#[cfg(any(test, feature = "testing"))]
 pub(crate) fn text(name: &str, text: &str) -> Result<LoadedConfig, ConfigErrors> {
+    finish(text_layers(name, text), Some(name.into()))
+}
+
+fn text_layers(name: &str, text: &str) -> Layers {
     let mut layers = Layers::default();
     apply_text(&mut layers, Path::new(name), DecodedText { text: text.to_owned(), guessed_at: None });
     layers.apply_added();
-    finish(layers, Some(name.into()))
+    layers
+}
+
+/// A file that has been read alone.
+pub(crate) struct TextForImport {
+    pub(crate) layers: Layers,
+    /// Whether it needed any of the present secrets.
+    pub(crate) has_placeholders: bool,
+    /// Its warnings, or the rules that it breaks. Variables may supply what it lacks.
+    pub(crate) verdict: Result<Vec<Problem>, ConfigErrors>,
+}
+
+/// Reads `text` with the `present` secrets in place of `<redacted>`. Fails if a key or a value is invalid.
+pub(crate) fn text_for_import(
+    name: &str,
+    text: &str,
+    present: impl Fn(&KeyPlace) -> Option<Json>,
+) -> Result<TextForImport, ConfigErrors> {
+    let mut layers = text_layers(name, text);
+    let has_placeholders = placeholders::resolve(&mut layers, present);
+    match finish(layers.clone(), Some(name.into())) {
+        Ok(loaded) => Ok(TextForImport { layers: loaded.layers, has_placeholders, verdict: Ok(loaded.warnings) }),
+        Err(errors) if layers.problems.is_empty() => {
+            Ok(TextForImport { layers, has_placeholders, verdict: Err(errors) })
+        }
+        Err(errors) => Err(errors),
+    }
 }
 
 fn finish(mut layers: Layers, file: Option<PathBuf>) -> Result<LoadedConfig, ConfigErrors> {
+    placeholders::warn_of_variables(&mut layers);
     let config = compatibility::with_defaults(&mut layers, |layers| {
         let config = build::build(layers);
         refuse_ignored_access_control(layers, &config);
@@ -222,6 +265,7 @@ fn apply_text(layers: &mut Layers, name: &Path, saved: DecodedText) {
     if let Some(root) = tree::parse(&file, &mut layers.problems) {
         layers.apply_file(&root);
     }
+    layers.file = Some(file);
 }
 
 fn apply_environment(layers: &mut Layers, variables: &[(String, String)]) {

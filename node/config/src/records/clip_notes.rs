@@ -3,19 +3,14 @@
 use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
-use serde_json::{Value as Json, json};
 use weft_base::clock::{from_unix_micros, rfc3339_millis};
 use weft_proto::id::PathName;
 use weft_proto::time::parse_iso8601;
 
-use crate::keys::shared::KeyValues;
 use crate::limits::CLIP_NOTES_MAX;
 use crate::syntax::error::EditError;
 
-/// The key.
-pub(crate) const CLIP_NOTES: &str = "protectionNotes";
-
-/// An entry of `protectionNotes`.
+/// The record of a note.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClipNote {
     /// The path of the footage.
@@ -45,11 +40,6 @@ impl ClipNote {
         Self { path: path.to_string(), start, end, note }
     }
 
-    /// All notes in these shared keys.
-    pub fn stored(global: &KeyValues) -> Vec<Self> {
-        global.get(CLIP_NOTES).and_then(Json::as_array).into_iter().flatten().flat_map(Self::deserialize).collect()
-    }
-
     /// Its interval, in microseconds of Unix time.
     pub fn interval(&self) -> Range<i64> {
         let micros = |text: &str| Some(parse_iso8601(text)?.unix_micros());
@@ -64,8 +54,7 @@ impl ClipNote {
 }
 
 impl ClipNoteEdit {
-    pub(crate) fn apply(&self, global: &mut KeyValues) -> Result<(), EditError> {
-        let mut notes = ClipNote::stored(global);
+    pub(crate) fn apply(&self, notes: &mut Vec<ClipNote>) -> Result<(), EditError> {
         match self {
             Self::Set(new) => {
                 notes.retain(|known| known.path != new.path || known.interval() != new.interval());
@@ -78,7 +67,6 @@ impl ClipNoteEdit {
             }
             Self::Remove(ended) => notes.retain(|known| !ended.contains(known)),
         }
-        global.insert(CLIP_NOTES.to_owned(), json!(notes));
         Ok(())
     }
 }

@@ -1,4 +1,51 @@
-//! What Weft keeps beside the settings.
+//! What Weft keeps beside the settings. Only its own routes make a record, so no file, import or PATCH can revive or
+//! erase one.
+//!
+//! `stored` puts the records under the keys where every release looks for them.
 
 pub(crate) mod clip_notes;
 pub(crate) mod renames;
+mod stored;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use uuid::Uuid;
+
+use self::clip_notes::ClipNote;
+use self::renames::PathRename;
+use crate::keys::shared::SharedConfig;
+use crate::settings::auth::{AccessLink, AuthConfig, SavedLogin};
+
+/// The records of a cluster, or of a standalone node.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Records {
+    /// The links. Some may have expired.
+    pub links: Vec<AccessLink>,
+    /// The saved logins.
+    pub logins: Vec<SavedLogin>,
+    /// The notes on protected footage.
+    pub notes: Vec<ClipNote>,
+    /// The original id of each edited user, by the id that its entry would have now.
+    pub(crate) user_ids: BTreeMap<Uuid, Uuid>,
+    /// Earlier names of paths that still have permissions or links for playback.
+    pub(crate) former_paths: BTreeSet<String>,
+    /// The latest renames, oldest first.
+    pub(crate) renames: Vec<PathRename>,
+}
+
+/// Everything that a commit can change.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Contents {
+    /// The settings.
+    pub shared: SharedConfig,
+    /// The records.
+    pub records: Records,
+}
+
+impl Records {
+    /// Deletes the links whose makers could no longer make them, and the logins whose passwords have changed.
+    pub(crate) fn retain_upheld(&mut self, auth: &AuthConfig) {
+        self.links.retain(|link| link.is_upheld(auth));
+        self.logins.retain(|login| auth.users().iter().any(|user| login.is_of(user)));
+    }
+}

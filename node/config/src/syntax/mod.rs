@@ -1,4 +1,4 @@
-//! Reads texts: YAML with its locations, encodings, single values and URLs. Nothing here knows a key.
+//! Reads and writes texts: YAML with its locations, encodings, single values and URLs. Nothing here knows a key.
 
 pub mod command_words;
 pub mod encoding;
@@ -11,3 +11,4 @@ pub(crate) mod source_url;
 pub(crate) mod tree;
 pub(crate) mod url_secrets;
 pub mod value;
+pub(crate) mod yaml_writer;

@@ -19,8 +19,6 @@ pub(super) enum KeyExposure {
     Password,
     /// The users of its paths, with slow hashes.
     Users,
-    /// The links to its paths, without their makers.
-    Links,
     /// The entries that concern its paths.
     Permissions,
     /// The URL if it is on the edge's own machine, or else a placeholder.
@@ -71,15 +69,13 @@ impl KeyExposure {
         let has_text = matches!(table.find(name)?.kind, Kind::Text | Kind::Secret | Kind::Texts | Kind::Records(_));
         Some(match name {
             _ if !has_text || PUBLIC.contains(&name) || name.starts_with("rpiCamera") => Self::Public,
-            "hlsCDNSecret" | "internalUserIDs" | "formerPaths" => Self::Withheld,
-            "authLogins" | "protectionNotes" | "renamedPaths" => Self::Withheld,
+            "hlsCDNSecret" => Self::Withheld,
             "source" | "rtpSDP" | "whepBearerToken" | "runOnInit" | "runOnDemand" | "runOnUnDemand" => Self::Source,
             "forward" | "runOnAvailable" | "runOnUnavailable" | "runOnOnline" | "runOnOffline" => Self::Owner,
             "runOnRecordSegmentCreate" | "runOnRecordSegmentComplete" => Self::Owner,
             "srtPublishPassphrase" | "srtReadPassphrase" => Self::Passphrase,
             "publishPass" | "readPass" => Self::Password,
             "authInternalUsers" => Self::Users,
-            "authLinks" => Self::Links,
             "authHTTPExclude" | "authJWTExclude" => Self::Permissions,
             "authHTTPAddress" => Self::Endpoint,
             "authJWTJWKS" => Self::Jwks,

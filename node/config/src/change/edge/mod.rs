@@ -22,8 +22,12 @@ pub use self::logins::PasswordHashes;
 use crate::keys::GLOBAL;
 pub use crate::keys::edge_profile::EdgeProfile;
 use crate::keys::edge_profile::{AT_CORE, CORE_HOST, WITHHELD_PATH};
+use crate::keys::layers::Layers;
 use crate::keys::shared::{KeyValues, SharedConfig};
-use crate::settings::auth::{is_localhost, upheld_links};
+use crate::records::Records;
+use crate::settings::auth::{self, AccessLink, is_localhost};
+use crate::settings::paths::Paths;
+use crate::syntax::error::Origin;
 
 /// The edge for which a configuration is derived.
 pub struct EdgeSite {
@@ -59,15 +63,20 @@ impl EdgeProjection<'_> {
         SharedConfig { global: global.collect(), path_defaults: self.defaults(), paths: self.paths(), edge: Some(edge) }
     }
 
+    /// Of the records, an edge gets only the links to its paths, without their makers.
+    pub fn links(&self, all: &Records) -> Records {
+        let mut layers = Layers::default();
+        layers.replace_shared(&self.shared.only([]), &Origin::Default);
+        let (auth, _) = auth::read(&layers, &Paths::default());
+        let links = all.links.iter().filter(|link| self.site.scope.may_overlap(link.path.as_str()) && link.is_upheld(&auth));
+        Records { links: links.cloned().map(AccessLink::anonymous).collect(), ..Records::default() }
+    }
+
     fn global(&self, key: &str, value: &Json) -> Option<Json> {
         let records = || value.as_array().into_iter().flatten();
         match KeyExposure::of(&GLOBAL, key)? {
             KeyExposure::Public => Some(value.clone()),
             KeyExposure::Users => self.users(),
-            KeyExposure::Links => {
-                let links = upheld_links(self.shared).into_iter().map(|link| link.anonymous_record());
-                Some(links.filter(|link| self.is_relevant(link)).collect())
-            }
             KeyExposure::Permissions => Some(records().filter(|it| self.is_relevant(it)).cloned().collect()),
             KeyExposure::Endpoint => Some(self.server(value, is_local)),
             KeyExposure::Jwks => Some(self.server(value, is_public)),

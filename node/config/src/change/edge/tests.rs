@@ -7,7 +7,7 @@ use crate::settings::auth::{AuthMethod, StoredSecret};
 use crate::{Config, Document, EffectiveConfig, LocalConfig, load};
 
 fn derive(yaml: &str, scope: &[&str], owned: &[&str]) -> SharedConfig {
-    let shared = crate::import("weft.yml", yaml).unwrap_or_else(|errors| panic!("{errors}")).shared;
+    let shared = crate::testing::shared(yaml);
     let site = EdgeSite {
         name: "shop".into(),
         zone: "north".into(),

@@ -116,10 +116,13 @@ fn user_effects(before: &[Json], after: &[Json], is_rollback: bool) -> Vec<Chang
         } else if new.is_empty() {
             add(EffectKind::UserRemoved, "is removed");
         } else if !drops_password {
-            add(
-                EffectKind::PasswordChanged,
-                if is_rollback { "gets an earlier password back" } else { "gets another password" },
-            );
+            let predicate = match (old.is_disjoint(&new), is_rollback) {
+                (true, true) => "gets an earlier password back",
+                (true, false) => "gets another password",
+                (false, _) if new.is_subset(&old) => "loses one of its passwords",
+                (false, _) => "gets another password, but an earlier one still works in another entry",
+            };
+            add(EffectKind::PasswordChanged, predicate);
         }
         if drops_password {
             add(EffectKind::PasswordRemoved, "is admitted with any password");

@@ -67,6 +67,14 @@ pub enum EffectKind {
     PathCovered,
     /// A permission no longer covers a renamed path.
     PathUncovered,
+    /// Somebody gets the video of other paths, as renditions of a path that they may read.
+    RenditionOpened,
+    /// Somebody loses a path, but may still read its renditions.
+    RenditionLeft,
+    /// Everybody can play the footage of names whose entries had credentials.
+    FootageOpened,
+    /// Saved logins of a user end for good.
+    LoginEnded,
     /// A link ends for good.
     LinkEnded,
     /// A link follows a renamed path.
@@ -109,7 +117,7 @@ impl EffectKind {
 
     /// Whether the API repeats it in `warnings`.
     pub const fn is_warning(self) -> bool {
-        self.is_expiry() || matches!(self, Self::FootageUnreachable | Self::SourceUnplaced)
+        self.is_expiry() || matches!(self, Self::FootageOpened | Self::FootageUnreachable | Self::SourceUnplaced)
     }
 }
 

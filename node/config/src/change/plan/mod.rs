@@ -7,27 +7,41 @@ mod effect;
 mod retention;
 #[cfg(test)]
 mod tests;
+mod video;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use weft_base::text::{count, sanitize};
 
 pub use self::effect::{ChangeEffect, EffectKind};
 use super::edit::Edit;
+use super::users;
 use crate::keys::shared::SharedConfig;
 use crate::keys::{self, Kind};
-use crate::settings::auth::stored_links;
-use crate::settings::paths::Paths;
+use crate::records::Records;
+use crate::settings::model::Config;
 
 /// The most effects of one kind. An import can have any number.
 const EFFECTS_MAX: usize = 100;
 
+/// The configuration before or after a change.
+#[derive(Clone, Copy)]
+pub(crate) struct PlanSide<'a> {
+    pub(crate) shared: &'a SharedConfig,
+    pub(crate) records: &'a Records,
+    pub(crate) config: &'a Config,
+}
+
 /// Lists the effects of an `edit`, or of a changed file. For an edit of some paths, it looks at no others.
-pub(crate) fn plan([before, after]: [&SharedConfig; 2], paths: [&Paths; 2], edit: Option<&Edit>) -> Vec<ChangeEffect> {
+pub(crate) fn plan(sides: [PlanSide<'_>; 2], edit: Option<&Edit>) -> Vec<ChangeEffect> {
+    let [before, after] = sides.map(|side| side.shared);
     let mut effects = access::effects(before, after, edit);
-    effects.extend(link_effects(before, after));
+    effects.extend(video::rendition_effects(sides, edit));
+    effects.extend(video::footage_effect(sides, edit));
+    effects.extend(link_effects(sides));
+    effects.extend(login_effects(sides.map(|side| side.records)));
     effects.extend(overridden_defaults(before, after));
-    effects.extend(retention::effects(paths, edit));
+    effects.extend(retention::effects(sides.map(|side| &side.config.paths), edit));
     effects.sort_by_key(|effect| effect.kind);
     let shorten = |same: &[ChangeEffect]| {
         let (listed, more) = same.split_at(same.len().min(EFFECTS_MAX));
@@ -37,11 +51,11 @@ pub(crate) fn plan([before, after]: [&SharedConfig; 2], paths: [&Paths; 2], edit
     effects.chunk_by(|a, b| a.kind == b.kind).flat_map(shorten).collect()
 }
 
-fn link_effects(before: &SharedConfig, after: &SharedConfig) -> Vec<ChangeEffect> {
-    let is_added = |name: &str| after.paths.contains_key(name) && !before.paths.contains_key(name);
-    let remaining: BTreeMap<_, _> = stored_links(&after.global).into_iter().map(|link| (link.id, link.path)).collect();
+fn link_effects([before, after]: [PlanSide<'_>; 2]) -> Vec<ChangeEffect> {
+    let is_added = |name: &str| after.shared.paths.contains_key(name) && !before.shared.paths.contains_key(name);
+    let remaining: BTreeMap<_, _> = after.records.links.iter().map(|link| (link.id, link.path.clone())).collect();
     let mut effects = Vec::new();
-    for link in stored_links(&before.global).into_iter().filter(|link| !link.time_left().is_zero()) {
+    for link in before.records.links.iter().filter(|link| !link.time_left().is_zero()) {
         let (kind, path, fate) = match remaining.get(&link.id) {
             Some(path) if *path == link.path && is_added(path.as_str()) => {
                 (EffectKind::PathCovered, path, "exists already, and opens the new path".to_owned())
@@ -60,6 +74,19 @@ fn link_effects(before: &SharedConfig, after: &SharedConfig) -> Vec<ChangeEffect
         });
     }
     effects
+}
+
+fn login_effects([before, after]: [&Records; 2]) -> Vec<ChangeEffect> {
+    let remaining: BTreeSet<_> = after.logins.iter().map(|login| login.id).collect();
+    let mut ended = BTreeMap::<&str, usize>::new();
+    for login in before.logins.iter().filter(|login| !remaining.contains(&login.id)) {
+        *ended.entry(&login.user).or_default() += 1;
+    }
+    let effect = |(user, logins): (&str, usize)| {
+        let text = format!("{} loses {}", users::describe(user), count(logins, "saved login"));
+        ChangeEffect { user: Some(user.to_owned()), ..ChangeEffect::new(EffectKind::LoginEnded, text) }
+    };
+    ended.into_iter().map(effect).collect()
 }
 
 fn overridden_defaults(before: &SharedConfig, after: &SharedConfig) -> Vec<ChangeEffect> {

@@ -16,43 +16,6 @@ pub(crate) static AUTH: &[Key] = &[
         OPEN_MEDIA,
         "Users and permissions. By default everybody may publish and read; API and metrics only from this machine.",
     ),
-    shared("internalUserIDs", Texts, "[]", "Maintained by the API: keeps the ids of the users that it has changed.")
-        .since("0.3.0"),
-    shared(
-        "formerPaths",
-        Texts,
-        "[]",
-        "Maintained by the API: old names of paths, whose permissions for playback end when they are used again.",
-    )
-    .since("0.4.0"),
-    shared(
-        "authLinks",
-        Records(&["id", "action", "path", "expires", "user", "note", "secret"]),
-        "[]",
-        "Maintained by the API: the links that expire. Imports and rollbacks leave them as they are.",
-    )
-    .since("0.3.0"),
-    shared(
-        "authLogins",
-        Records(&["id", "user", "note", "created", "secret"]),
-        "[]",
-        "Maintained by the API: the browsers that stay logged in. Imports and rollbacks leave them as they are.",
-    )
-    .since("0.4.0"),
-    shared(
-        "protectionNotes",
-        Records(&["path", "start", "end", "note"]),
-        "[]",
-        "Maintained by the API: the notes on protected footage. Imports and rollbacks leave them as they are.",
-    )
-    .since("0.4.0"),
-    shared(
-        "renamedPaths",
-        Records(&["from", "to"]),
-        "[]",
-        "Maintained by the API: earlier names of paths, by which the console finds their older footage.",
-    )
-    .since("0.4.0"),
     shared(
         "authInternalUsersFirst",
         Bool,

@@ -7,5 +7,6 @@ pub(super) mod camera;
 pub(super) mod deprecated;
 pub(super) mod global;
 pub(super) mod path;
+pub(super) mod records;
 pub(super) mod servers;
 pub(super) mod webhooks;

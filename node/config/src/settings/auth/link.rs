@@ -1,9 +1,8 @@
 //! Links that expire: each grants one action on one path to whoever has its token.
 //!
-//! The shared key `authLinks` holds a hash of each token as its id. So any node can check a token, even an edge without its
+//! The record of a link holds a hash of each token as its id. So any node can check a token, even an edge without its
 //! uplink, while only a change of the configuration can make one.
 
-use std::collections::BTreeSet;
 use std::time::{Duration, SystemTime};
 
 use serde::Serialize;
@@ -13,21 +12,14 @@ use weft_base::clock::{from_unix_micros, rfc3339};
 use weft_proto::id::PathName;
 use weft_proto::time::parse_iso8601;
 
-use super::{Access, AccessRule, Action, StoredSecret, UserConfig};
-use crate::keys::layers::Layers;
-use crate::keys::shared::{KeyValues, SharedConfig};
+use super::{Access, AccessRule, Action, AuthConfig, StoredSecret, UserConfig};
 use crate::limits::{LINKS_MAX, LINKS_PER_USER_MAX};
-use crate::settings::model::Config;
-use crate::settings::paths::Paths;
-use crate::syntax::error::{EditError, Origin};
-
-/// The key.
-pub(crate) const LINKS: &str = "authLinks";
+use crate::syntax::error::EditError;
 
 /// A token has this prefix and 32 hexadecimal digits, so that no protocol needs to escape it.
 const TOKEN_PREFIX: &str = "weftlink";
 
-/// An entry of `authLinks`.
+/// The record of a link.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AccessLink {
     /// The hash of its token.
@@ -85,48 +77,44 @@ impl AccessLink {
         self.maker == maker_tag(self.id, user)
     }
 
-    pub(super) fn parse(record: &Json) -> Result<Self, String> {
+    pub(crate) fn parse(record: &Json) -> Option<Self> {
         let text = |field: &str| record[field].as_str().unwrap_or_default().to_owned();
-        let link = || {
-            Some(Self {
-                id: text("id").parse().ok()?,
-                action: Action::from_name(&text("action")).filter(|action| action.is_linkable())?,
-                path: PathName::new(&text("path")).ok()?,
-                expires: from_unix_micros(parse_iso8601(&text("expires"))?.unix_micros()),
-                user: text("user"),
-                note: text("note"),
-                maker: text("secret"),
-            })
-        };
-        link().ok_or_else(|| "only /v3/links/add can make a link".to_owned())
+        Some(Self {
+            id: text("id").parse().ok()?,
+            action: Action::from_name(&text("action")).filter(|action| action.is_linkable())?,
+            path: PathName::new(&text("path")).ok()?,
+            expires: from_unix_micros(parse_iso8601(&text("expires"))?.unix_micros()),
+            user: text("user"),
+            note: text("note"),
+            maker: text("secret"),
+        })
     }
 
     /// Whether its maker could still make it. An administrator can also pass on what is `anonymous` or bound to an address.
-    pub(super) fn is_upheld(&self, users: &[UserConfig], anonymous: &[AccessRule]) -> bool {
+    pub(crate) fn is_upheld(&self, auth: &AuthConfig) -> bool {
         // The name comes first, because hashing for each user would be slow.
         let is_maker =
             |user: &&UserConfig| user.name.plain().is_none_or(|name| name == self.user) && self.is_made_by(user);
-        let entries = || users.iter().filter(is_maker);
+        let entries = || auth.users().iter().filter(is_maker);
         let permits =
             |rule: &AccessRule| rule.permissions.iter().any(|one| one.action == self.action && one.covers(&self.path));
         self.maker.is_empty()
             || entries().any(|user| user.may_share(self.action, &self.path))
             || entries().any(|user| user.rule.mentions(Action::Api))
-                && entries().map(|user| &user.rule).chain(anonymous).any(permits)
+                && entries().map(|user| &user.rule).chain(&auth.anonymous).any(permits)
     }
 
-    /// The record without anything about its maker.
-    pub(crate) fn anonymous_record(&self) -> Json {
-        let Self { id, action, path, expires, .. } = self;
-        json!({"id": id.to_string(), "action": action.as_str(), "path": path.as_str(), "expires": rfc3339(*expires)})
+    /// The link without anything about its maker.
+    pub(crate) fn anonymous(self) -> Self {
+        Self { user: String::new(), note: String::new(), maker: String::new(), ..self }
     }
 
-    fn record(&self) -> Json {
-        let mut record = self.anonymous_record();
-        for (field, text) in [("user", &self.user), ("note", &self.note), ("secret", &self.maker)] {
-            record[field] = text.as_str().into();
-        }
-        record
+    pub(crate) fn record(&self) -> Json {
+        let Self { id, action, path, expires, user, note, maker } = self;
+        json!({
+            "id": id, "action": action.as_str(), "path": path.as_str(), "expires": rfc3339(*expires),
+            "user": user, "note": note, "secret": maker,
+        })
     }
 }
 
@@ -139,11 +127,10 @@ impl LinkEdit {
         }
     }
 
-    pub(crate) fn apply(&self, global: &mut KeyValues) -> Result<(), EditError> {
-        let mut links = stored_links(global);
+    pub(crate) fn apply(&self, links: &mut Vec<AccessLink>) -> Result<(), EditError> {
         match self {
             Self::Add(link, now) => {
-                links.retain(|known| known.expires > *now);
+                links.retain(|known| known.expires > *now && known.id != link.id);
                 let own = links.iter().filter(|known| !link.maker.is_empty() && known.user == link.user).count();
                 if links.len() >= LINKS_MAX || own >= LINKS_PER_USER_MAX {
                     return Err(EditError::Invalid(format!(
@@ -154,41 +141,8 @@ impl LinkEdit {
             }
             Self::Revoke(id) => links.retain(|link| link.id != *id),
         }
-        global.insert(LINKS.to_owned(), links.iter().map(AccessLink::record).collect());
         Ok(())
     }
-}
-
-/// The stored links, whether or not they have ended.
-pub(crate) fn stored_links(global: &KeyValues) -> Vec<AccessLink> {
-    global.get(LINKS).and_then(Json::as_array).into_iter().flatten().flat_map(AccessLink::parse).collect()
-}
-
-/// Deletes or changes stored links.
-pub(crate) fn retain_links(global: &mut KeyValues, keep: impl FnMut(&mut AccessLink) -> bool) {
-    let before = stored_links(global);
-    let mut links = before.clone();
-    links.retain_mut(keep);
-    if links != before {
-        global.insert(LINKS.to_owned(), links.iter().map(AccessLink::record).collect());
-    }
-}
-
-/// Deletes the links whose makers have lost the permission, and the logins that have ended. `config` is built from `shared`.
-pub(crate) fn delete_ended_tokens(shared: &mut SharedConfig, config: &Config) {
-    let upheld: BTreeSet<_> = config.auth.links.iter().map(|link| link.id).collect();
-    retain_links(&mut shared.global, |link| upheld.contains(&link.id));
-    super::saved_login::delete_ended_logins(&mut shared.global, &config.auth.logins);
-}
-
-/// The links whose makers could still make them.
-pub(crate) fn upheld_links(shared: &SharedConfig) -> Vec<AccessLink> {
-    if !shared.global.contains_key(LINKS) {
-        return Vec::new();
-    }
-    let mut layers = Layers::default();
-    layers.replace_shared(&shared.only([]), &Origin::Default);
-    super::read(&layers, &Paths::default()).0.links
 }
 
 pub(super) fn hash(text: &str) -> Uuid {
@@ -203,25 +157,22 @@ pub(super) fn maker_tag(id: Uuid, user: &UserConfig) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{Edit, import};
 
     const GUARD: &str = "authInternalUsers: [{user: guard, pass: x, permissions: [{action: read, path: door}]}]";
 
-    fn shared(text: &str) -> SharedConfig {
-        import("weft.yml", text).unwrap().shared
-    }
-
-    fn add(shared: &mut SharedConfig, now: u64) -> Result<(), EditError> {
-        let auth = crate::settings::auth::AuthConfig::from_yaml(GUARD);
+    fn add(links: &mut Vec<AccessLink>, now: u64) -> Result<(), EditError> {
+        let auth = AuthConfig::from_yaml(GUARD);
         let now = SystemTime::UNIX_EPOCH + Duration::from_secs(now);
         let door = PathName::new("door").unwrap();
         let (link, token) = AccessLink::new(Action::Read, door, now + Duration::from_secs(60), auth.users().first());
         assert_eq!(AccessLink::id_of(&token), Some(link.id));
-        LinkEdit::Add(Box::new(AccessLink { user: "guard".into(), ..link }), now).apply(&mut shared.global)
+        LinkEdit::Add(Box::new(AccessLink { user: "guard".into(), ..link }), now).apply(links)
     }
 
     #[test]
     fn link_ends_with_its_makers_permission() {
+        let mut links = Vec::new();
+        add(&mut links, 0).unwrap();
         for (from, to, remains) in [
             ("path: door", "path: '~^do'", true),
             ("action: read", "action: api", false),
@@ -231,29 +182,16 @@ mod tests {
             ("path: door", "path: yard", false),
             ("pass: x", "pass: x, ips: [10.0.0.1]", false),
         ] {
-            let mut config = shared(GUARD);
-            add(&mut config, 0).unwrap();
-            Edit::Import("weft.yml".into(), shared(&GUARD.replace(from, to))).apply(&mut config, None).unwrap();
-            assert_eq!(upheld_links(&config).len(), usize::from(remains), "{to}");
+            assert_eq!(links[0].is_upheld(&AuthConfig::from_yaml(&GUARD.replace(from, to))), remains, "{to}");
         }
     }
 
     #[test]
-    fn rollback_does_not_restore_a_revoked_link() {
-        let mut config = shared(GUARD);
-        add(&mut config, 0).unwrap();
-        let before = config.clone();
-        LinkEdit::Revoke(upheld_links(&config)[0].id).apply(&mut config.global).unwrap();
-        Edit::Rollback(1, before).apply(&mut config, None).unwrap();
-        assert_eq!(upheld_links(&config), []);
-    }
-
-    #[test]
     fn expired_links_free_their_places() {
-        let mut config = shared(GUARD);
-        (0..LINKS_PER_USER_MAX).for_each(|_| add(&mut config, 0).unwrap());
-        assert!(add(&mut config, 59).is_err());
-        add(&mut config, 60).unwrap();
-        assert_eq!(upheld_links(&config).len(), 1);
+        let mut links = Vec::new();
+        (0..LINKS_PER_USER_MAX).for_each(|_| add(&mut links, 0).unwrap());
+        assert!(add(&mut links, 59).is_err());
+        add(&mut links, 60).unwrap();
+        assert_eq!(links.len(), 1);
     }
 }

@@ -15,11 +15,9 @@ use url::Url;
 use weft_proto::id::PathName;
 
 pub use self::link::{AccessLink, LinkEdit};
-pub(crate) use self::link::{LINKS, delete_ended_tokens, retain_links, stored_links, upheld_links};
 pub use self::permission::{Access, AccessRule, Action, Permission, is_localhost};
 pub(crate) use self::read::{depends_on_paths, read};
 pub(crate) use self::rules::check;
-pub(crate) use self::saved_login::LOGINS;
 pub use self::saved_login::{LoginEdit, SavedLogin};
 pub use self::secret::StoredSecret;
 
@@ -151,6 +149,11 @@ impl AuthConfig {
     pub fn has_administrator(&self) -> bool {
         let AuthMethod::Internal(users) = &self.method else { return true };
         users.iter().any(|user| user.password.is_some() && user.rule.mentions(Action::Api))
+    }
+
+    /// The users of the API who have a name, but are admitted with any password.
+    pub fn administrators_without_password(&self) -> impl Iterator<Item = &UserConfig> {
+        self.users().iter().filter(|user| user.password.is_none() && user.rule.mentions(Action::Api))
     }
 
     /// The link with this id, unless it has ended.

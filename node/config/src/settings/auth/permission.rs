@@ -58,7 +58,7 @@ pub struct AccessRule {
 /// An action on some paths.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Permission {
-    pub(super) action: Action,
+    pub(crate) action: Action,
     pub(super) paths: PathPattern,
 }
 

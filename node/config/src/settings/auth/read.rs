@@ -11,7 +11,7 @@ use weft_base::text::sanitize;
 
 use super::permission::PathPattern;
 use super::{
-    AccessLink, AccessRule, Action, AuthConfig, AuthMethod, AuthServerConfig, EndpointConfig, IssuerConfig, Permission,
+    AccessRule, Action, AuthConfig, AuthMethod, AuthServerConfig, EndpointConfig, IssuerConfig, Permission,
     StoredSecret, UserConfig,
 };
 use crate::keys;
@@ -22,9 +22,10 @@ use crate::settings::paths::Paths;
 use crate::settings::{rules, sources};
 use crate::syntax::error::{Origin, Problem};
 use crate::syntax::network::IpRange;
+use crate::syntax::url_secrets::REDACTED;
 use crate::syntax::value::Value;
 
-/// Returns the configuration and the problems of the entries that were skipped.
+/// Returns the configuration, without links and logins, and the problems of the entries that were skipped.
 pub(crate) fn read(layers: &Layers, paths: &Paths) -> (AuthConfig, Vec<Problem>) {
     let keys = KeySet::of(&keys::GLOBAL, &[&layers.global]);
     let is_api_explicit = keys.is_set("api") && keys.bool("api");
@@ -49,17 +50,12 @@ pub(crate) fn read(layers: &Layers, paths: &Paths) -> (AuthConfig, Vec<Problem>)
     }
     let ignored_paths = ignored_paths(&reader.keys);
     let proofs_at_core = layers.edge.as_ref().map(|edge| edge.accepts_proofs);
-    let mut links = reader.each(super::LINKS, AccessLink::parse);
-    let users = if let AuthMethod::Internal(users) = &method { users } else { &first_users };
-    links.retain(|link| link.is_upheld(users, &anonymous));
-    let mut logins = reader.each(super::LOGINS, super::SavedLogin::parse);
-    logins.retain(|login| users.iter().any(|user| login.is_of(user)));
     let config = AuthConfig {
         anonymous,
         method,
         first_users,
-        links,
-        logins,
+        links: Vec::new(),
+        logins: Vec::new(),
         is_api_explicit,
         proofs_at_core,
         ignored_paths,
@@ -271,6 +267,8 @@ impl UserEntry {
             ("", _) => Err("`user` is missing; write `any` for everybody".into()),
             (ANY_USER, "") => Ok(Self::Anybody(rule)),
             (ANY_USER, _) => Err("a password needs a user with a name other than `any`".into()),
+            // An import of an earlier release may have stored it.
+            (_, REDACTED) => Err(format!("`pass` is the placeholder {REDACTED}: set the real password")),
             (name, password) => Ok(Self::Named(UserConfig {
                 name: StoredSecret::parse(name)?,
                 password: (!password.is_empty()).then(|| StoredSecret::parse(password)).transpose()?,

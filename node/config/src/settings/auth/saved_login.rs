@@ -1,27 +1,22 @@
 //! Saved logins: a token stands for an internal user until it is revoked, or that user's name or password changes.
 //!
-//! As with links, the shared key `authLogins` holds only a hash of each token.
+//! As with links, the record holds only a hash of the token.
 
 use std::time::SystemTime;
 
 use serde::{Deserialize, Serialize};
-use serde_json::{Value as Json, json};
 use uuid::Uuid;
 use weft_base::clock::rfc3339;
 
 use super::UserConfig;
 use super::link::{hash, maker_tag};
-use crate::keys::shared::KeyValues;
 use crate::limits::{LOGINS_MAX, LOGINS_PER_USER_MAX};
 use crate::syntax::error::EditError;
-
-/// The key.
-pub(crate) const LOGINS: &str = "authLogins";
 
 /// A token has this prefix and 32 hexadecimal digits.
 const TOKEN_PREFIX: &str = "weftlogin";
 
-/// An entry of `authLogins`.
+/// The record of a saved login.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct SavedLogin {
@@ -67,10 +62,6 @@ impl SavedLogin {
         // The name comes first, because hashing for each user would be slow.
         user.name.plain().is_none_or(|name| name == self.user) && self.secret.contains(&maker_tag(self.id, user))
     }
-
-    pub(super) fn parse(record: &Json) -> Result<Self, String> {
-        Self::deserialize(record).map_err(|_| "only /v3/logins/add can save a login".to_owned())
-    }
 }
 
 impl LoginEdit {
@@ -82,10 +73,10 @@ impl LoginEdit {
         }
     }
 
-    pub(crate) fn apply(&self, global: &mut KeyValues) -> Result<(), EditError> {
-        let mut logins = stored_logins(global);
+    pub(crate) fn apply(&self, logins: &mut Vec<SavedLogin>) -> Result<(), EditError> {
         match self {
             Self::Add(login) => {
+                logins.retain(|known| known.id != login.id);
                 let own = logins.iter().filter(|known| known.user == login.user).count();
                 if logins.len() >= LOGINS_MAX || own >= LOGINS_PER_USER_MAX {
                     return Err(EditError::Invalid(format!(
@@ -96,20 +87,8 @@ impl LoginEdit {
             }
             Self::Revoke(id) => logins.retain(|login| login.id != *id),
         }
-        global.insert(LOGINS.to_owned(), json!(logins));
         Ok(())
     }
-}
-
-/// Deletes all but the `upheld` logins, so that an earlier password does not bring the others back.
-pub(super) fn delete_ended_logins(global: &mut KeyValues, upheld: &[SavedLogin]) {
-    if stored_logins(global).len() > upheld.len() {
-        global.insert(LOGINS.to_owned(), json!(upheld));
-    }
-}
-
-fn stored_logins(global: &KeyValues) -> Vec<SavedLogin> {
-    global.get(LOGINS).and_then(Json::as_array).into_iter().flatten().flat_map(SavedLogin::parse).collect()
 }
 
 #[cfg(test)]
@@ -118,10 +97,10 @@ mod tests {
 
     #[test]
     fn one_user_cannot_take_all_places() {
-        let mut global = KeyValues::new();
+        let mut logins = Vec::new();
         let mut add = |user| {
             let (login, _) = SavedLogin::new(user, &[], String::new(), SystemTime::UNIX_EPOCH);
-            LoginEdit::Add(Box::new(login)).apply(&mut global).is_ok()
+            LoginEdit::Add(Box::new(login)).apply(&mut logins).is_ok()
         };
         assert!((0..LOGINS_PER_USER_MAX).all(|_| add("guard")));
         assert!(!add("guard") && add("owner"));

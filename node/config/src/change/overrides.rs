@@ -1,0 +1,46 @@
+//! Lists what edits through the API override on this node.
+
+use serde_json::Value as Json;
+
+use super::effective::{EffectiveConfig, LocalConfig};
+use crate::keys::place::KeyPlace;
+use crate::keys::shared::{Difference, KeyValues, SharedConfig};
+
+/// A setting for which an edit and the file disagree. The values include secrets.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct OverriddenKey {
+    /// The setting.
+    pub place: KeyPlace,
+    /// What the file, the variables and the flags say.
+    pub in_file: Option<Json>,
+    /// What the edit says.
+    pub in_effect: Option<Json>,
+}
+
+impl LocalConfig {
+    /// What changes if the edits of node keys end.
+    pub fn own_differences(&self) -> Vec<Difference> {
+        let side = |value: fn(OverriddenKey) -> Option<Json>| {
+            let global = self.overridden().filter_map(|key| Some((key.place.to_string(), value(key)?)));
+            SharedConfig { global: global.collect::<KeyValues>(), ..SharedConfig::default() }
+        };
+        side(|key| key.in_effect).differences(&side(|key| key.in_file))
+    }
+}
+
+impl EffectiveConfig {
+    /// The overridden settings. A path that only the API has added overrides nothing, and costs no time here.
+    pub fn overridden(&self) -> Vec<OverriddenKey> {
+        let file = &self.local.shared;
+        let shared = self.document.edits.places(file).into_iter().filter_map(|place| {
+            // The deletion of a path overrides all that the file says about it.
+            let in_file = match &place {
+                KeyPlace::Path(name) => file.paths.get(name).map(|keys| Json::from_iter(keys.values())),
+                _ => file.get(&place),
+            };
+            let in_effect = self.shared.get(&place);
+            (in_file != in_effect).then_some(OverriddenKey { place, in_file, in_effect })
+        });
+        self.local.overridden().chain(shared).collect()
+    }
+}
