@@ -99,6 +99,9 @@ pub const REVISIONS_KEPT: usize = 32;
 /// seconds at the highest rate of commits.
 pub const AMENDMENTS_KEPT: usize = 4096;
 
+/// Of those, the ones that change only records. They let a node that lags a little catch up without reading all paths.
+pub const MINOR_AMENDMENTS_KEPT: usize = 8;
+
 /// Maximum total size of the kept revisions, which every snapshot includes. The last change can always be undone.
 pub const REVISIONS_BYTES_MAX: usize = 16 << 20;
 

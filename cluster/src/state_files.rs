@@ -81,7 +81,7 @@ table! {
 
     AUTHORITY = "ca.pem", Vital, Synced, Omitted, "The cluster's CA certificate.";
     AUTHORITY_KEY = "ca.key", Vital, Synced, Omitted, "The CA's key, on voters.";
-    EXTRA_AUTHORITIES = "ca.also.pem", Vital, Synced, Omitted, "Additional CAs that are trusted during a key rotation.";
+    EXTRA_AUTHORITIES = "ca.also.pem", Vital, Synced, Section("weft rekeyed 1"), "Additional CAs during a key rotation. It stays, empty, to mark the bootstrap secret as ended.";
     CERTIFICATE = "node.pem", Vital, Synced, Omitted, "The node's certificate.";
     KEY = "node.key", Vital, Synced, Omitted, "The node's key.";
     PAIR = "node.pair", Vital, Synced, Omitted, "Both of them. Written first, because two files cannot be replaced atomically.";
@@ -94,6 +94,7 @@ table! {
 
     ACME_FAILURES = "acme-failures.json", Useful, Synced, Omitted, "Recent failed ACME orders.";
     FILE_ACCESS = "file-access.json", Useful, Synced, Omitted, "Fingerprints of the file's users, as they last were in effect.";
+    FILE_SETTINGS = "file-settings.json", Useful, Synced, Omitted, "Fingerprints of the file's settings, as they were when the API overrode them.";
     CAMERA_EVENTS = "camera-events.json", Useful, Synced, Omitted, "The paths whose camera events have worked.";
     CAMERA_STREAMS = "camera-streams.json", Useful, Synced, Omitted, "The last working stream of each ONVIF path.";
     RECORDING_PLACES = "recordings.json", Useful, Synced, Omitted, "The places where the node has had recordings.";

@@ -35,7 +35,8 @@ mod up;
 pub use bootstrap::invitations::InviteError;
 pub use bootstrap::{
     BootstrapError, BootstrapMode, BootstrapNotice, BootstrapOptions, BootstrapProgress, PeerSearch, RekeyError,
-    StoredIncarnations, authorize, has_authority, is_edge_folder, set_cluster_aside,
+    StoredIncarnations, authorize, has_authority, has_rotated_keys, is_edge_folder, mark_rotated_keys,
+    set_cluster_aside,
 };
 pub use config::{Incarnations, MemberConfig, MemberTimings};
 pub use fleet::{FleetError, SettingsFuture, SettingsProjector};

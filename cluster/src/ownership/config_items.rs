@@ -9,7 +9,8 @@ use std::sync::Arc;
 use bincode::{Decode, Encode};
 use weft_proto::wire::entry::{Amendment, EntryRefusal, ItemChange};
 
-use crate::limits::{AMENDMENTS_KEPT, ITEMS_BYTES_MAX, REVISIONS_BYTES_MAX};
+use super::minor::is_minor_note;
+use crate::limits::{AMENDMENTS_KEPT, ITEMS_BYTES_MAX, MINOR_AMENDMENTS_KEPT, REVISIONS_BYTES_MAX};
 
 /// The items of the configuration and their recent revisions.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
@@ -33,6 +34,11 @@ impl ConfigItems {
     /// Returns the number and note of each kept revision, oldest first.
     pub fn revisions(&self) -> impl DoubleEndedIterator<Item = (u64, &str)> + ExactSizeIterator {
         self.revisions.iter().map(|revision| (revision.number, revision.undo.note.as_str()))
+    }
+
+    /// Like [`Self::revisions`], without the minor ones.
+    pub(super) fn major(&self) -> impl DoubleEndedIterator<Item = (u64, &str)> {
+        self.revisions().filter(|(_, note)| !is_minor_note(note))
     }
 
     /// Returns the note of a kept revision.
@@ -96,6 +102,9 @@ impl ConfigItems {
         let undo = Amendment { expected, is_exclusive, requests, note, items: before };
         self.revision_bytes += undo.bytes();
         self.revisions.push_back(ItemRevision { number: next, undo });
+        if is_minor_note(&amendment.note) {
+            self.fold_minor();
+        }
         self.trim();
         Ok(next)
     }
@@ -116,6 +125,23 @@ impl ConfigItems {
             (key.clone(), before)
         };
         changes.map(replace).collect()
+    }
+
+    /// Merges all but the newest minor revisions into those that follow them.
+    ///
+    /// Nodes of releases that keep them decide every amendment alike: one that is based on a merged revision, or on an
+    /// earlier one, conflicts with the exclusive ones that remain.
+    fn fold_minor(&mut self) {
+        let is_foldable = |revision: &ItemRevision| revision.undo.is_exclusive && is_minor_note(&revision.undo.note);
+        let newest_first = (1..self.revisions.len()).rev().filter(|at| is_foldable(&self.revisions[*at]));
+        for at in newest_first.skip(MINOR_AMENDMENTS_KEPT).collect::<Vec<_>>() {
+            let Some(ItemRevision { undo: folded, .. }) = self.revisions.remove(at) else { continue };
+            let next = &mut self.revisions[at].undo;
+            self.revision_bytes = self.revision_bytes.saturating_sub(folded.bytes() + next.bytes());
+            next.items.retain(|(key, _)| folded.items.iter().all(|(other, _)| other != key));
+            next.items.extend(folded.items);
+            self.revision_bytes += next.bytes();
+        }
     }
 
     /// Drops old revisions, but never the one before the newest.

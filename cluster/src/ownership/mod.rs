@@ -17,6 +17,7 @@ mod fence;
 mod fleet;
 mod index;
 mod members;
+mod minor;
 mod paths;
 mod pool;
 mod scope;

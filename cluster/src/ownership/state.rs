@@ -17,6 +17,7 @@ use super::claims::Claims;
 use super::config_items::ConfigItems;
 use super::fleet::Fleet;
 use super::members::{MemberState, Members};
+use super::minor::{self, is_minor_document};
 use super::paths::{Owner, Paths, Standby};
 use super::pool::Pool;
 use super::sites::{Sites, SourceFind};
@@ -108,7 +109,7 @@ bincode::impl_borrow_decode!(State);
 
 impl State {
     /// A document that starts like this is kept only while it is the newest, so that it pushes no other out of the history.
-    pub const MINOR_DOCUMENT: &str = r#"{"minor":true"#;
+    pub const MINOR_DOCUMENT: &str = minor::DOCUMENT_START;
 
     /// Returns the cluster's members.
     pub const fn members(&self) -> &Members {
@@ -160,6 +161,15 @@ impl State {
     pub fn revision(&self) -> u64 {
         let newest = self.config_items.as_ref().and_then(|items| items.revisions().next_back());
         newest.or_else(|| self.configuration()).map_or(0, |(revision, _)| revision)
+    }
+
+    /// Returns the newest revision that is not minor; 0 if there is none.
+    pub fn settings_revision(&self) -> u64 {
+        let items = self.config_items.as_ref();
+        let of_documents = || self.revisions().filter(|(_, text)| !is_minor_document(text)).last();
+        // An earlier release may have dropped all others.
+        let oldest = || items?.revisions().next();
+        items.and_then(|items| items.major().next_back()).or_else(of_documents).or_else(oldest).map_or(0, |it| it.0)
     }
 
     /// Returns the configuration if it is stored as items, which it is from the first [`Entry::Amend`] on.
@@ -482,7 +492,7 @@ impl State {
         }
         // A restore restarts the log, so its indexes can be below the retained revisions.
         let next = index.max(revision + 1);
-        self.revisions.retain(|(_, text)| !text.starts_with(Self::MINOR_DOCUMENT));
+        self.revisions.retain(|(_, text)| !is_minor_document(text));
         self.revisions.push_back((next, document.to_owned()));
         self.trim_documents();
         EntryResponse::Revision(next)
@@ -502,10 +512,10 @@ impl State {
 
     /// Drops the documents that newer revisions have pushed out of the history.
     fn trim_documents(&mut self) {
-        let items = self.config_items.as_ref();
-        let (newer, newer_bytes) = items.map_or((0, 0), |items| (items.revisions().len(), items.revision_bytes()));
+        let items = self.config_items.as_ref().filter(|_| !self.revisions.is_empty());
+        let (newer, newer_bytes) = items.map_or((0, 0), |items| (items.major().count(), items.revision_bytes()));
         let bytes = |revisions: &VecDeque<(u64, String)>| revisions.iter().map(|(_, text)| text.len()).sum::<usize>();
-        let minor = self.revisions.back().is_some_and(|(_, text)| text.starts_with(Self::MINOR_DOCUMENT));
+        let minor = self.revisions.back().is_some_and(|(_, text)| is_minor_document(text));
         while !self.revisions.is_empty()
             && (self.revisions.len() + newer > REVISIONS_KEPT + usize::from(minor)
                 || bytes(&self.revisions) + newer_bytes > REVISIONS_BYTES_MAX)

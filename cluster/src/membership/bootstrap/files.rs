@@ -260,8 +260,13 @@ pub(super) fn certified_node(folder: &Path) -> Option<NodeId> {
     leaf(folder).ok().map(|leaf| leaf.node())
 }
 
-/// Whether this node has taken part in a key rotation.
-pub(super) fn has_rotated_keys(folder: &Path) -> bool {
+/// Marks a restored folder as that of a cluster whose keys were rotated, so that its CA does not derive from a secret.
+pub async fn mark_rotated_keys(storage: &Storage) -> io::Result<()> {
+    write(storage, EXTRA_AUTHORITIES, String::new()).await
+}
+
+/// Whether this node has taken part in a key rotation, which ends the bootstrap secret.
+pub fn has_rotated_keys(folder: &Path) -> bool {
     folder.join(EXTRA_AUTHORITIES).exists()
 }
 

@@ -105,9 +105,13 @@ impl BootstrapOptions {
         storage: Storage,
         now: WallClock,
     ) -> Result<Bootstrap, BootstrapError> {
-        let authority = Authority::from_seed(&AuthoritySeed::from_secret(secret)?)?;
-        let identity_files = IdentityFiles::under(authority, self.state.id, storage.clone(), now).await?;
-        identity_files.remember_secret(secret).await?;
+        let is_ended = files::has_rotated_keys(&self.folder);
+        let seed = if is_ended { AuthoritySeed::draw() } else { AuthoritySeed::from_secret(secret)? };
+        let identity_files =
+            IdentityFiles::under(Authority::from_seed(&seed)?, self.state.id, storage.clone(), now).await?;
+        if !is_ended {
+            identity_files.remember_secret(secret).await?;
+        }
         let cluster = ClusterId(rand::random());
         self.settle(&storage, cluster, true).await?;
         info!("starting a cluster from this node's existing data; other nodes can join it");

@@ -43,7 +43,7 @@ use weft_proto::wire::token::Token;
 
 pub(super) use self::files::IdentityFiles;
 use self::files::SharedAuthority;
-pub use self::files::{has_authority, is_edge_folder, set_cluster_aside};
+pub use self::files::{has_authority, has_rotated_keys, is_edge_folder, mark_rotated_keys, set_cluster_aside};
 use self::formation::FormationAuth;
 pub use self::lookout::PeerSearch;
 pub use self::progress::{BootstrapNotice, BootstrapProgress};

@@ -114,6 +114,7 @@ pub async fn authorize(
     if files::has_authority(storage.folder()) {
         return Ok(());
     }
+    let secret = secret.filter(|_| !files::has_rotated_keys(storage.folder()));
     let seed = secret.map_or_else(|| Ok(AuthoritySeed::draw()), AuthoritySeed::from_secret)?;
     IdentityFiles::under(Authority::from_seed(&seed)?, node, storage, now).await.map(drop)
 }

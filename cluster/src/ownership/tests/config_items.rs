@@ -126,3 +126,20 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn minor_revisions_push_nothing_out_of_the_history() {
+    let mut log = ItemLog::at_level(SCALE_LEVEL);
+    let mut kept = Vec::new();
+    for round in 0..3 {
+        kept.push((log.set(&[("a", Some(&round.to_string()))]), log.items().at(log.state.revision())));
+        for number in 0..AMENDMENTS_KEPT / 2 {
+            let records = format!("{round} {number:10000}");
+            let amendment = log.amendment(log.state.revision(), &[("", Some(&records))]);
+            log.amend(Amendment { is_exclusive: true, note: r#"{"whole":true,"minor":true}"#.into(), ..amendment });
+        }
+    }
+    assert_eq!(log.state.settings_revision(), kept[2].0);
+    assert!(kept.iter().all(|(revision, items)| items.is_some() && log.items().at(*revision) == *items));
+    assert_eq!(log.items().revisions().len(), kept.len() + crate::limits::MINOR_AMENDMENTS_KEPT);
+}
