@@ -290,7 +290,10 @@ fn shared_code_names_no_protocol() {
     // use the containers of RTMP and HLS.
     let own_crates = protocols.iter().map(|name| format!("node/{}", name.replace('_', "-")));
     let allowed: Vec<String> = own_crates
-        .chain(["node/config/src/keys/protocols", "node/media/src/egress", "node/web/src/stream", SERVERS].map(String::from))
+        .chain(
+            ["node/config/src/keys/protocols", "node/media/src/egress", "node/web/src/stream", SERVERS]
+                .map(String::from),
+        )
         .collect();
     let mut others = production_in("node");
     others.retain(|file| !allowed.iter().any(|path| file.path.starts_with(path)));

@@ -8,6 +8,7 @@ use weft_proto::id::PathName;
 use weft_proto::media::VideoSet;
 use weft_proto::mp4::frame_size;
 use weft_proto::query::parameter;
+use weft_serve::http::ErrorCode;
 use weft_serve::view::VideoCost;
 use weft_serve::view::choose::{self, VariantFacts};
 
@@ -55,7 +56,7 @@ impl RequestHead {
         let videos = facts.iter().flat_map(|facts| &facts.members).filter(|facts| is_video(facts.member)).count();
         let Some(mut facts) = facts.filter(|_| videos > 0) else {
             if only.is_some() {
-                return Err(HttpError::NotFound("the rendition has no video that HLS can carry"));
+                return Err(HttpError::NotFound(ErrorCode::NotFound, "the rendition has no video that HLS can carry"));
             }
             let Some(response) = self.redirect_to_rendition(server, &path).await else {
                 return self.redirect_to_carried(server, viewer).await;

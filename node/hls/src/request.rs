@@ -13,7 +13,7 @@ use weft_proto::hls::{BlockingReload, FileKind, MediaFile, Rendition};
 use weft_proto::id::PathName;
 use weft_proto::mp4;
 use weft_proto::query::parameter;
-use weft_serve::http::{self, Body};
+use weft_serve::http::{self, Body, ErrorCode};
 use weft_serve::io::telemetry::refusals::RefusedClient;
 use weft_web::shown_query;
 
@@ -83,14 +83,14 @@ impl Route {
     fn of(path: &str) -> Result<Self, HttpError> {
         let path = path.strip_prefix('/').unwrap_or(path);
         if path.is_empty() || path == "favicon.ico" {
-            return Err(HttpError::NotFound("not found"));
+            return Err(HttpError::NotFound(ErrorCode::NotFound, "not found"));
         }
-        let name = |text: &str| PathName::new(text).map_err(|error| HttpError::Bad(error.to_string().into()));
+        let name = |text: &str| PathName::new(text).map_err(|error| HttpError::InvalidPath(error.to_string().into()));
         if let Some(bare) = path.strip_suffix('/') {
             return name(bare).map(Self::Page);
         }
         let Some((folder, file)) = path.rsplit_once('/') else { return name(path).map(Self::Bare) };
-        let unknown = || HttpError::NotFound("not found");
+        let unknown = || HttpError::NotFound(ErrorCode::NotFound, "not found");
         match file {
             "index.m3u8" => name(folder).map(Self::Multivariant),
             "player.js" => name(folder).map(Self::Script),
@@ -138,7 +138,7 @@ impl RequestHead {
             // Boxed because it runs once per viewer and should not enlarge the future of every pending request.
             Route::Multivariant(path) => {
                 let mut response = Box::pin(self.multivariant(local_server, path.clone())).await;
-                if let Err(HttpError::NotFound(_)) = response {
+                if let Err(HttpError::NotFound(..)) = response {
                     response = Box::pin(self.redirect_to_rendition(server, &path)).await.map_or(response, Ok);
                 }
                 response.or_else(|failure| self.fall_back(server, &path, failure))
@@ -182,7 +182,7 @@ impl RequestHead {
     fn fall_back(&self, server: &HlsServer, path: &PathName, failure: HttpError) -> Result<HttpResponse, HttpError> {
         let to =
             http::redirect::location(&server.services.config.load(), path, "index.m3u8", &shown_query(&self.query));
-        to.filter(|_| matches!(failure, HttpError::NotFound(_))).map(|to| redirect(&to)).ok_or(failure)
+        to.filter(|_| matches!(failure, HttpError::NotFound(..))).map(|to| redirect(&to)).ok_or(failure)
     }
 
     /// Ends a viewer's session and frees its slot immediately. The token stays valid because a reloaded page reuses it.
@@ -267,7 +267,7 @@ impl RequestHead {
         let key = MuxerKey::for_offer(&path, offer);
         let muxer = match open(local_server, &key).await {
             // The owner does not convert, or only the other muxer's window outlasts the publisher.
-            Err(HttpError::NotFound(_)) if key.is_converted() || server.muxers.rest(&key.other()).is_some() => {
+            Err(HttpError::NotFound(..)) if key.is_converted() || server.muxers.rest(&key.other()).is_some() => {
                 open(local_server, &key.other()).await?
             }
             muxer => muxer?,
@@ -294,7 +294,7 @@ async fn open(local_server: &Rc<LocalServer>, key: &MuxerKey) -> Result<Arc<Muxe
     let muxer = match local_server.server.muxers.find(key) {
         Some(muxer) => muxer,
         None => match (Box::pin(start(local_server, key)).await, local_server.server.muxers.rest(key)) {
-            (Err(HttpError::NotFound(_)), Some(rest)) => rest,
+            (Err(HttpError::NotFound(..)), Some(rest)) => rest,
             (started, _) => started?,
         },
     };
@@ -306,20 +306,22 @@ async fn start(local_server: &Rc<LocalServer>, key: &MuxerKey) -> Result<Arc<Mux
     let muxer = local_server.server.muxers.open(&local_server.worker, key).await;
     muxer.map_err(|error| match error {
         OpenError::Subscribe(error) => refusal(error),
-        OpenError::NotConverted => HttpError::NotFound("the stream has no converted audio"),
-        OpenError::NoMember => HttpError::NotFound("the path has no such rendition"),
-        unplayable @ OpenError::Unplayable(_) => HttpError::Bad(unplayable.to_string().into()),
+        OpenError::NotConverted => HttpError::NotFound(ErrorCode::NotFound, "the stream has no converted audio"),
+        OpenError::NoMember => HttpError::NotFound(ErrorCode::NotFound, "the path has no such rendition"),
+        OpenError::Unplayable { message, codecs } => {
+            HttpError::NoCodec { message: message.into(), codecs: codecs.into() }
+        }
     })
 }
 
 fn made<T>(made: MuxerResponse<T>) -> Result<T, HttpError> {
     match made {
         MuxerResponse::Here(made) => Ok(made),
-        MuxerResponse::NotFound => Err(HttpError::NotFound("not found")),
+        MuxerResponse::NotFound => Err(HttpError::NotFound(ErrorCode::NotFound, "not found")),
         MuxerResponse::TooFar => {
             Err(HttpError::Bad("the requested segment or part is too far ahead of the live edge".into()))
         }
-        MuxerResponse::RetryLater => Err(HttpError::RetryLater("not there yet".into())),
+        MuxerResponse::RetryLater => Err(HttpError::RetryLater(ErrorCode::Starting, "not there yet".into())),
     }
 }
 
@@ -348,10 +350,10 @@ mod tests {
     #[test]
     fn rejects_traversal_and_unknown_urls() {
         for url in ["/../etc/passwd", "/cam/../../x/index.m3u8", "/%2e%2e/x", "/cam//index.m3u8", "//host/", "/a b"] {
-            assert!(matches!(Route::of(url), Err(HttpError::Bad(_))), "{url}");
+            assert!(matches!(Route::of(url), Err(HttpError::InvalidPath(_))), "{url}");
         }
         for url in ["/", "", "/favicon.ico", "/cam/x_stream.m3u8", "/cam/other.m3u8", "/cam/1_main_seg7.mp4"] {
-            assert!(matches!(Route::of(url), Err(HttpError::NotFound(_))), "{url}");
+            assert!(matches!(Route::of(url), Err(HttpError::NotFound(..))), "{url}");
         }
     }
 }

@@ -11,7 +11,7 @@ use flate2::Compression;
 use flate2::write::GzEncoder;
 use weft_cluster::SubscribeError;
 use weft_serve::auth::AuthError;
-use weft_serve::http::Body;
+use weft_serve::http::{Body, ErrorCode, add_left_out};
 use weft_serve::session::permit::Refusal;
 
 pub(super) type HttpResponse = Response<Body>;
@@ -21,33 +21,52 @@ pub(super) type HttpResponse = Response<Body>;
 pub(super) enum HttpError {
     /// 400: the request is invalid.
     Bad(Box<str>),
+    /// 400: the name is not a valid path name.
+    InvalidPath(Box<str>),
+    /// 400: HLS can carry none of the stream's codecs.
+    NoCodec { message: Box<str>, codecs: Box<str> },
     /// 401, 429 or 503.
     Auth(AuthError),
     /// 404.
-    NotFound(&'static str),
+    NotFound(ErrorCode, &'static str),
     /// 405.
     Method,
     /// 503: a retry may succeed.
-    RetryLater(Box<str>),
+    RetryLater(ErrorCode, Box<str>),
 }
 
 impl HttpError {
     /// The status and the message for the client.
     pub(super) fn describe(&self) -> (StatusCode, &str) {
         match self {
-            Self::Bad(text) => (StatusCode::BAD_REQUEST, text),
+            Self::Bad(text) | Self::InvalidPath(text) | Self::NoCodec { message: text, .. } => {
+                (StatusCode::BAD_REQUEST, text)
+            }
             Self::Auth(error) => (error.http_status().0, error.as_str()),
-            Self::NotFound(text) => (StatusCode::NOT_FOUND, text),
+            Self::NotFound(_, text) => (StatusCode::NOT_FOUND, text),
             Self::Method => (StatusCode::METHOD_NOT_ALLOWED, "method not allowed"),
-            Self::RetryLater(text) => (StatusCode::SERVICE_UNAVAILABLE, text),
+            Self::RetryLater(_, text) => (StatusCode::SERVICE_UNAVAILABLE, text),
+        }
+    }
+
+    fn code(&self) -> ErrorCode {
+        match self {
+            Self::Bad(_) => ErrorCode::BadRequest,
+            Self::InvalidPath(_) => ErrorCode::InvalidPath,
+            Self::NoCodec { .. } => ErrorCode::NoCodec,
+            Self::Auth(error) => ErrorCode::from(*error),
+            Self::NotFound(code, _) | Self::RetryLater(code, _) => *code,
+            Self::Method => ErrorCode::MethodNotAllowed,
         }
     }
 
     /// Returns the reason to log, or `None` for an authentication challenge or an unsupported method.
     pub(super) fn why(&self) -> Option<&str> {
         match self {
-            Self::Bad(why) | Self::RetryLater(why) => Some(why),
-            Self::NotFound(why) => Some(why),
+            Self::Bad(why) | Self::InvalidPath(why) | Self::NoCodec { message: why, .. } | Self::RetryLater(_, why) => {
+                Some(why)
+            }
+            Self::NotFound(_, why) => Some(why),
             Self::Auth(error) => (*error != AuthError::NoCredentials).then_some(error.as_str()),
             Self::Method => None,
         }
@@ -130,12 +149,16 @@ impl From<HttpError> for HttpResponse {
         let extra: Option<(HeaderName, &'static str)> = match failure {
             HttpError::Auth(error) => error.http_status().1,
             HttpError::Method => Some((ALLOW, "OPTIONS, GET, HEAD")),
-            HttpError::RetryLater(_) => Some((RETRY_AFTER, "1")),
-            HttpError::Bad(_) | HttpError::NotFound(_) => None,
+            HttpError::RetryLater(..) => Some((RETRY_AFTER, "1")),
+            HttpError::Bad(_) | HttpError::InvalidPath(_) | HttpError::NoCodec { .. } | HttpError::NotFound(..) => None,
         };
         let (status, text) = failure.describe();
         let mut response = ok("text/plain; charset=utf-8", NO_CACHE, Body::from(format!("{text}\n")));
         *response.status_mut() = status;
+        failure.code().add_header(response.headers_mut());
+        if let HttpError::NoCodec { codecs, .. } = &failure {
+            add_left_out(response.headers_mut(), codecs);
+        }
         if let Some((name, value)) = extra {
             response.headers_mut().insert(name, HeaderValue::from_static(value));
         }
@@ -145,13 +168,16 @@ impl From<HttpError> for HttpResponse {
 
 /// Maps a refusal to an HTTP error.
 pub(super) fn refusal(refusal: impl Into<Refusal>) -> HttpError {
-    match refusal.into() {
+    let refusal: Refusal = refusal.into();
+    let code = refusal.code();
+    match refusal {
+        Refusal::InvalidPath(error) => HttpError::InvalidPath(error.to_string().into()),
         Refusal::Malformed(why) | Refusal::Unsupported(why) => HttpError::Bad(why.into()),
         Refusal::Auth(error) => HttpError::Auth(error),
-        Refusal::Subscribe(SubscribeError::NoStream) => HttpError::NotFound("no one is publishing to this path"),
+        Refusal::Subscribe(SubscribeError::NoStream) => HttpError::NotFound(code, "no one is publishing to this path"),
         Refusal::Subscribe(SubscribeError::NotConfigured) => {
-            HttpError::NotFound("the path is not configured, or is disabled")
+            HttpError::NotFound(code, "the path is not configured, or is disabled")
         }
-        other => HttpError::RetryLater(other.to_string().into()),
+        other => HttpError::RetryLater(code, other.to_string().into()),
     }
 }

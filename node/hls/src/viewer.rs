@@ -11,7 +11,7 @@ use weft_proto::hls::{PlaylistTemplate, Rendition};
 use weft_proto::id::PathName;
 use weft_proto::query::parameter;
 use weft_serve::auth::{Action, AuthError, Grant, constant_time_eq};
-use weft_serve::http::Body;
+use weft_serve::http::{Body, ErrorCode};
 use weft_serve::session::attending::Attending;
 use weft_serve::session::permit::Permit;
 use weft_serve::session::registry::SessionRecord;
@@ -182,7 +182,7 @@ impl RequestHead {
         back: Result<Arc<Session>, HttpError>,
     ) -> Result<Arc<Session>, HttpError> {
         match back {
-            Err(HttpError::NotFound(_)) if server.muxers.has_rest(path) => Ok(left),
+            Err(HttpError::NotFound(..)) if server.muxers.has_rest(path) => Ok(left),
             back => back,
         }
     }
@@ -217,6 +217,7 @@ impl RequestHead {
     ) -> Result<Arc<Session>, HttpError> {
         if !server.sessions.has_room(self.peer.ip()) {
             return Err(HttpError::RetryLater(
+                ErrorCode::Unavailable,
                 "too many HLS viewers on this node, in total or from one address".into(),
             ));
         }
@@ -290,7 +291,7 @@ impl HlsViewer {
     pub(super) fn muxer_key(&self, rendition: Rendition) -> Result<MuxerKey, HttpError> {
         let key = MuxerKey::of(self.target.path(), rendition);
         let is_permitted = key.member().is_none() || key.path == self.target.requested;
-        is_permitted.then_some(key).ok_or(HttpError::NotFound("not found"))
+        is_permitted.then_some(key).ok_or(HttpError::NotFound(ErrorCode::NotFound, "not found"))
     }
 
     pub(super) fn count(&self, muxer: &Muxer, bytes: u64) {

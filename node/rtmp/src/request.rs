@@ -140,7 +140,7 @@ impl Session {
 /// Maps a refusal to an RTMP status.
 pub(super) const fn status_of(refusal: &Refusal) -> rtmp::RejectReason {
     match refusal {
-        Refusal::Malformed(_) => rtmp::RejectReason::BadName,
+        Refusal::InvalidPath(_) | Refusal::Malformed(_) => rtmp::RejectReason::BadName,
         // Only permanent errors map to `Denied`, because encoders do not retry after it.
         Refusal::Auth(error) if !error.is_temporary() => rtmp::RejectReason::Denied(error.as_str()),
         Refusal::Publish(PublishError::AlreadyPublished | PublishError::Pulled) => rtmp::RejectReason::Taken,

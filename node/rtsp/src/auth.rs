@@ -111,7 +111,7 @@ impl Session {
         }
         Outcome::refused(match refusal {
             Refusal::Auth(error) => return self.refuse_login(*error),
-            Refusal::Malformed(_) => StatusCode::BAD_REQUEST,
+            Refusal::InvalidPath(_) | Refusal::Malformed(_) => StatusCode::BAD_REQUEST,
             Refusal::Publish(PublishError::AlreadyPublished | PublishError::Pulled) => StatusCode::FORBIDDEN,
             Refusal::Publish(PublishError::NotConfigured)
             | Refusal::Subscribe(SubscribeError::NoStream | SubscribeError::NotConfigured) => StatusCode::NOT_FOUND,

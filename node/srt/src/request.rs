@@ -157,7 +157,7 @@ fn reader_join(query: &str) -> Join {
 
 const fn rejection_of(refusal: &Refusal) -> Rejection {
     match refusal {
-        Refusal::Malformed(_) => Rejection::BAD_REQUEST,
+        Refusal::InvalidPath(_) | Refusal::Malformed(_) => Rejection::BAD_REQUEST,
         Refusal::Auth(AuthError::Forbidden | AuthError::Denied) => Rejection::FORBIDDEN,
         Refusal::Auth(error) if !error.is_temporary() => Rejection::UNAUTHORIZED,
         Refusal::Auth(AuthError::Throttled | AuthError::Busy)

@@ -9,7 +9,7 @@ use axum::http::header::{
 use axum::http::{HeaderName, HeaderValue, Response, StatusCode};
 use weft_cluster::SubscribeError;
 use weft_serve::auth::AuthError;
-use weft_serve::http::Body;
+use weft_serve::http::{Body, ErrorCode, add_left_out};
 use weft_serve::session::permit::Refusal;
 
 use crate::body::ResponseBody;
@@ -22,7 +22,10 @@ const NO_CACHE: &str = "no-cache";
 #[derive(Debug)]
 pub(crate) struct WebError {
     pub(crate) status: StatusCode,
+    pub(crate) code: ErrorCode,
     pub(crate) message: String,
+    /// The stream's codecs, if none of them can be sent. They are separated by a comma and a space.
+    pub(crate) left_out: String,
     pub(crate) header: Option<(HeaderName, &'static str)>,
     /// False for the ordinary steps of a client, such as a request before its login.
     pub(crate) is_logged: bool,
@@ -31,7 +34,8 @@ pub(crate) struct WebError {
 impl WebError {
     pub(crate) fn new(status: StatusCode, message: impl Display) -> Self {
         let header = (status == StatusCode::SERVICE_UNAVAILABLE).then_some((RETRY_AFTER, "1"));
-        Self { status, message: message.to_string(), header, is_logged: true }
+        let code = ErrorCode::of_status(status);
+        Self { status, code, message: message.to_string(), left_out: String::new(), header, is_logged: true }
     }
 
     pub(crate) fn unlogged(status: StatusCode, message: impl Display) -> Self {
@@ -51,28 +55,30 @@ impl WebError {
 
     pub(crate) fn response(self) -> Response<Body> {
         let headers = [(CONTENT_TYPE, "text/plain; charset=utf-8"), (CACHE_CONTROL, NO_CACHE)];
-        empty(self.status, headers.into_iter().chain(self.header)).map(|_| Body::from(self.message + "\n"))
+        let mut response = empty(self.status, headers.into_iter().chain(self.header));
+        self.code.add_header(response.headers_mut());
+        add_left_out(response.headers_mut(), &self.left_out);
+        response.map(|_| Body::from(self.message + "\n"))
     }
 }
 
 impl<T: Into<Refusal>> From<T> for WebError {
     fn from(refusal: T) -> Self {
-        match refusal.into() {
+        let refusal: Refusal = refusal.into();
+        let code = refusal.code();
+        let error = match refusal {
+            Refusal::InvalidPath(error) => Self::bad_request(error),
             Refusal::Malformed(why) | Refusal::Unsupported(why) => Self::bad_request(why),
             Refusal::Auth(error) => {
                 let (status, header) = error.http_status();
-                Self {
-                    status,
-                    message: error.as_str().to_owned(),
-                    header,
-                    is_logged: error != AuthError::NoCredentials,
-                }
+                Self { header, is_logged: error != AuthError::NoCredentials, ..Self::new(status, error) }
             }
             Refusal::Subscribe(error @ (SubscribeError::NoStream | SubscribeError::NotConfigured)) => {
                 Self::new(StatusCode::NOT_FOUND, error)
             }
             other => Self::new(StatusCode::SERVICE_UNAVAILABLE, other),
-        }
+        };
+        Self { code, ..error }
     }
 }
 

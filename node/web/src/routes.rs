@@ -7,7 +7,7 @@ use std::sync::Arc;
 use axum::body::Body;
 use axum::http::{Method, Request, Response, StatusCode, Uri};
 use weft_proto::id::PathName;
-use weft_serve::http::{self, Arrival, PROTOCOL_OFF, PageRequest, PlayerProtocol};
+use weft_serve::http::{self, Arrival, ErrorCode, PROTOCOL_OFF, PageRequest, PlayerProtocol};
 use weft_serve::server::Listeners;
 
 use crate::assets::{self, PLAYER_SCRIPT};
@@ -98,7 +98,10 @@ impl WebPort {
             WebRoute::PeerConnection => match services.player.pass(request, arrival).await {
                 Some(response) => return response.map(ResponseBody::Streamed),
                 None if head.preflight => Ok(preflight()),
-                None => Err(WebError::unlogged(StatusCode::NOT_FOUND, PROTOCOL_OFF)),
+                None => Err(WebError {
+                    code: ErrorCode::ProtocolOff,
+                    ..WebError::unlogged(StatusCode::NOT_FOUND, PROTOCOL_OFF)
+                }),
             },
             _ if head.preflight => Ok(preflight()),
             WebRoute::Camera(path, verb) => camera::control(services, &head, &path, &verb).await,

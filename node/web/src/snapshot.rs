@@ -9,7 +9,7 @@ use weft_base::clock::from_unix_micros;
 use weft_cluster::path::{Identity, SessionInfo};
 use weft_media::snapshot::{Snapshot, SnapshotError, SnapshotFormat, SnapshotRequest};
 use weft_proto::query::parameter;
-use weft_serve::http::Body;
+use weft_serve::http::{Body, ErrorCode};
 use weft_serve::session::Services;
 use weft_serve::session::permit::{Permit, Refusal};
 
@@ -113,8 +113,17 @@ pub fn success(snapshot: Snapshot, format: SnapshotFormat, if_none_match: Option
     response
 }
 
+/// Returns the code of a failed snapshot.
+pub fn error_code(error: &SnapshotError) -> ErrorCode {
+    match error {
+        SnapshotError::NoStream => ErrorCode::NoStream,
+        _ => ErrorCode::of_status(error.status()),
+    }
+}
+
 fn failure(error: &SnapshotError) -> Response<Body> {
     let mut response = respond(error.status(), "text/plain; charset=utf-8", format!("{error}\n").into());
+    error_code(error).add_header(response.headers_mut());
     if error.status() == StatusCode::SERVICE_UNAVAILABLE {
         response.headers_mut().insert(RETRY_AFTER, HeaderValue::from_static("1"));
     }

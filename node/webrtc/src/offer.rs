@@ -21,6 +21,7 @@ use weft_proto::webrtc::description::{DtlsSetup, IceCredentials, RemoteDescripti
 use weft_proto::webrtc::ice::LiteAgent;
 use weft_proto::webrtc::negotiate::{self, PublishTrack, ReadNegotiation, ReadTrack};
 use weft_proto::webrtc::screen::ScreenSize;
+use weft_serve::http::ErrorCode;
 use weft_serve::session::datagram_loop::DatagramLoop;
 use weft_serve::session::permit::{Permit, Refusal, Role, standby_rank};
 use weft_serve::session::reading::Reading;
@@ -145,13 +146,9 @@ impl ReadOffer<'_> {
         let subscription = subscribed.map_err(Refusal::from)?;
         let agreed = negotiate::reading(self.offer, subscription.tracks());
         if agreed.negotiated.is_empty() && agreed.data.is_empty() {
-            return Err(HttpError::Unusable(with_transcode_hint(
-                format!(
-                    "the client offers no codec that the stream has: {}",
-                    labels(subscription.tracks().iter().map(|(_, track)| track))
-                ),
-                subscription.tracks(),
-            )));
+            let codecs = labels(subscription.tracks().iter().map(|(_, track)| track));
+            let message = format!("the client offers no codec that the stream has: {codecs}");
+            return Err(HttpError::NoCodec { message: with_transcode_hint(message, subscription.tracks()), codecs });
         }
         let reordered = reordered(&subscription, &agreed.negotiated, self.head)?;
         Ok(PlayableStream { subscription, agreed, reordered })
@@ -184,8 +181,8 @@ impl ReadOffer<'_> {
                 Ok(stream) if stream.video().is_some() && has_track(&stream) => {
                     return Ok((if index == 0 { stream } else { stream.with_audio_section(self.offer) }, index));
                 }
-                Err(error @ HttpError::RetryLater(_)) if rendition.profile.is_some() => obstacle = Some(error),
-                Err(error @ HttpError::RetryLater(_)) => return Err(error),
+                Err(error @ HttpError::RetryLater(..)) if rendition.profile.is_some() => obstacle = Some(error),
+                Err(error @ HttpError::RetryLater(..)) => return Err(error),
                 result if result.is_ok() && !matches!(first, Some(Ok(_))) || first.is_none() => {
                     first = Some(result.map(|stream| (stream, index)));
                 }
@@ -193,7 +190,9 @@ impl ReadOffer<'_> {
             }
         }
         if let Some(obstacle) = obstacle
-            && first.as_ref().is_some_and(|first| matches!(first, Ok(_) | Err(HttpError::Unusable(_))))
+            && first
+                .as_ref()
+                .is_some_and(|first| matches!(first, Ok(_) | Err(HttpError::Unusable(_) | HttpError::NoCodec { .. })))
         {
             return Err(obstacle);
         }
@@ -327,7 +326,10 @@ fn open(
     let server = &local_server.server;
     let candidates = server.candidates();
     if candidates.is_empty() {
-        return Err(HttpError::RetryLater("the node has no address to offer as an ICE candidate".into()));
+        return Err(HttpError::RetryLater(
+            ErrorCode::Unavailable,
+            "the node has no address to offer as an ICE candidate".into(),
+        ));
     }
     let remote = offer.transport.credentials.clone();
     let entity_tag = entity_tag(&local);
@@ -361,5 +363,5 @@ fn open(
 
 /// The error for a session that would exceed the limits.
 pub(super) fn full() -> HttpError {
-    HttpError::RetryLater("too many WebRTC sessions on this node".into())
+    HttpError::RetryLater(ErrorCode::Unavailable, "too many WebRTC sessions on this node".into())
 }

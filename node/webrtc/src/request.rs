@@ -16,7 +16,7 @@ use weft_proto::webrtc::fragment::FRAGMENT_BYTES_MAX;
 use weft_proto::webrtc::screen::ScreenSize;
 use weft_serve::auth::Credentials;
 use weft_serve::auth::web::LoginPrompt;
-use weft_serve::http::{self, Body};
+use weft_serve::http::{self, Body, ErrorCode};
 use weft_serve::io::telemetry::refusals::RefusedClient;
 use weft_serve::session::capacity::{NewViewer, is_redirected, without_mark};
 use weft_serve::session::permit::{Permit, PermitRequest, Refusal, Role};
@@ -27,7 +27,7 @@ use super::offer::{self, OpenedSession};
 use super::page;
 use super::registry::{KIND, fits};
 use super::respond::{
-    HttpError, HttpResponse, LEFT_OUT, finish, link_alternate, link_ice_servers, located, nothing, ok, preflight,
+    HttpError, HttpResponse, finish, link_alternate, link_ice_servers, located, nothing, ok, preflight,
 };
 use super::server::{LocalServer, WebrtcServer};
 use super::session_request::{FRAGMENT, GONE, SessionAction, SessionUrl};
@@ -116,9 +116,9 @@ impl Route {
     fn of(path: &str) -> Result<Self, HttpError> {
         let path = path.strip_prefix('/').unwrap_or(path);
         if path.is_empty() || path == "favicon.ico" {
-            return Err(HttpError::NotFound("not found"));
+            return Err(HttpError::NotFound(ErrorCode::NotFound, "not found"));
         }
-        let name = |text: &str| PathName::new(text).map_err(|error| HttpError::Bad(error.to_string()));
+        let name = |text: &str| PathName::new(text).map_err(|error| HttpError::InvalidPath(error.to_string()));
         match path.rsplit('/').next() {
             Some("reader.js") => return Ok(Self::Script(Role::Reader)),
             Some("publisher.js") => return Ok(Self::Script(Role::Publisher)),
@@ -279,7 +279,7 @@ impl RequestHead {
             Role::Reader => offer::read(local_server, self, permit, &offer, ScreenSize::find(&sdp)).await,
             Role::Publisher => offer::publish(local_server, self, permit, &offer),
         };
-        if let (Role::Reader, Err(HttpError::NotFound(_))) = (role, &opened)
+        if let (Role::Reader, Err(HttpError::NotFound(..))) = (role, &opened)
             && let Some(to) = http::redirect::location(&server.services.config.load(), &path, "whep", &self.query)
         {
             return Ok(located(StatusCode::TEMPORARY_REDIRECT, &to));
@@ -301,9 +301,7 @@ impl RequestHead {
                     .map_err(|_| HttpError::Bad("the path is not valid in a Location header".into()))?,
             );
         }
-        if !left_out.is_empty() {
-            headers.extend(HeaderValue::from_str(&left_out).map(|left_out| (LEFT_OUT, left_out)));
-        }
+        http::add_left_out(headers, &left_out);
         link_ice_servers(headers, &server.settings.load().ice_servers);
         if let Some(elsewhere) = self.elsewhere(&server.services.fabric) {
             link_alternate(headers, &elsewhere);

@@ -13,7 +13,7 @@ use base64::engine::general_purpose::STANDARD;
 use weft_cluster::{PublishError, SubscribeError};
 use weft_config::protocols::webrtc::IceServer;
 use weft_serve::auth::AuthError;
-use weft_serve::http::{self, Body};
+use weft_serve::http::{self, Body, ErrorCode, add_left_out};
 use weft_serve::session::permit::Refusal;
 
 pub(super) type HttpResponse = Response<Body>;
@@ -23,14 +23,18 @@ pub(super) type HttpResponse = Response<Body>;
 pub(super) enum HttpError {
     /// 400: the request is malformed.
     Bad(String),
+    /// 400: the name is not a valid path name.
+    InvalidPath(String),
     /// 401, 429 or 503.
     Auth(AuthError),
     /// 404.
-    NotFound(&'static str),
+    NotFound(ErrorCode, &'static str),
     /// 405.
     Method,
     /// 406: no usable media.
     Unusable(String),
+    /// 406: the client offers none of the stream's codecs.
+    NoCodec { message: String, codecs: String },
     /// 409: the path already has a publisher.
     Taken(String),
     /// 412: the request targets an earlier ICE session.
@@ -42,19 +46,35 @@ pub(super) enum HttpError {
     /// 428: `If-Match` is missing, although the client has sent it before.
     PreconditionRequired,
     /// 503: the client may retry.
-    RetryLater(String),
+    RetryLater(ErrorCode, String),
 }
 
 impl HttpError {
     /// The reason to log. `None` for routine errors, such as a password challenge or an unsupported method.
     pub(super) fn why(&self) -> Option<&str> {
         match self {
-            Self::Bad(why) | Self::Unusable(why) | Self::Taken(why) | Self::RetryLater(why) => Some(why),
-            Self::NotFound(why) => Some(why),
+            Self::Bad(why)
+            | Self::InvalidPath(why)
+            | Self::Unusable(why)
+            | Self::NoCodec { message: why, .. }
+            | Self::Taken(why)
+            | Self::RetryLater(_, why) => Some(why),
+            Self::NotFound(_, why) => Some(why),
             Self::Auth(error) => (*error != AuthError::NoCredentials).then_some(error.as_str()),
             Self::TooLarge => Some("the offer is too long"),
             Self::Format(_) => Some("the offer has the wrong Content-Type"),
             Self::Method | Self::Stale | Self::PreconditionRequired => None,
+        }
+    }
+
+    /// The code, unless it is the general one of the status.
+    fn specific_code(&self) -> Option<ErrorCode> {
+        match self {
+            Self::InvalidPath(_) => Some(ErrorCode::InvalidPath),
+            Self::NoCodec { .. } => Some(ErrorCode::NoCodec),
+            Self::Auth(error) => Some(ErrorCode::from(*error)),
+            Self::NotFound(code, _) | Self::RetryLater(code, _) => Some(*code),
+            _ => None,
         }
     }
 }
@@ -62,24 +82,23 @@ impl HttpError {
 impl From<Refusal> for HttpError {
     fn from(refusal: Refusal) -> Self {
         let why = refusal.to_string();
+        let code = refusal.code();
         match refusal {
+            Refusal::InvalidPath(_) => Self::InvalidPath(why),
             Refusal::Malformed(_) => Self::Bad(why),
             Refusal::Auth(error) => Self::Auth(error),
-            Refusal::Subscribe(SubscribeError::NoStream) => Self::NotFound("no one is publishing to this path"),
+            Refusal::Subscribe(SubscribeError::NoStream) => Self::NotFound(code, "no one is publishing to this path"),
             Refusal::Subscribe(SubscribeError::NotConfigured) | Refusal::Publish(PublishError::NotConfigured) => {
-                Self::NotFound("the path is not configured, or is disabled")
+                Self::NotFound(code, "the path is not configured, or is disabled")
             }
             Refusal::Publish(
                 PublishError::AlreadyPublished | PublishError::PublishedElsewhere | PublishError::Pulled,
             ) => Self::Taken(why),
             Refusal::Unsupported(_) | Refusal::Publish(PublishError::NoRandomAccess(_)) => Self::Unusable(why),
-            Refusal::Publish(_) | Refusal::Subscribe(_) => Self::RetryLater(why),
+            Refusal::Publish(_) | Refusal::Subscribe(_) => Self::RetryLater(code, why),
         }
     }
 }
-
-/// Lists the stream's codecs that the client does not support, so that a page can explain why they are missing.
-pub(super) const LEFT_OUT: HeaderName = HeaderName::from_static("weft-left-out");
 
 /// Responses must not be served from a cache.
 const NO_CACHE: &str = "no-cache";
@@ -124,19 +143,25 @@ const METHODS: &str = "OPTIONS, GET, POST, PATCH, DELETE";
 impl From<HttpError> for HttpResponse {
     fn from(failure: HttpError) -> Self {
         let mut extra: Option<(HeaderName, &'static str)> = None;
+        let mut left_out = String::new();
+        let code = failure.specific_code();
         let (status, text) = match failure {
-            HttpError::Bad(text) => (StatusCode::BAD_REQUEST, text),
+            HttpError::Bad(text) | HttpError::InvalidPath(text) => (StatusCode::BAD_REQUEST, text),
             HttpError::Auth(error) => {
                 let status;
                 (status, extra) = error.http_status();
                 (status, error.to_string())
             }
-            HttpError::NotFound(text) => (StatusCode::NOT_FOUND, text.into()),
+            HttpError::NotFound(_, text) => (StatusCode::NOT_FOUND, text.into()),
             HttpError::Method => {
                 extra = Some((ALLOW, "OPTIONS, GET, HEAD, POST"));
                 (StatusCode::METHOD_NOT_ALLOWED, "method not allowed".into())
             }
             HttpError::Unusable(text) => (StatusCode::NOT_ACCEPTABLE, text),
+            HttpError::NoCodec { message, codecs } => {
+                left_out = codecs;
+                (StatusCode::NOT_ACCEPTABLE, message)
+            }
             HttpError::Taken(text) => (StatusCode::CONFLICT, text),
             HttpError::Stale => (StatusCode::PRECONDITION_FAILED, "the ETag is out of date: ICE was restarted".into()),
             HttpError::PreconditionRequired => {
@@ -144,14 +169,16 @@ impl From<HttpError> for HttpResponse {
             }
             HttpError::TooLarge => (StatusCode::PAYLOAD_TOO_LARGE, "the SDP is too large".into()),
             HttpError::Format(wanted) => (StatusCode::UNSUPPORTED_MEDIA_TYPE, format!("expected {wanted}")),
-            HttpError::RetryLater(text) => {
+            HttpError::RetryLater(_, text) => {
                 extra = Some((RETRY_AFTER, "1"));
                 (StatusCode::SERVICE_UNAVAILABLE, text)
             }
         };
-        let body = serde_json::json!({"status": "error", "error": text}).to_string();
+        let code = code.unwrap_or_else(|| ErrorCode::of_status(status));
+        let body = serde_json::json!({"status": "error", "error": text, "code": code}).to_string();
         let mut response = ok("application/json; charset=utf-8", Body::from(body));
         *response.status_mut() = status;
+        add_left_out(response.headers_mut(), &left_out);
         if let Some((name, value)) = extra {
             response.headers_mut().insert(name, HeaderValue::from_static(value));
         }
@@ -162,7 +189,8 @@ impl From<HttpError> for HttpResponse {
 /// Adds the common response headers, including the ones that CORS exposes.
 pub(super) fn finish(headers: &mut HeaderMap, allowed: &[String], origin: Option<&HeaderValue>) {
     if http::finish(headers, allowed, origin) {
-        let exposed = HeaderValue::from_static("Accept-Patch, ETag, ID, Link, Location, Retry-After, Weft-Left-Out");
+        let exposed =
+            HeaderValue::from_static("Accept-Patch, ETag, ID, Link, Location, Retry-After, Weft-Error, Weft-Left-Out");
         headers.insert(ACCESS_CONTROL_EXPOSE_HEADERS, exposed);
     }
 }

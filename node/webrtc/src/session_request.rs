@@ -19,7 +19,7 @@ use weft_proto::webrtc::answer::Candidate;
 use weft_proto::webrtc::description::IceCredentials;
 use weft_proto::webrtc::fragment;
 use weft_proto::webrtc::screen::ScreenSize;
-use weft_serve::http::Body;
+use weft_serve::http::{Body, ErrorCode};
 use weft_serve::session::permit::Role;
 use weft_serve::session::registry::{SessionRecord, StopReason};
 
@@ -34,7 +34,7 @@ use crate::limits::WEBRTC_FORWARDS_MAX;
 pub(super) const FRAGMENT: &str = "application/trickle-ice-sdpfrag";
 
 /// The error for a session that no node has.
-pub(super) const GONE: HttpError = HttpError::NotFound("session not found");
+pub(super) const GONE: HttpError = HttpError::NotFound(ErrorCode::NotFound, "session not found");
 
 /// How long a session may take to restart ICE.
 const RESTART_TIMEOUT: Duration = Duration::from_secs(10);
@@ -125,10 +125,9 @@ impl SessionUrl {
     /// Performs an action on the session's node.
     pub(super) async fn perform(self, server: &WebrtcServer, action: SessionAction) -> Result<HttpResponse, HttpError> {
         let outcome = match self.other_node(server).filter(|_| self.find(server).is_none()) {
-            Some(node) => self
-                .forward(server, node, action)
-                .await
-                .ok_or_else(|| HttpError::RetryLater("the session's node does not answer".into()))?,
+            Some(node) => self.forward(server, node, action).await.ok_or_else(|| {
+                HttpError::RetryLater(ErrorCode::Unavailable, "the session's node does not answer".into())
+            })?,
             None => self.perform_here(server, action).await,
         };
         match outcome {
@@ -143,7 +142,7 @@ impl SessionUrl {
             SessionOutcome::Malformed => Err(HttpError::Bad("the SDP fragment is not valid UTF-8".into())),
             SessionOutcome::Stale => Err(HttpError::Stale),
             SessionOutcome::PreconditionRequired => Err(HttpError::PreconditionRequired),
-            SessionOutcome::Busy => Err(HttpError::RetryLater("the session is busy".into())),
+            SessionOutcome::Busy => Err(HttpError::RetryLater(ErrorCode::Unavailable, "the session is busy".into())),
         }
     }
 

@@ -26,7 +26,7 @@ use weft_proto::credentials::ClientCredentials;
 use weft_serve::audit::AuditEvent;
 use weft_serve::auth::web::{LoginPrompt, SEC_FETCH_SITE, is_foreign_page, is_named};
 use weft_serve::auth::{Action, AuthDecision, AuthError, AuthManager, AuthRequest, Authenticator, Credentials};
-use weft_serve::http::{Arrival, ProxyTrust};
+use weft_serve::http::{Arrival, ErrorCode, ProxyTrust};
 use weft_serve::io::telemetry::refusals::RefusedClient;
 use weft_serve::session::Services;
 use weft_serve::session::permit::{PermitRequest, Role};
@@ -181,7 +181,8 @@ fn refuse(error: AuthError, peer: SocketAddr) -> Response {
 /// Returns MediaMTX's error string, which clients match on, plus a hint.
 pub(super) fn refusal(error: AuthError) -> Response {
     let (status, header) = error.http_status();
-    let body = ErrorBody { status: "error", error: "authentication error".into(), hint: Some(hint(error)) };
+    let code = ErrorCode::from(error);
+    let body = ErrorBody { status: "error", error: "authentication error".into(), code, hint: Some(hint(error)) };
     (status, header.map(|header| [header]), Json(body)).into_response()
 }
 

@@ -146,7 +146,7 @@ async fn path_merges_readers_into_owner_view() {
     assert_eq!((&path["outboundBytes"], &path["bytesSent"], &path["ready"]), (&json!(220), &json!(220), &json!(true)));
     assert_eq!(questions.len(), 2);
     let (nowhere, _) = request(FakePeers::default().missing("c"), "GET", "/v3/paths/get/nowhere").await;
-    assert_eq!((nowhere.status, nowhere.body), (404, error("path not found")));
+    assert_eq!((nowhere.status, nowhere.body), (404, error("notFound", "path not found")));
     let (lost, _) = request(FakePeers::default().missing("c"), "GET", "/v3/paths/get/lost").await;
     assert_eq!(lost.status, 503, "{}", lost.body);
 }
@@ -179,11 +179,11 @@ async fn remote_sessions_are_found_and_kicked() {
     assert_eq!(questions.len(), 1, "an HLS viewer may use any node next");
     let nobody = Uuid::from_u128(78);
     let (nowhere, _) = request(rest(), "POST", &format!("/v3/rtmpconns/kick/{nobody}")).await;
-    assert_eq!((nowhere.status, nowhere.body), (404, error("connection not found")));
+    assert_eq!((nowhere.status, nowhere.body), (404, error("notFound", "connection not found")));
     for (method, what) in [("POST", "kick"), ("GET", "get")] {
         let (uncertain, _) = request(rest().missing("c"), method, &format!("/v3/rtmpconns/{what}/{nobody}")).await;
         let message = "connection not found, but it may be on a node that does not answer: c";
-        assert_eq!((uncertain.status, uncertain.body), (503, error(message)));
+        assert_eq!((uncertain.status, uncertain.body), (503, error("unavailable", message)));
     }
 }
 

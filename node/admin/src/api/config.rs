@@ -472,7 +472,8 @@ impl IntoResponse for ConfigError {
             Self::Edit(EditError::Invalid(_)) => StatusCode::BAD_REQUEST,
             Self::Edit(EditError::Exists) => {
                 let hint = Some("path already exists: to change it, use `replace` or `patch` instead of `add`");
-                let body = super::ErrorBody { status: "error", error: self.to_string(), hint };
+                let code = weft_serve::http::ErrorCode::PathExists;
+                let body = super::ErrorBody { status: "error", error: self.to_string(), code, hint };
                 return (StatusCode::BAD_REQUEST, Json(body)).into_response();
             }
             Self::Edit(EditError::NotFound | EditError::NoUser) | Self::NoRevision(_) => StatusCode::NOT_FOUND,

@@ -72,6 +72,7 @@ use utoipa::ToSchema;
 use weft_config::network::IpRange;
 use weft_recording::Recording;
 use weft_serve::auth::{AuthManager, Authenticator};
+use weft_serve::http::ErrorCode;
 
 use self::openapi::{Routes, Schema, get};
 use crate::limits::{HTTP_BODY_BYTES_MAX, HTTP_BODY_SMALL_BYTES, HTTP_BODY_TIMEOUT, HTTP_LARGE_BODIES_MAX};
@@ -312,7 +313,9 @@ const OK: OkBody = OkBody { status: "ok" };
 #[derive(Serialize, ToSchema)]
 struct ErrorBody {
     status: &'static str,
+    /// A message for people. Programs use `code`.
     error: String,
+    code: ErrorCode,
     /// Advice for the caller, where `error` is a fixed string.
     #[serde(skip_serializing_if = "Option::is_none")]
     hint: Option<&'static str>,
@@ -335,7 +338,7 @@ async fn ready(State(source): State<Arc<dyn ApiSource>>) -> (StatusCode, Json<Re
 }
 
 async fn unknown_route() -> Response {
-    failure(StatusCode::NOT_FOUND, "not found")
+    failure_with_code(StatusCode::NOT_FOUND, ErrorCode::NoRoute, "not found")
 }
 
 async fn wrong_method() -> Response {
@@ -386,9 +389,14 @@ async fn no_sniffing(mut response: Response) -> Response {
     response
 }
 
-/// `{"status":"error","error":…}`.
+/// An error with the general code of its status.
 fn failure(status: StatusCode, error: &str) -> Response {
-    (status, Json(ErrorBody { status: "error", error: error.to_owned(), hint: None })).into_response()
+    failure_with_code(status, ErrorCode::of_status(status), error)
+}
+
+/// `{"status":"error","error":…,"code":…}`.
+fn failure_with_code(status: StatusCode, code: ErrorCode, error: &str) -> Response {
+    (status, Json(ErrorBody { status: "error", error: error.to_owned(), code, hint: None })).into_response()
 }
 
 /// Refuses a caller who was admitted without credentials. Some clients send theirs only after this challenge.
@@ -418,6 +426,7 @@ impl IntoResponse for ApiError {
             Self::NotFound(error) => failure(StatusCode::NOT_FOUND, &error),
             Self::Conflict(error) => failure(StatusCode::CONFLICT, &error),
             Self::Unavailable(error) => failure(StatusCode::SERVICE_UNAVAILABLE, &error),
+            Self::Specific(status, code, error) => failure_with_code(status, code, &error),
         }
     }
 }

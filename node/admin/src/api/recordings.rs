@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use axum::Json;
 use axum::extract::{Path, Query, State};
+use axum::http::StatusCode;
 use axum::response::{IntoResponse as _, Response};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -18,6 +19,7 @@ use weft_recording::Recording;
 use weft_recording::archive::{Archive, ArchiveError, ArchiveScope, Deletion, Gathered};
 use weft_recording::limits::RECORDING_PAGE_SEGMENTS_MAX;
 use weft_serve::audit::AuditAct;
+use weft_serve::http::ErrorCode;
 
 use super::aggregate::MergedPage;
 use super::list::PageQuery;
@@ -226,16 +228,21 @@ async fn delete_segment(
     let start = time("start", &segment.start)?;
     match archive.delete(scope(query.is_local()), &path, start).await? {
         Gathered { found: Deletion::Deleted, missing } if missing.is_empty() => Ok(Json(OK)),
-        Gathered { found: Deletion::Deleted, missing } => Err(ApiError::Unavailable(format!(
-            "segment deleted where possible, but it may remain on a holder that does not answer or may not delete it; \
-             repeat the request later: {}",
-            Vec::from_iter(missing).join(", ")
-        ))),
+        Gathered { found: Deletion::Deleted, missing } => {
+            let message = format!(
+                "segment deleted where possible, but it may remain on a holder that does not answer or may not delete \
+                 it; repeat the request later: {}",
+                Vec::from_iter(missing).join(", ")
+            );
+            Err(ApiError::Specific(StatusCode::SERVICE_UNAVAILABLE, ErrorCode::PartlyDeleted, message))
+        }
         Gathered { found: Deletion::Protected, .. } => {
             Err(ApiError::BadRequest("the segment is protected: call /v3/recordings/unprotect first".into()))
         }
         // 400, as in MediaMTX.
-        Gathered { missing, .. } if missing.is_empty() => Err(ApiError::BadRequest("there is no such segment".into())),
+        Gathered { missing, .. } if missing.is_empty() => {
+            Err(ApiError::Specific(StatusCode::BAD_REQUEST, ErrorCode::NoSegment, "there is no such segment".into()))
+        }
         Gathered { missing, .. } => Err(ApiError::Unavailable(format!(
             "segment not deleted, but it may be on a node that does not answer or cannot delete it: {}",
             Vec::from_iter(missing).join(", ")
@@ -259,7 +266,11 @@ fn path_name(name: &str) -> Result<PathName, ApiError> {
 }
 
 fn not_configured(path: &PathName) -> ApiError {
-    ApiError::BadRequest(format!("path '{path}' is not configured"))
+    ApiError::Specific(
+        StatusCode::BAD_REQUEST,
+        ErrorCode::PathNotConfigured,
+        format!("path '{path}' is not configured"),
+    )
 }
 
 /// Parses the parameter `name` as Unix microseconds.

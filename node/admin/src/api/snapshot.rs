@@ -11,11 +11,11 @@ use serde::Deserialize;
 use weft_cluster::Fabric;
 use weft_media::snapshot::{SnapshotError, SnapshotFormat, SnapshotRequest, Snapshots};
 use weft_proto::id::PathName;
-use weft_web::snapshot::{if_none_match, success};
+use weft_web::snapshot::{error_code, if_none_match, success};
 
 use super::access::{IMAGES_NEED_LOGIN, User};
 use super::openapi::{Routes, Schema, get};
-use super::{ApiError, failure, needs_credentials};
+use super::{ApiError, failure_with_code, needs_credentials};
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -51,5 +51,7 @@ async fn snapshot(
         let snapshot = snapshots.of_live_path(&fabric, &path, request).await?;
         Ok(success(snapshot, format, if_none_match(&headers).as_deref()).into_response())
     };
-    Ok(response.await.unwrap_or_else(|error: SnapshotError| failure(error.status(), &error.to_string())))
+    Ok(response.await.unwrap_or_else(|error: SnapshotError| {
+        failure_with_code(error.status(), error_code(&error), &error.to_string())
+    }))
 }

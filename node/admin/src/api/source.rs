@@ -2,10 +2,12 @@
 
 use std::time::Duration;
 
+use axum::http::StatusCode;
 use futures_util::future::BoxFuture;
 use weft_media::transcode::EncoderStatus;
 use weft_proto::id::PathName;
 use weft_serve::forward::ForwardView;
+use weft_serve::http::ErrorCode;
 use weft_serve::session::registry::{Collection, CollectionKind};
 
 use super::drain::{DrainCommand, DrainView};
@@ -30,6 +32,9 @@ pub enum ApiError {
     /// A required node or resource is unavailable (503).
     #[error("{0}")]
     Unavailable(String),
+    /// An error that clients must tell from others with the same status.
+    #[error("{2}")]
+    Specific(StatusCode, ErrorCode, String),
 }
 
 impl ApiError {

@@ -183,8 +183,8 @@ pub(super) async fn get(uri: &str) -> (u16, String) {
     (reply.status, reply.body)
 }
 
-pub(super) fn error(text: &str) -> String {
-    format!(r#"{{"status":"error","error":"{text}"}}"#)
+pub(super) fn error(code: &str, text: &str) -> String {
+    format!(r#"{{"status":"error","error":"{text}","code":"{code}"}}"#)
 }
 
 #[tokio::test]
@@ -214,9 +214,9 @@ async fn path_has_expected_shape() {
     );
     assert_eq!(get("/v3/paths/get/cam/front").await, (200, expected.into()));
     assert_eq!(get("/v3/paths/get/cam%2Ffront").await.0, 200);
-    assert_eq!(get("/v3/paths/get/cam").await, (404, error("path not found")));
-    assert_eq!(get("/v3/paths/get/../x").await, (404, error("path not found")));
-    assert_eq!(get("/v3/paths/get/").await, (400, error("invalid name")));
+    assert_eq!(get("/v3/paths/get/cam").await, (404, error("notFound", "path not found")));
+    assert_eq!(get("/v3/paths/get/../x").await, (404, error("notFound", "path not found")));
+    assert_eq!(get("/v3/paths/get/").await, (400, error("badRequest", "invalid name")));
 }
 
 #[tokio::test]
@@ -234,14 +234,14 @@ async fn lists_are_sorted_and_paged() {
     );
     assert_eq!(get("/v3/paths/list?page=1&itemsPerPage=1").await, (200, idle.into()));
     assert_eq!(get("/v3/paths/list?page=7").await, (200, r#"{"itemCount":2,"pageCount":1,"items":[]}"#.into()));
-    assert_eq!(get("/v3/paths/list?itemsPerPage=0").await, (400, error("invalid items per page")));
-    assert_eq!(get("/v3/paths/list?page=x").await, (400, error(r#"invalid number \"x\""#)));
+    assert_eq!(get("/v3/paths/list?itemsPerPage=0").await, (400, error("badRequest", "invalid items per page")));
+    assert_eq!(get("/v3/paths/list?page=x").await, (400, error("badRequest", r#"invalid number \"x\""#)));
     let empty =
         ask(FakeNode { paths: 0, ..FAKE }, RouterOptions::default(), "[::1]:1", "GET", "/v3/paths/list", &[]).await;
     assert_eq!(empty.body, r#"{"itemCount":0,"pageCount":0,"items":[]}"#);
     let broken =
         ask(FakeNode { broken: true, ..FAKE }, RouterOptions::default(), "[::1]:1", "GET", "/v3/paths/list", &[]).await;
-    assert_eq!((broken.status, broken.body), (503, error("the fabric is gone")));
+    assert_eq!((broken.status, broken.body), (503, error("unavailable", "the fabric is gone")));
 }
 
 #[tokio::test]
@@ -252,7 +252,7 @@ async fn rows_are_sorted_labelled_and_redacted() {
     assert_eq!(get("/v3/rtspconns/list").await, (200, list));
     assert_eq!(get("/v3/rtspconns/get/00000000-0000-0000-0000-000000000001").await, (200, first));
     let missing = get("/v3/rtspconns/get/00000000-0000-0000-0000-000000000003").await;
-    assert_eq!(missing, (404, error("connection not found")));
+    assert_eq!(missing, (404, error("notFound", "connection not found")));
     let (status, body) = get("/v3/rtspconns/get/abc").await;
     assert!(status == 400 && body.starts_with(r#"{"status":"error","error":"invalid UUID: "#), "{body}");
 }
@@ -265,15 +265,15 @@ async fn sessions_are_kicked() {
     };
     let kick = "/v3/rtspsessions/kick/00000000-0000-0000-0000-00000000000";
     assert_eq!(post(&format!("{kick}9")).await, (200, r#"{"status":"ok"}"#.into()));
-    assert_eq!(post(&format!("{kick}8")).await, (404, error("session not found")));
-    assert_eq!(post(&format!("/v3/rtspconns/kick/{}", Uuid::from_u128(1))).await, (404, error("not found")));
+    assert_eq!(post(&format!("{kick}8")).await, (404, error("notFound", "session not found")));
+    assert_eq!(post(&format!("/v3/rtspconns/kick/{}", Uuid::from_u128(1))).await, (404, error("noRoute", "not found")));
     assert_eq!(post(&format!("{kick}x")).await.0, 400);
-    assert_eq!(get(&format!("{kick}9")).await, (405, error("method not allowed")));
+    assert_eq!(get(&format!("{kick}9")).await, (405, error("methodNotAllowed", "method not allowed")));
 }
 
 #[tokio::test]
 async fn server_routes_need_open_listener() {
-    assert_eq!(get("/v3/rtspsconns/list").await, (404, error("not found")));
+    assert_eq!(get("/v3/rtspsconns/list").await, (404, error("noRoute", "not found")));
     let access = RouterOptions { listeners: vec!["closed"], ..RouterOptions::default() };
     let secure = ask(FAKE, access.clone(), "127.0.0.1:1", "GET", "/v3/rtspsconns/list", &[]).await;
     assert_eq!((secure.status, secure.body.as_str()), (200, r#"{"itemCount":0,"pageCount":0,"items":[]}"#));
@@ -294,7 +294,7 @@ async fn remote_clients_must_authenticate() {
         let challenge = (status == 401).then_some("Basic realm=\"mediamtx\"");
         assert_eq!(reply.header("www-authenticate"), challenge);
         let hint = r#","hint":"authentication required: send a user or token that has the permission `api`"}"#;
-        assert!(status == 200 || reply.body == error("authentication error").replace('}', hint));
+        assert!(status == 200 || reply.body == error("unauthorized", "authentication error").replace('}', hint));
     }
 }
 

@@ -81,8 +81,8 @@ pub(crate) enum OpenError {
     #[error(transparent)]
     Subscribe(#[from] SubscribeError),
     /// HLS can carry none of the tracks.
-    #[error("the stream has no track that HLS can carry, only {0}")]
-    Unplayable(String),
+    #[error("{message}")]
+    Unplayable { message: String, codecs: String },
     /// The stream's audio is not converted.
     #[error("the stream has no converted audio")]
     NotConverted,
@@ -216,10 +216,9 @@ impl Muxers {
             None => (own.clone(), None),
         };
         if chosen.is_empty() {
-            return Err(OpenError::Unplayable(with_transcode_hint(
-                labels(tracks.iter().map(|(_, track)| track.codec.label())),
-                &tracks,
-            )));
+            let codecs = labels(tracks.iter().map(|(_, track)| track.codec.label()));
+            let message = format!("the stream has no track that HLS can carry, only {codecs}");
+            return Err(OpenError::Unplayable { message: with_transcode_hint(message, &tracks), codecs });
         }
         let muxer = {
             let mut running = self.running.lock();

@@ -8,6 +8,7 @@ use hyper::StatusCode;
 use hyper::header::{ALLOW, CONTENT_RANGE, HeaderValue, RETRY_AFTER};
 use serde_json::json;
 use weft_serve::auth::AuthError;
+use weft_serve::http::ErrorCode;
 
 use crate::archive::ArchiveError;
 use crate::limits::PLAYBACK_MP4_SAMPLES_MAX;
@@ -17,6 +18,10 @@ use crate::limits::PLAYBACK_MP4_SAMPLES_MAX;
 pub(super) enum PlaybackError {
     #[error("{0}")]
     BadRequest(String),
+    #[error("invalid path name: {0}")]
+    InvalidPath(String),
+    #[error("path '{0}' is not configured")]
+    NotConfigured(String),
     #[error(transparent)]
     Auth(AuthError),
     #[error("playback is off: set `playback: yes`")]
@@ -56,7 +61,11 @@ impl PlaybackError {
 impl IntoResponse for PlaybackError {
     fn into_response(self) -> Response {
         let (status, header) = match &self {
-            Self::BadRequest(_) | Self::TooLong | Self::PlaylistTooLong => (StatusCode::BAD_REQUEST, None),
+            Self::BadRequest(_)
+            | Self::InvalidPath(_)
+            | Self::NotConfigured(_)
+            | Self::TooLong
+            | Self::PlaylistTooLong => (StatusCode::BAD_REQUEST, None),
             Self::Auth(error) => error.http_status(),
             Self::Off | Self::NoRoute | Self::NoSegments => (StatusCode::NOT_FOUND, None),
             Self::WrongMethod => (StatusCode::METHOD_NOT_ALLOWED, Some((ALLOW, "GET, HEAD, OPTIONS"))),
@@ -65,11 +74,21 @@ impl IntoResponse for PlaybackError {
                 (StatusCode::SERVICE_UNAVAILABLE, Some((RETRY_AFTER, "1")))
             }
         };
+        let code = match &self {
+            Self::InvalidPath(_) => ErrorCode::InvalidPath,
+            Self::NotConfigured(_) => ErrorCode::PathNotConfigured,
+            Self::Auth(error) => ErrorCode::from(*error),
+            Self::Off => ErrorCode::ProtocolOff,
+            Self::NoRoute => ErrorCode::NoRoute,
+            Self::NoSegments => ErrorCode::NoSegment,
+            _ => ErrorCode::of_status(status),
+        };
         let range = match self {
             Self::OutOfRange(length) => Some([(CONTENT_RANGE, format!("bytes */{length}"))]),
             _ => None,
         };
-        let mut response = (status, range, Json(json!({"status": "error", "error": self.to_string()}))).into_response();
+        let body = json!({"status": "error", "error": self.to_string(), "code": code});
+        let mut response = (status, range, Json(body)).into_response();
         response.headers_mut().extend(header.map(|(name, value)| (name, HeaderValue::from_static(value))));
         response
     }

@@ -192,7 +192,7 @@ impl PlaybackHandler {
 
     async fn check_known(&self, path: &PathName) -> Result<(), PlaybackError> {
         let is_known = self.state.archive.is_known(path).await;
-        is_known.then_some(()).ok_or_else(|| PlaybackError::BadRequest(format!("path '{path}' is not configured")))
+        is_known.then_some(()).ok_or_else(|| PlaybackError::NotConfigured(path.to_string()))
     }
 
     async fn chunk(&self, request: &PlaybackRequest, content: ChunkContent) -> Result<Response, PlaybackError> {
@@ -232,7 +232,7 @@ impl PlaybackHandler {
                 RefusedClient { who: "playback client", protocol: "HTTP", path: &path, peer }.log(error);
                 PlaybackError::Auth(error)
             }
-            other => PlaybackError::BadRequest(format!("invalid path name: {other}")),
+            other => PlaybackError::InvalidPath(other.to_string()),
         })
     }
 }

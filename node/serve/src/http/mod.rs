@@ -10,6 +10,7 @@ use crate::auth::web::allow_origin;
 
 mod arrival;
 mod body;
+mod error_code;
 mod listener;
 mod plain_request;
 mod playback;
@@ -21,13 +22,14 @@ mod write_timeout;
 
 pub use arrival::{Arrival, Exposure};
 pub use body::Body;
+pub use error_code::{ErrorCode, add_left_out};
 pub use listener::{HttpHandler, HttpOptions, UpgradedConnection, accept};
 pub use playback::{PagePlayback, PageRequest, PlaybackLink};
 pub use player::{PlayerLink, PlayerProtocol, needs_login};
 pub use probes::{HealthProbe, HealthProbes};
 pub use proxy::ProxyTrust;
 
-/// The error for a request of the player that no server takes. The player recognizes it.
+/// The error for a request of the player that no server takes.
 pub const PROTOCOL_OFF: &str = "this protocol is off";
 
 /// Returns the port that the client used to reach this node.

@@ -12,12 +12,13 @@ use uuid::Uuid;
 use weft_cluster::path::STANDBY_RANK;
 use weft_cluster::{PublishError, SubscribeError, trace};
 use weft_proto::credentials::ClientCredentials;
-use weft_proto::id::{PathKind, PathName, original_name};
+use weft_proto::id::{PathKind, PathName, PathNameError, original_name};
 use weft_proto::query::StandbyRequest;
 
 use super::Services;
 use super::capacity::without_mark;
 use crate::auth::{Access, Action, AuthDecision, AuthError, AuthRequest, Credentials, Grant, Lease};
+use crate::http::ErrorCode;
 use crate::limits::{PERMIT_TIMEOUT, QUERY_CHARS_MAX};
 
 /// A client's role on a path.
@@ -69,6 +70,9 @@ pub struct Permit {
 /// Why a client may not publish or read. Each protocol turns this into its own status.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Refusal {
+    /// The name is not a valid path name.
+    #[error(transparent)]
+    InvalidPath(PathNameError),
     /// The path's name, the query or the description is malformed.
     #[error("{0}")]
     Malformed(String),
@@ -84,6 +88,19 @@ pub enum Refusal {
     /// The fabric rejected the reader.
     #[error(transparent)]
     Subscribe(#[from] SubscribeError),
+}
+
+impl Refusal {
+    /// The code for clients over HTTP.
+    pub fn code(&self) -> ErrorCode {
+        match self {
+            Self::InvalidPath(_) => ErrorCode::InvalidPath,
+            Self::Malformed(_) | Self::Unsupported(_) => ErrorCode::BadRequest,
+            Self::Auth(error) => ErrorCode::from(*error),
+            Self::Publish(error) => ErrorCode::from(*error),
+            Self::Subscribe(error) => ErrorCode::from(*error),
+        }
+    }
 }
 
 impl Permit {
@@ -132,7 +149,7 @@ impl Services {
     /// Like [`Self::permit`], for an action that the role does not imply, such as playing back recordings.
     pub async fn permit_action(&self, action: Action, request: PermitRequest<'_>) -> Result<Permit, Refusal> {
         let PermitRequest { path, query, protocol, peer, credentials, id, user_agent, needs_login, .. } = request;
-        let path = PathName::new(path).map_err(|error| Refusal::Malformed(error.to_string()))?;
+        let path = PathName::new(path).map_err(Refusal::InvalidPath)?;
         if action == Action::Publish && path.kind() == PathKind::Talk {
             let request = PermitRequest { path: original_name(path.as_str()), credentials, ..request };
             let permit = Permit { path: path.clone(), ..Box::pin(self.permit_action(Action::Talk, request)).await? };

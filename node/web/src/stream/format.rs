@@ -15,6 +15,7 @@ use weft_proto::media::{Codec, Kind, Track, TrackId, Tracks};
 use weft_proto::query::parameter;
 use weft_proto::rtmp::tag::codec_support;
 use weft_proto::{opaque, ts};
+use weft_serve::http::ErrorCode;
 use weft_serve::pull::labels;
 use weft_serve::session::registry::SessionRecord;
 use weft_serve::view::choose::{CodecSupport, is_common_h264};
@@ -180,9 +181,10 @@ impl<'a> TrackChoice<'a> {
         let ids: Vec<TrackId> = chosen.iter().map(|(id, _)| *id).collect();
         let hint = hint_if_without_video(&tracks, |id, _| ids.contains(&id));
         if chosen.is_empty() {
-            let why = format!("stream.{} carries none of the codecs ({})", self.format.name(), labels(&tracks));
+            let left_out = labels(&tracks);
+            let why = format!("stream.{} carries none of the codecs ({left_out})", self.format.name());
             let why = if self.format == StreamFormat::Mjpeg { why } else { with_transcode_hint(why, &tracks) };
-            return Err(WebError::bad_request(why));
+            return Err(WebError { code: ErrorCode::NoCodec, left_out, ..WebError::bad_request(why) });
         } else if hint.is_some() {
             let (path, session) = (subscription.stream().path(), record.id);
             info!(%path, %session, hint, "skipping video that the reader cannot receive");

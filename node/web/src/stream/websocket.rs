@@ -117,8 +117,13 @@ async fn begin(
             }
             serve(socket, batches).await
         }
-        Err(WebError { status, message, .. }) => {
-            send_text(&mut socket, &json!({"type": "error", "status": status.as_u16(), "value": message})).await?;
+        Err(WebError { status, code, message, left_out, .. }) => {
+            let mut error = json!({"type": "error", "status": status.as_u16(), "code": code, "value": message});
+            if !left_out.is_empty() {
+                let codecs: Vec<&str> = left_out.split(", ").collect();
+                error["leftOut"] = json!(codecs);
+            }
+            send_text(&mut socket, &error).await?;
             // Firefox drops a message if the connection closes right after it, so the client gets time to close first.
             let (_sender, no_batches) = mpsc::channel(1);
             if let Ok(closed) = tokio::time::timeout(REFUSAL_LINGER, serve(&mut socket, no_batches)).await {

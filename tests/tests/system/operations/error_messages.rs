@@ -2,11 +2,14 @@
 
 use std::net::SocketAddr;
 use std::process::Command;
+use std::time::Duration;
 
 use serde_json::json;
 use weft_tests::cluster::{Cluster, Setup};
 use weft_tests::deadline::Deadline;
-use weft_tests::{ports, tools};
+use weft_tests::publisher::Publisher;
+use weft_tests::server::Server;
+use weft_tests::{http, ports, tools};
 
 /// Runs a command that must fail, and returns its message.
 fn refusal(api: SocketAddr, arguments: &[&str]) -> String {
@@ -37,4 +40,38 @@ fn mistakes_name_the_way_out() {
     assert!(twice["error"] == "path already exists" && twice["hint"].to_string().contains("`replace`"), "{twice}");
     let unknown = node.send("POST", "/v3/config/paths/add/yard", &json!({"url": "rtsp://127.0.0.1/"}));
     assert!(unknown.body.contains("goes in `source`"), "{}", unknown.body);
+}
+
+#[test]
+fn errors_have_codes() {
+    let _limit = Deadline::seconds(60);
+    let server = Server::with_paths("", "  cam:\n  idle:\n  closed: {disabled: yes}\n");
+    let _publisher = Publisher::start(server.rtsp_address(), "cam").unwrap();
+    server.wait_ready("cam");
+    let origin = "Origin: http://site.example\r\n";
+    for (target, code) in [
+        ("/idle/index.m3u8?cookieCheck=1", "noStream"),
+        ("/idle/stream.mp4", "noStream"),
+        ("/idle/snapshot.mp4", "noStream"),
+        ("/closed/stream.mp4", "pathNotConfigured"),
+        ("/a,b/index.m3u8?cookieCheck=1", "invalidPath"),
+        ("/a,b/snapshot.mp4", "invalidPath"),
+        ("/cam/stream.mjpeg", "noCodec"),
+        ("/cam/stream.mp4?codecs=hevc", "badRequest"),
+    ] {
+        let response = http::fetch(server.hls_address(), "GET", target, origin, 20).expect("a response");
+        assert_eq!(response.header("weft-error"), Some(code), "{target}: {}", response.text());
+        let exposed = response.header("access-control-expose-headers").unwrap_or_default();
+        assert!(exposed.contains("Weft-Error"), "{target}");
+        assert_eq!(response.header("weft-left-out").is_some(), code == "noCodec", "{target}");
+    }
+    for (method, route, code) in [
+        ("POST", "/v3/config/paths/add/cam", "pathExists"),
+        ("GET", "/v3/paths/get/nothing", "notFound"),
+        ("GET", "/v3/nothing", "noRoute"),
+        ("DELETE", "/v3/recordings/deletesegment?path=idle&start=2026-01-01T00:00:00Z", "noSegment"),
+    ] {
+        let body = http::send(method, server.api_address(), route, "{}", Duration::from_secs(20)).unwrap().json();
+        assert_eq!(body["code"], code, "{route}: {body}");
+    }
 }

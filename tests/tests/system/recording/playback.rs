@@ -58,6 +58,7 @@ fn any_interval_in_both_formats() {
     ] {
         let answer = http::get(playback, &target).unwrap();
         assert!(answer.status == status && answer.json()["status"] == "error", "{target}: {}", answer.body);
+        assert!(answer.json()["code"].is_string(), "{target}: {}", answer.body);
     }
     assert_eq!(server.api("/v3/recordings/get/a/%2e%2e/%2e%2e").status, 400);
 

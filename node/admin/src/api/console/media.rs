@@ -13,7 +13,7 @@ use axum::http::header::{ACCESS_CONTROL_ALLOW_CREDENTIALS, ACCESS_CONTROL_ALLOW_
 use axum::middleware::map_response;
 use axum::response::{IntoResponse as _, Response};
 use axum::routing::{any, get};
-use weft_serve::http::{PROTOCOL_OFF, PageRequest};
+use weft_serve::http::{ErrorCode, PROTOCOL_OFF, PageRequest};
 use weft_serve::session::Services;
 
 use crate::api::access::AccessRules;
@@ -35,7 +35,13 @@ async fn live(State((services, rules)): MediaState, mut request: Request) -> Res
     let target = request.uri().path_and_query().and_then(|target| target.as_str().strip_prefix(MEDIA)?.parse().ok());
     *request.uri_mut() = target.unwrap_or_default();
     let response = services.player.pass(request, arrival).await;
-    response.unwrap_or_else(|| (StatusCode::NOT_FOUND, PROTOCOL_OFF).into_response())
+    response.unwrap_or_else(protocol_off)
+}
+
+fn protocol_off() -> Response {
+    let mut response = (StatusCode::NOT_FOUND, PROTOCOL_OFF).into_response();
+    ErrorCode::ProtocolOff.add_header(response.headers_mut());
+    response
 }
 
 async fn recorded(State((services, rules)): MediaState, request: Request) -> Response {
