@@ -13,6 +13,7 @@ use tokio::time::timeout;
 use url::{Position, Url};
 use weft_admin::api::WARNING_HEADER;
 use weft_config::LoadSource;
+use weft_serve::http::ErrorCode;
 use weft_serve::io::client::{HttpClient, HttpClientError, Trust};
 
 use super::args::ApiArgs;
@@ -36,6 +37,20 @@ pub(super) enum ApiClientError {
     /// The response cannot be parsed.
     #[error("invalid API response: {0}")]
     BadAnswer(String),
+}
+
+/// A failed request, for commands that handle some errors themselves.
+#[derive(Debug)]
+pub(super) struct CodedError {
+    /// `None` if there was no response, or it had no code that this release knows.
+    pub(super) code: Option<ErrorCode>,
+    pub(super) error: ApiClientError,
+}
+
+impl From<ApiClientError> for CodedError {
+    fn from(error: ApiClientError) -> Self {
+        Self { code: None, error }
+    }
 }
 
 /// The timeout of an import or rollback, which may check 100,000 paths.
@@ -77,6 +92,11 @@ impl ApiClient {
         self.ask_within(&json_request(method, body), path, REQUEST_TIMEOUT)
     }
 
+    /// Like [`Self::ask`], but also returns the code of an error.
+    pub(super) fn ask_with_code(&self, method: Method, path: &str, body: Option<Value>) -> Result<Vec<u8>, CodedError> {
+        self.send_authenticated(&json_request(method, body), path, REQUEST_TIMEOUT)
+    }
+
     /// Posts a change of the configuration. It is refused if the configuration is no longer at `revision`.
     pub(super) fn post_change(
         &self,
@@ -111,6 +131,15 @@ impl ApiClient {
     }
 
     fn ask_within(&self, request: &Request<Bytes>, path: &str, within: Duration) -> Result<Vec<u8>, ApiClientError> {
+        self.send_authenticated(request, path, within).map_err(|failure| failure.error)
+    }
+
+    fn send_authenticated(
+        &self,
+        request: &Request<Bytes>,
+        path: &str,
+        within: Duration,
+    ) -> Result<Vec<u8>, CodedError> {
         let (url, given) = (self.url()?, self.given()?.authorization.clone());
         let send = |authorization: Option<HeaderValue>| {
             let mut request = request.clone();
@@ -134,7 +163,7 @@ impl ApiClient {
     pub(super) fn probe(&self, path: &str, within: Duration) -> Result<Vec<u8>, ApiClientError> {
         let mut request = Request::<Bytes>::default();
         request.headers_mut().extend(self.given()?.authorization.clone().map(|value| (header::AUTHORIZATION, value)));
-        body_of(&self.send(&self.url()?, path, &request, within)?, HOW_TO_LOG_IN)
+        body_of(&self.send(&self.url()?, path, &request, within)?, HOW_TO_LOG_IN).map_err(|failure| failure.error)
     }
 
     /// Fetches `target` from a playback server with the given credentials, and passes the body to `sink` as it arrives.
@@ -292,7 +321,7 @@ fn unreachable(url: &Url, cause: &dyn ToString) -> ApiClientError {
 }
 
 /// Returns the body of a successful response, or the error. `advice` is appended to a 401.
-fn body_of(response: &Response<Bytes>, advice: &str) -> Result<Vec<u8>, ApiClientError> {
+fn body_of(response: &Response<Bytes>, advice: &str) -> Result<Vec<u8>, CodedError> {
     if let Some(warning) = response.headers().get(WARNING_HEADER).and_then(|value| value.to_str().ok()) {
         super::complain(&format!("warning: {warning}"));
     }
@@ -300,20 +329,58 @@ fn body_of(response: &Response<Bytes>, advice: &str) -> Result<Vec<u8>, ApiClien
     if status.is_success() {
         return Ok(response.body().to_vec());
     }
-    let message = serde_json::from_slice::<Value>(response.body()).ok();
+    let body = serde_json::from_slice::<Value>(response.body()).unwrap_or_default();
     // `/ready` gives a reason.
-    let message = message
-        .as_ref()
-        .and_then(|message| ["hint", "error", "reason"].iter().find_map(|field| message[field].as_str()))
-        .map(str::to_owned);
+    let message = ["hint", "error", "reason"].iter().find_map(|field| body[field].as_str()).map(str::to_owned);
     // The API's errors are JSON, and it does not redirect. The ports for players do.
     let message = message.unwrap_or_else(|| match status.is_redirection() || status == StatusCode::NOT_FOUND {
         true => format!("the server responded with {status}, so this is not the API: give --api the port of `apiAddress`, 9997 by default"),
         false => format!("the node responded with {status}"),
     });
-    Err(match status {
+    let error = match status {
         StatusCode::BAD_REQUEST | StatusCode::NOT_FOUND => ApiClientError::Wrong(message),
         StatusCode::UNAUTHORIZED => ApiClientError::Refused(format!("{message}\n{advice}")),
         _ => ApiClientError::Refused(message),
-    })
+    };
+    Err(CodedError { code: code_of(&body), error })
+}
+
+/// Returns the code of an error body. Releases before 0.5.0 send none, so it is derived from their messages.
+fn code_of(body: &Value) -> Option<ErrorCode> {
+    if let Some(code) = body.get("code") {
+        return serde_json::from_value(code.clone()).ok();
+    }
+    match body["error"].as_str()? {
+        "not found" => Some(ErrorCode::NoRoute),
+        // A release without pool nodes takes the request for a pool token for another kind, which lasts at most a day.
+        message if message.contains("between 1 and 86400") => Some(ErrorCode::NoRoute),
+        "there is no such segment" => Some(ErrorCode::NoSegment),
+        message if message.ends_with("is not configured") => Some(ErrorCode::PathNotConfigured),
+        message if message.starts_with("segment deleted") => Some(ErrorCode::PartlyDeleted),
+        _ => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn messages_count_only_without_a_code() {
+        for (body, code) in [
+            (json!({"error": "reworded", "code": "noSegment"}), Some(ErrorCode::NoSegment)),
+            (json!({"error": "not found", "code": "notFound"}), Some(ErrorCode::NotFound)),
+            (json!({"error": "not found", "code": "fromLaterRelease"}), None),
+            (json!({"error": "not found"}), Some(ErrorCode::NoRoute)),
+            (json!({"error": "there is no such segment"}), Some(ErrorCode::NoSegment)),
+            (json!({"error": "path 'cam' is not configured"}), Some(ErrorCode::PathNotConfigured)),
+            (json!({"error": "segment deleted where possible, but"}), Some(ErrorCode::PartlyDeleted)),
+            (json!({"error": "segment not deleted, but"}), None),
+            (Value::Null, None),
+        ] {
+            assert_eq!(code_of(&body), code, "{body}");
+        }
+    }
 }

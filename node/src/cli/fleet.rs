@@ -8,6 +8,7 @@ use weft_base::clock::from_unix_micros;
 use weft_base::exit::Exit;
 use weft_proto::time::parse_iso8601;
 use weft_proto::wire::join::JoinRefusal;
+use weft_serve::http::ErrorCode;
 
 use super::args::TokenArgs;
 use super::client::{ApiClient, ApiClientError};
@@ -56,11 +57,11 @@ pub(super) fn token(client: &ApiClient, args: &TokenArgs) -> Exit {
 fn pool_token(client: &ApiClient, seconds: Option<u64>) -> Result<String, String> {
     let request = json!({"pool": true, "validForSeconds": seconds});
     let too_old = || JoinRefusal::PoolLevel.to_string();
-    let response = client.ask(Method::POST, "/cluster/tokens", Some(request)).map_err(|error| match error {
-        // Only older nodes limit such a token to a day.
-        ApiClientError::Wrong(why) if why.contains("between 1 and 86400") => too_old(),
-        error => error.to_string(),
-    })?;
+    let response =
+        client.ask_with_code(Method::POST, "/cluster/tokens", Some(request)).map_err(|failure| match failure.code {
+            Some(ErrorCode::NoRoute) => too_old(),
+            _ => failure.error.to_string(),
+        })?;
     let token: Value = serde_json::from_slice(&response).map_err(|error| error.to_string())?;
     // An older node ignores `pool`, and creates a token for a core node. Nobody can use that unless it is printed.
     if token["pool"] != true {

@@ -5,9 +5,10 @@ use clap::Args;
 use serde_json::json;
 use weft_base::text::count;
 use weft_proto::id::PathName;
+use weft_serve::http::ErrorCode;
 
 use super::{IntervalArgs, SegmentRow, SegmentRows, path_name, require_all, size};
-use crate::cli::client::{ApiClient, ApiClientError};
+use crate::cli::client::{ApiClient, ApiClientError, CodedError};
 use crate::cli::progress::ProgressBar;
 use crate::cli::prompt::{confirm, is_terminal};
 use crate::cli::say;
@@ -44,12 +45,11 @@ pub(super) fn run(args: &DeleteArgs, api: &ApiClient) -> Result<(), ApiClientErr
         let mut bar = ProgressBar::new("Deleting", doomed.len() as u64, |number| number.to_string());
         for (deleted, SegmentRow { start, .. }) in doomed.iter().enumerate() {
             let route = format!("/v3/recordings/deletesegment?path={}&start={start}", args.path);
-            match api.ask(Method::DELETE, &route, None) {
+            match api.ask_with_code(Method::DELETE, &route, None) {
                 // The cleaner was faster.
-                Err(ApiClientError::Wrong(why))
-                    if why.contains("no such segment") || why.ends_with("is not configured") => {}
-                Err(ApiClientError::Refused(why)) if why.starts_with("segment deleted") => incomplete = Some(why),
-                Err(error) => {
+                Err(CodedError { code: Some(ErrorCode::NoSegment | ErrorCode::PathNotConfigured), .. }) => {}
+                Err(CodedError { code: Some(ErrorCode::PartlyDeleted), error }) => incomplete = Some(error),
+                Err(CodedError { error, .. }) => {
                     let done = count(deleted, "segment");
                     return Err(ApiClientError::Refused(format!("stopped at {start}, after deleting {done}: {error}")));
                 }
@@ -70,7 +70,7 @@ pub(super) fn run(args: &DeleteArgs, api: &ApiClient) -> Result<(), ApiClientErr
         ));
     }
     require_all(&rows.missing_nodes)?;
-    incomplete.map_or(Ok(()), |why| Err(ApiClientError::Refused(why)))
+    incomplete.map_or(Ok(()), Err)
 }
 
 /// Leaves out the segments that reach beyond `end`. One of unknown duration is taken to last until the next.
