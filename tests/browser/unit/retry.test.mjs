@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { getEventListeners } from 'node:events';
 import { test } from 'node:test';
 import { keepTrying, retryDelay } from '../../../node/web/src/assets/common/retry.js';
-import { Trouble } from '../../../node/web/src/assets/common/trouble.js';
+import { Trouble, serverError } from '../../../node/web/src/assets/common/trouble.js';
 import { childOf, delay } from '../../../node/web/src/assets/common/waiting.js';
 
 test('delays grow to a bound', () => {
@@ -13,7 +13,7 @@ test('delays grow to a bound', () => {
 
 test('only a final failure ends the loop', async () => {
   Object.assign(globalThis, { window: new EventTarget(), document: new EventTarget() });
-  const troubles = [Trouble.answered(503, ''), Trouble.answered(401, '')];
+  const troubles = [503, 401].map((status) => Trouble.answered(serverError({ status, message: '' })));
   const reported = [];
   await keepTrying(new AbortController().signal, async () => ({ trouble: troubles.shift() }), ({ kind }) => reported.push(kind));
   assert.deepEqual(reported, ['busy', 'refused']);

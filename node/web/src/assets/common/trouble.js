@@ -35,12 +35,59 @@ export const CAUSES = {
 /**
  * @typedef {object} Consequences
  * @property {string} [more] detail text for the user
+ * @property {string} [serverMessage] the server's own words, if they add to the standard message
  * @property {boolean} [elsewhere] another node may succeed
  * @property {boolean} [final] retrying will not help
  */
 
-/** Matches the text that precedes the list of unsupported codecs in a server error. */
-const NO_CODEC = /no codec that the stream has: |can carry, only /;
+/**
+ * An error that a server has sent.
+ * @typedef {object} ServerError
+ * @property {number} status
+ * @property {string} code one of those in docs/reference/api.md, or empty
+ * @property {string} message only for display
+ * @property {string[]} codecs the stream's codecs, if none of them can be sent
+ */
+
+/** The codes of the messages of releases before 0.5.0, which send none. @type {[RegExp, string][]} */
+const OLDER_MESSAGES = [
+  [/^path name/, 'invalidPath'], [/^this protocol is off$/, 'protocolOff'], [/not configured/, 'pathNotConfigured'],
+  [/maximum number of readers/, 'tooManyReaders'], [/being drained/, 'draining'], [/not there yet/, 'starting'],
+  [/token|link/, 'invalidToken'], [/permission/, 'forbidden'],
+];
+
+/** Finds the list of codecs in such a message. */
+const OLDER_CODECS = /(?:no codec that the stream has: |can carry, only |none of the codecs \()([^;)]*)/;
+
+/**
+ * Completes the fields of an error from any release. Nothing else may look at the words of a message.
+ * @param {{ status: number, message: string, code?: string | null, codecs?: string[] }} fields
+ * @returns {ServerError}
+ */
+export function serverError({ status, message: text, code, codecs = [] }) {
+  const message = text.trim().replace(/\.$/, '');
+  if (code) return { status, code, message, codecs };
+  const listed = message.match(OLDER_CODECS)?.[1];
+  if (listed) return { status, code: 'noCodec', message, codecs: listed.split(', ') };
+  return { status, code: OLDER_MESSAGES.find(([pattern]) => pattern.test(message))?.[1] ?? '', message, codecs };
+}
+
+/** Reads an error response, whose body is JSON or plain text. */
+export async function readError(/** @type {Response} */ response) {
+  const { status, headers } = response;
+  let message = await response.text().catch(() => '');
+  let code = headers.get('Weft-Error');
+  try {
+    const body = JSON.parse(message);
+    if (typeof body.error === 'string') message = body.error;
+    code ??= body.code;
+  } catch {
+    // Not JSON, so use the text as is.
+  }
+  return serverError({ status, message, code, codecs: headers.get('Weft-Left-Out')?.split(', ') });
+}
+
+const quoted = (/** @type {string} */ message) => (message ? `Server message: ${message}.` : '');
 
 /** An error or status to show to the user. */
 export class Trouble extends Error {
@@ -51,10 +98,11 @@ export class Trouble extends Error {
    * @param {string} words
    * @param {Consequences & { cause?: Cause }} [consequences]
    */
-  constructor(words, { more = '', elsewhere = false, final = false, cause: kind = 'other' } = {}) {
+  constructor(words, { serverMessage = '', more = quoted(serverMessage), elsewhere = false, final = false, cause: kind = 'other' } = {}) {
     super(more && words ? `${words.replace(/(\w)$/, '$1.')} ${more}` : words);
     this.words = words;
     this.more = more;
+    this.serverMessage = serverMessage;
     this.elsewhere = elsewhere;
     this.final = final;
     this.kind = kind;
@@ -67,40 +115,29 @@ export class Trouble extends Error {
    */
   static of(cause, consequences = {}) {
     const [words, more] = CAUSES[cause];
-    return new Trouble(words, { more, ...consequences, cause });
+    return new Trouble(words, { more: quoted(consequences.serverMessage ?? '') || more, ...consequences, cause });
   }
 
   /**
    * Creates a Trouble from an error response.
-   * @param {number} status
-   * @param {string} said the server's error message
+   * @param {ServerError} error
    * @param {boolean} [hasCredentials] whether the request had any
    */
-  static answered(status, said, hasCredentials = false) {
-    const words = said.trim().replace(/\.$/, '');
-    if (/^path name/.test(words)) return Trouble.of('unknown', { more: `Server message: ${words}.` });
-    if (words === 'this protocol is off') return Trouble.of('off');
+  static answered({ status, code, message, codecs }, hasCredentials = false) {
+    if (code === 'invalidPath') return Trouble.of('unknown', { serverMessage: message });
+    if (code === 'protocolOff') return Trouble.of('off');
+    if (code === 'noCodec' && codecs.length) return Object.assign(Trouble.of('unplayable'), { codecs });
     switch (status) {
-      case 400: case 406: case 409: case 415: case 422: {
-        const [, codecs] = words.split(NO_CODEC);
-        const trouble = Trouble.of('unplayable', { more: codecs ? '' : `Server message: ${words || status}.` });
-        return codecs ? Object.assign(trouble, { codecs: codecs.split(';')[0].split(', ') }) : trouble;
+      case 400: case 406: case 409: case 415: case 422: return Trouble.of('unplayable', { serverMessage: message || String(status) });
+      case 401: case 403: {
+        const isInformative = hasCredentials && ['invalidToken', 'forbidden'].includes(code);
+        return Trouble.of(hasCredentials ? 'wrong' : 'refused', { final: true, serverMessage: isInformative ? message : '' });
       }
-      case 401: case 403: return Trouble.unauthorized(words, hasCredentials);
       case 429: return Trouble.of('throttled');
-      case 404: return Trouble.of(/not configured/.test(words) ? 'unknown' : 'nobody');
-      case 503: return Trouble.unready(words);
-      default: return new Trouble(`The server returned error ${status}${words ? `: ${words}` : ''}`, { more: 'Trying again…', elsewhere: true });
+      case 404: return Trouble.of(code === 'pathNotConfigured' ? 'unknown' : 'nobody');
+      case 503: return Trouble.unready(code, message);
+      default: return new Trouble(`The server returned error ${status}${message ? `: ${message}` : ''}`, { more: 'Trying again…', elsewhere: true });
     }
-  }
-
-  /**
-   * @param {string} words
-   * @param {boolean} hasCredentials
-   */
-  static unauthorized(words, hasCredentials) {
-    const isInformative = hasCredentials && /token|permission|link/.test(words);
-    return Trouble.of(hasCredentials ? 'wrong' : 'refused', { final: true, more: isInformative ? `Server message: ${words}.` : '' });
   }
 
   /** Converts any error. One that is no Trouble is a bug, and is logged. */
@@ -120,12 +157,12 @@ export class Trouble extends Error {
     return this.kind === 'refused' || this.kind === 'wrong';
   }
 
-  /** @param {string} words */
-  static unready(words) {
-    if (/maximum number of readers/.test(words)) return Trouble.of('full', { elsewhere: true });
-    if (/being drained/.test(words)) return Trouble.of('stopping', { elsewhere: true });
-    if (/not there yet/.test(words)) return Trouble.of('beginning', { elsewhere: true });
-    return Trouble.of('busy', { more: words ? `Server message: ${words}. Trying again…` : 'Trying again…', elsewhere: true });
+  /** @type {(code: string, serverMessage: string) => Trouble} */
+  static unready(code, serverMessage) {
+    if (code === 'tooManyReaders') return Trouble.of('full', { elsewhere: true });
+    if (code === 'draining') return Trouble.of('stopping', { elsewhere: true });
+    if (code === 'starting') return Trouble.of('beginning', { elsewhere: true });
+    return Trouble.of('busy', { serverMessage, more: `${quoted(serverMessage)} Trying again…`.trim(), elsewhere: true });
   }
 
   /**

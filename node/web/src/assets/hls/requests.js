@@ -2,7 +2,7 @@
 // Requests playlists and segments.
 
 /** @import { Media } from './playlist.js' */
-import { Trouble } from '../common/trouble.js';
+import { Trouble, readError } from '../common/trouble.js';
 import { delay } from '../common/waiting.js';
 import { parseMedia } from './playlist.js';
 
@@ -19,11 +19,11 @@ export async function get(url, signal, headers = {}) {
     throw signal.aborted ? error : Trouble.unanswered(url);
   }
   // The server keeps serving the last playlist for players that can only wait. This one shows a message instead.
-  if (response.headers.get('weft-publisher') === 'gone') throw Trouble.answered(404, 'no one is publishing to this path');
+  if (response.headers.get('weft-publisher') === 'gone') throw Trouble.of('nobody');
   if (response.ok) return response;
   // Only the first request is authenticated, so a later 401 means that the session has ended.
   if (response.status === 401 && !url.pathname.endsWith('/index.m3u8')) throw Trouble.of('ended');
-  throw Trouble.answered(response.status, await response.text(), 'Authorization' in headers);
+  throw Trouble.answered(await readError(response), 'Authorization' in headers);
 }
 
 /**

@@ -177,7 +177,7 @@ export class CameraButtons {
   }
 
   #tell(/** @type {Error | null} */ error) {
-    const text = error instanceof Trouble ? error.more.match(/^Server message: (.*)/)?.[1] ?? error.words : error?.message.trim() ?? '';
+    const text = error instanceof Trouble ? error.serverMessage || error.words : error?.message.trim() ?? '';
     this.#error.textContent = text.replace(/^./, (first) => first.toUpperCase());
     clearTimeout(this.#errorTimer);
     this.#errorTimer = window.setTimeout(() => this.#error.replaceChildren(), CAMERA_ERROR_DURATION);

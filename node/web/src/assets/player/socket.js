@@ -4,7 +4,7 @@
 /** @import { TransportHost } from './attempt.js' */
 /** @import { LiveHost } from './live.js' */
 import { isVideo, kindsOf } from '../common/codecs.js';
-import { Trouble, isMixed } from '../common/trouble.js';
+import { Trouble, isMixed, serverError } from '../common/trouble.js';
 import { childOf } from '../common/waiting.js';
 import { Feeder, bufferedRanges, canFeed, hasMse, openSource } from './mse.js';
 import { steerLive } from './steering.js';
@@ -40,14 +40,15 @@ function readSocket({ signal, headers, leaveOut }, url, receive) {
   return new Promise((_, fail) => {
     if (isMixed(url)) throw Trouble.unanswered(url);
     const login = headers.Authorization && btoa(headers.Authorization).replace(/=/g, '').replace(/\+/g, '-').replace(/\//g, '_');
+    const hasCredentials = Boolean(login) || /[?&](token|jwt|pass)=/.test(url.search);
     const socket = new WebSocket(url.href.replace(/^http/, 'ws'), ['weft', ...(login ? [`weft.authorization.${login}`] : [])]);
     socket.binaryType = 'arraybuffer';
     // A socket that the page's policy blocks reports only an error.
     socket.onerror = socket.onclose = () => fail(socket.protocol ? Trouble.of('ended') : Trouble.unanswered(url));
     socket.onmessage = ({ data }) => {
-      const { type, value, status } = typeof data === 'string' ? JSON.parse(data) : { type: 'media', value: data, status: 0 };
+      const { type, value, status, code, leftOut } = typeof data === 'string' ? JSON.parse(data) : /** @type {any} */ ({ type: 'media', value: data });
       try {
-        if (type === 'error') throw socketTrouble(status, value, Boolean(login) || /[?&](token|jwt|pass)=/.test(url.search));
+        if (type === 'error') throw Trouble.answered(serverError({ status, code, message: value, codecs: leftOut }), hasCredentials);
         if (type === 'leftOut') leaveOut(value);
         else if (type === 'mse' || type === 'media') receive(value);
       } catch (error) {
@@ -56,12 +57,6 @@ function readSocket({ signal, headers, leaveOut }, url, receive) {
     };
     signal.addEventListener('abort', () => Object.assign(socket, { onmessage: null }).close());
   });
-}
-
-/** @type {(status: number, message: string, hasCredentials: boolean) => Trouble} */
-function socketTrouble(status, message, hasCredentials) {
-  const [, codecs] = message.match(/none of the codecs \(([^)]*)\)/) || [];
-  return codecs ? Object.assign(Trouble.of('unplayable'), { codecs: codecs.split(', ') }) : Trouble.answered(status, message, hasCredentials);
 }
 
 /** Judges the flow of one connection. All times are in seconds. */

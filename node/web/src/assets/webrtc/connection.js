@@ -2,7 +2,7 @@
 // One WHIP (RFC 9725) or WHEP session, from the offer to its end. It ends with a Trouble, which says whether to try another node.
 
 /** @import { Roles, State } from './session.js' */
-import { Trouble } from '../common/trouble.js';
+import { Trouble, readError } from '../common/trouble.js';
 import { delay, unlessAborted } from '../common/waiting.js';
 
 /** Interval between statistics polls, in milliseconds. */
@@ -71,16 +71,11 @@ async function ask(url, milliseconds, request) {
  * @param {boolean} isKnown whether the request had credentials
  */
 async function refusal(response, kind, isKnown) {
-  let words = (await response.text().catch(() => '')).trim();
-  try {
-    words = JSON.parse(words).error || words;
-  } catch {
-    // Not JSON, so use the text as is.
-  }
-  const { status } = response;
-  if ([401, 403, 429].includes(status)) return Trouble.answered(status, words, isKnown);
+  const error = await readError(response);
+  const { status, message } = error;
+  if ([401, 403, 429].includes(status)) return Trouble.answered(error, isKnown);
   const isDeclined = kind === 'whip' && status >= 400 && status < 500;
-  return isDeclined ? new Trouble('The server rejected the stream', { more: `Server message: ${words || status}.` }) : Trouble.answered(status, words);
+  return isDeclined ? new Trouble('The server rejected the stream', { serverMessage: message || String(status) }) : Trouble.answered(error);
 }
 
 /**
