@@ -16,6 +16,9 @@ const NEVER = { 'If-Match': '"18446744073709551615"' };
 /** The effects in a plan that a form's user has not asked for. */
 const SURPRISES = ['passwordRemoved', 'pathCovered', 'pathUncovered', 'linkEnded', 'defaultOverridden', 'footageInherited'];
 
+/** The effects that delete footage, or may. */
+const LOSSES = ['footageExpires', 'footageUnknown'];
+
 /** How often a change is repeated while others change something else. */
 const ATTEMPTS = 5;
 
@@ -79,7 +82,8 @@ export const dryRun = ({ method, path, body }) => send(method, `${path}?dryRun=t
  */
 async function preview(step, { hidesKeys, undoes }) {
   const trial = await dryRun(step);
-  const warnings = trial.warnings.map((text) => alert(/will be deleted/.test(text) ? 'error' : 'warning', sentence(text)));
+  const losses = (trial.plan ?? []).filter(({ kind }) => LOSSES.includes(kind)).map(({ text }) => text);
+  const warnings = trial.warnings.map((text) => alert(losses.includes(text) ? 'error' : 'warning', sentence(text)));
   const effects = (trial.plan ?? [])
     .filter((effect) => !trial.warnings.includes(effect.text) && !undoes?.(effect))
     .map(({ kind, text }) => (SURPRISES.includes(kind) ? alert('warning', sentence(text)) : h('p', {}, sentence(text))));

@@ -119,6 +119,7 @@ export async function editCamera(name = '', tracks = /** @type {string[]} */ ([]
       if (isTried) progress('Trying the camera…');
       const trial = isTried ? await post(route('try', path), { source, sourceNodes }) : null;
       const subTrial = small.source && await post(route('try', path), { source: small.source, sourceNodes });
+      const mayBeWebPage = trial?.tracks.length === 0 && /^https?:/.test(source) && !source.includes('.m3u8');
       // A sub stream's address belongs to one channel.
       const channels = form.has('allChannels') && !small.source ? channelPaths(path, body, trial?.channels) : null;
       /** @type {Step} */
@@ -131,7 +132,7 @@ export async function editCamera(name = '', tracks = /** @type {string[]} */ ([]
         hidesKeys: !name,
         effects: [
           trial && trialResult(trial),
-          /EXTM3U/.test(trial?.error) && h('p', {}, 'This may be the camera’s web page. Enter only its host, such as 192.168.1.20, to use ONVIF, or else its RTSP address.'),
+          mayBeWebPage && h('p', {}, 'This may be the camera’s web page. Enter only its host, such as 192.168.1.20, to use ONVIF, or else its RTSP address.'),
           subTrial?.tracks?.length === 0 && alert('error', h('strong', {}, 'The sub stream cannot be read. '), sentence(subTrial.error || '')),
           channels && h('p', {}, `It has ${trial.channels.length} channels, which get the paths ${Object.keys(channels).join(', ')}.`),
           !name && !channels && title && h('p', {}, `Its path is ${path}.`),
