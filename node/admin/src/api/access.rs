@@ -12,8 +12,8 @@ use axum::Json;
 use axum::extract::{ConnectInfo, Request, State};
 use axum::http::header::{
     ACCESS_CONTROL_ALLOW_CREDENTIALS, ACCESS_CONTROL_ALLOW_HEADERS, ACCESS_CONTROL_ALLOW_METHODS,
-    ACCESS_CONTROL_ALLOW_ORIGIN, ACCESS_CONTROL_REQUEST_HEADERS, ACCESS_CONTROL_REQUEST_METHOD, AUTHORIZATION, HOST,
-    ORIGIN, USER_AGENT, VARY,
+    ACCESS_CONTROL_ALLOW_ORIGIN, ACCESS_CONTROL_REQUEST_HEADERS, ACCESS_CONTROL_REQUEST_METHOD, AUTHORIZATION, COOKIE,
+    HOST, ORIGIN, USER_AGENT, VARY,
 };
 use axum::http::request::Parts;
 use axum::http::uri::Authority;
@@ -60,7 +60,7 @@ pub(super) const IMAGES_NEED_LOGIN: &str = "images need credentials on an addres
 #[derive(Clone, Copy, Debug)]
 pub(super) struct LocalCaller;
 
-/// Marks a response to a user who sent a token. Browsers never add tokens automatically, so the page may read it.
+/// Marks a response to a user whose page sent a token itself, and may therefore read it under `*`.
 #[derive(Clone, Copy, Debug)]
 struct TokenAuthenticated;
 
@@ -246,10 +246,8 @@ impl AccessRules {
     async fn admit(&self, user: Option<Arc<str>>, mut request: Request, next: Next) -> Response {
         let arrival = self.arrival(&request);
         let peer = arrival.client;
-        // Browsers add saved passwords automatically, but never bearer tokens.
-        let scheme = text(request.headers(), &AUTHORIZATION).get(..6);
-        let has_bearer_token = user.is_some() && scheme.is_some_and(|scheme| scheme.eq_ignore_ascii_case("bearer"));
-        if !has_bearer_token && is_foreign_page(&self.allow_origins, request.headers()) {
+        let is_exempt = user.is_some() && has_own_token(request.headers()) && self.allows_any_origin();
+        if !is_exempt && is_foreign_page(&self.allow_origins, request.headers()) {
             audit::refuse(AuthError::Forbidden);
             return failure(StatusCode::FORBIDDEN, FOREIGN_PAGE);
         }
@@ -266,7 +264,7 @@ impl AccessRules {
         let media_needs_login = !is_local && !has_privileged_address && !self.is_media_open(&arrival);
         request.extensions_mut().insert(User { name: user, has_privileged_address, media_needs_login });
         let mut response = next.run(request).await;
-        if has_bearer_token {
+        if is_exempt {
             response.extensions_mut().insert(TokenAuthenticated);
         }
         response
@@ -286,10 +284,17 @@ impl AccessRules {
             || self.allow_origins.iter().any(named)
     }
 
-    /// Whether this origin may read the response: it is listed, or `*` is listed and the request has a token.
-    fn allows(&self, origin: &HeaderValue, has_token: bool) -> bool {
-        is_named(&self.allow_origins, origin) || has_token && self.allow_origins.iter().any(|pattern| pattern == "*")
+    /// Whether `*` is listed, which admits the pages that send a token.
+    fn allows_any_origin(&self) -> bool {
+        self.allow_origins.iter().any(|pattern| pattern == "*")
     }
+}
+
+/// Whether the client itself has sent a bearer token. Browsers add saved passwords and cookies to the requests of any
+/// page, and a proxy for single sign-on turns such a cookie into a token.
+fn has_own_token(headers: &HeaderMap) -> bool {
+    let scheme = text(headers, &AUTHORIZATION).get(..6);
+    scheme.is_some_and(|scheme| scheme.eq_ignore_ascii_case("bearer")) && !headers.contains_key(COOKIE)
 }
 
 /// Whether a preflight request announces an `Authorization` header.
@@ -309,9 +314,14 @@ pub(super) async fn cross_origin(State(rules): State<Arc<AccessRules>>, request:
     let headers = response.headers_mut();
     headers.insert(VARY, HeaderValue::from_static("Origin"));
     headers.insert("cross-origin-resource-policy", HeaderValue::from_static("same-origin"));
-    if let Some(origin) = origin.filter(|origin| rules.allows(origin, has_token)) {
+    let Some(origin) = origin else { return response };
+    let is_listed = is_named(&rules.allow_origins, &origin);
+    if is_listed || has_token && rules.allows_any_origin() {
         headers.insert("cross-origin-resource-policy", HeaderValue::from_static("cross-origin"));
         headers.insert(ACCESS_CONTROL_ALLOW_ORIGIN, origin);
+    }
+    // Only a listed origin may use the browser's cookies and saved passwords.
+    if is_listed {
         headers.insert(ACCESS_CONTROL_ALLOW_CREDENTIALS, HeaderValue::from_static("true"));
     }
     response

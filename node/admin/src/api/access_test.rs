@@ -68,6 +68,51 @@ async fn cross_origin_requests_are_refused() {
 }
 
 #[tokio::test]
+async fn token_needs_allowed_origin_and_no_cookie() {
+    let kick = format!("/v3/rtmpconns/kick/{}", Uuid::from_u128(3));
+    let foreign = ("origin", "https://a.example");
+    let token = ("authorization", "Bearer joe");
+    let cookie = ("cookie", "session=1");
+    for (allowed, headers, status, is_readable) in [
+        ("*", &[foreign, token][..], 200, true),
+        // A proxy may have made the token from the cookie.
+        ("*", &[foreign, token, cookie], 403, false),
+        ("*", &[("sec-fetch-site", "same-site"), ("sec-fetch-mode", "no-cors"), token, cookie], 403, false),
+        ("*", &[("sec-fetch-site", "same-origin"), token, cookie], 200, false),
+        ("https://a.example", &[foreign, token, cookie], 200, true),
+        ("https://b.example", &[foreign, token], 403, false),
+        ("https://b.example", &[token, cookie], 200, false),
+    ] {
+        let access = RouterOptions {
+            authenticator: Arc::new(PasswordOrTokenUser),
+            allow_origins: vec![allowed.into()],
+            ..RouterOptions::default()
+        };
+        for (method, uri) in [("GET", "/v3/info"), ("POST", &kick)] {
+            let reply = ask(FAKE, access.clone(), HERE, method, uri, headers).await;
+            let outcome = (reply.status, reply.header("access-control-allow-origin").is_some());
+            assert_eq!(outcome, (status, is_readable), "{allowed} {method} {headers:?}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn only_listed_origins_may_send_cookies() {
+    let origin = ("origin", "https://a.example");
+    let request = [origin, ("authorization", "Bearer joe")];
+    let preflight =
+        [origin, ("access-control-request-method", "GET"), ("access-control-request-headers", "authorization")];
+    for (options, expected) in [(RouterOptions::default(), None), (named(), Some("true"))] {
+        let access = RouterOptions { authenticator: Arc::new(PasswordOrTokenUser), ..options };
+        for (method, headers) in [("GET", &request[..]), ("OPTIONS", &preflight[..])] {
+            let reply = ask(FAKE, access.clone(), HERE, method, "/v3/info", headers).await;
+            assert_eq!(reply.header("access-control-allow-origin"), Some("https://a.example"), "{method}");
+            assert_eq!(reply.header("access-control-allow-credentials"), expected, "{method}");
+        }
+    }
+}
+
+#[tokio::test]
 async fn preflight_reports_allowed_origins() {
     let send_preflight = |access, origin, names| async move {
         let preflight =

@@ -115,7 +115,7 @@ pub struct RouterOptions {
     pub authenticator: Arc<dyn Authenticator>,
     /// Enables the routes for login counters and JWKS refresh.
     pub auth: Option<Arc<AuthManager>>,
-    /// Web origins that may use the API. `*` allows any origin that sends a token.
+    /// Web origins that may use the API. `*` allows any origin that sends a token and no cookie.
     pub allow_origins: Vec<String>,
     /// This machine's names, besides `localhost`. Browsers without credentials must use one of them or an IP address.
     pub hosts: Vec<String>,

@@ -34,7 +34,8 @@ pub(super) enum ScrapeRefusal {
 }
 
 impl ScrapeRules {
-    /// Authorizes a request. Returns whether a user authenticated with a token, which browsers never add on their own.
+    /// Authorizes a request. Returns whether a user authenticated with a token. A proxy may make one from a cookie, but
+    /// no response has `Access-Control-Allow-Credentials`, so a page that sends cookies cannot read it.
     pub(super) async fn check(
         &self,
         authenticator: &dyn Authenticator,

@@ -76,9 +76,9 @@ pub fn finish(headers: &mut HeaderMap, allowed: &[String], origin: Option<&Heade
     let Some(origin) = allow_origin(allowed, origin) else { return false };
     if origin != "*" {
         headers.insert(VARY, HeaderValue::from_static("Origin"));
+        headers.insert(ACCESS_CONTROL_ALLOW_CREDENTIALS, HeaderValue::from_static("true"));
     }
     headers.insert(ACCESS_CONTROL_ALLOW_ORIGIN, origin);
-    headers.insert(ACCESS_CONTROL_ALLOW_CREDENTIALS, HeaderValue::from_static("true"));
     true
 }
 
@@ -91,6 +91,16 @@ mod tests {
         assert_eq!(folder("/live/cam", "muted=0"), "./cam/?muted=0");
         assert_eq!(folder("/a:b", ""), "./a:b/");
         assert_eq!(folder("//host", ""), "./host/", "must not redirect to another host");
+    }
+
+    #[test]
+    fn only_listed_origins_get_credentials() {
+        let origin = HeaderValue::from_static("https://a.example");
+        for (allowed, has_credentials) in [("*", false), ("https://a.example", true)] {
+            let mut headers = HeaderMap::new();
+            assert!(finish(&mut headers, &[allowed.to_owned()], Some(&origin)));
+            assert_eq!(headers.contains_key(ACCESS_CONTROL_ALLOW_CREDENTIALS), has_credentials, "{allowed}");
+        }
     }
 
     #[test]
