@@ -98,6 +98,11 @@ pub trait Policy: Send + Sync + 'static {
         false
     }
 
+    /// Whether a path's clients stay when its own entry is deleted and another entry admits them.
+    fn keeps_clients_of_deleted_entry(&self) -> bool {
+        false
+    }
+
     /// The paths whose sources one node of the cluster must always pull.
     fn sources(&self) -> Arc<[PathName]> {
         Arc::default()

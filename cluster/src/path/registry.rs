@@ -460,8 +460,11 @@ impl Handler<Reconfigured> for Registry {
             match self.directory.policy.path(shared.stream.path()) {
                 Some(policy) => {
                     let name = shared.stream.path().as_str();
-                    // The path's own entry was deleted. Its clients may reconnect under the entry that matches now.
-                    if shared.policy().conf_name == name && policy.conf_name != name {
+                    let is_entry_deleted = shared.policy().conf_name == name && policy.conf_name != name;
+                    // An entry with a source admits no publisher.
+                    let keeps_clients = self.directory.policy.keeps_clients_of_deleted_entry() && !policy.is_pulled();
+                    if is_entry_deleted && !keeps_clients {
+                        // The clients may reconnect under the entry that matches now.
                         shared.end_all(EndReason::NotConfigured);
                     }
                     self.configure(&shared.stream);

@@ -1,10 +1,12 @@
 //! Tools that are written for MediaMTX 1.23 find its version, its defaults and its names of routes.
 
+use std::time::Duration;
+
 use serde_json::{Value, json};
 use weft_tests::deadline::Deadline;
 use weft_tests::publisher::Publisher;
 use weft_tests::server::Server;
-use weft_tests::wait;
+use weft_tests::{rtsp, wait};
 
 use super::send;
 
@@ -21,6 +23,29 @@ fn switch_sets_version_and_defaults() {
     let path = server.api("/v3/config/paths/get/cam").json();
     assert_eq!(json!([path["maxReaders"], path["readerHold"], path["recordReadableBy"]]), json!([3, "0s", "all"]));
     assert_eq!(patch(json!({"runOnRead": "true"})), 401, "the guards stay");
+}
+
+#[test]
+fn clients_outlive_their_entry() {
+    let _limit = Deadline::seconds(60);
+    let server = Server::with_paths("compatibility: mediamtx", "");
+    let publisher = Publisher::start(server.rtsp_address(), "cam").unwrap();
+    server.wait_ready("cam");
+    let _reader = rtsp::Player::start(server.rtsp_address(), &server.rtsp("cam"));
+    let clients = || server.path("cam").map(|path| json!([path["source"], path["readers"]]));
+    let before = clients();
+    for (route, entry) in
+        [("POST /v3/config/paths/add/cam", "cam"), ("DELETE /v3/config/paths/delete/cam", "all_others")]
+    {
+        assert_eq!(send(&server, route, "", &json!({})).status, 200);
+        wait::until("the entry to apply", 20, || server.path("cam").filter(|path| path["confName"] == entry));
+        // Sessions that are ended close a moment later.
+        std::thread::sleep(Duration::from_secs(1));
+        assert!(publisher.is_connected(), "{route}");
+        assert_eq!(clients(), before, "{route}");
+    }
+    assert_eq!(send(&server, "DELETE /v3/config/paths/delete/all_others", "", &Value::Null).status, 200);
+    wait::until("the publisher to be disconnected", 20, || (!publisher.is_connected()).then_some(()));
 }
 
 #[test]
