@@ -147,18 +147,6 @@ rebalanceDelay: 1m
 authMethod: internal
 # Users and permissions. By default everybody may publish and read; API and metrics only from this machine.
 authInternalUsers: [{user: any, permissions: [{action: publish}, {action: read}, {action: playback}]}, {user: any, ips: ['127.0.0.1', '::1'], permissions: [{action: api}, {action: metrics}, {action: pprof}]}]
-# Maintained by the API: keeps the ids of the users that it has changed.
-internalUserIDs: []
-# Maintained by the API: old names of paths, whose permissions for playback end when they are used again.
-formerPaths: []
-# Maintained by the API: the links that expire. Imports and rollbacks leave them as they are.
-authLinks: []
-# Maintained by the API: the browsers that stay logged in. Imports and rollbacks leave them as they are.
-authLogins: []
-# Maintained by the API: the notes on protected footage. Imports and rollbacks leave them as they are.
-protectionNotes: []
-# Maintained by the API: earlier names of paths, by which the console finds their older footage.
-renamedPaths: []
 # With `http` or `jwt`, let `authInternalUsers` decide for the names and networks that it lists.
 authInternalUsersFirst: no
 # URL of the authentication server, for `http`.
@@ -203,14 +191,14 @@ authJWTIssuers: []
 # It is on by default. Writing `yes` lets exclusions and endpoints open it to other hosts.
 # api: yes
 # Listen address.
-apiAddress: :9997
+# apiAddress: :9997
 # Serve HTTPS.
 apiEncryption: no
 # File with the private key, for HTTPS.
 apiServerKey: server.key
 # File with the certificate, for HTTPS.
 apiServerCert: server.crt
-# Web origins whose pages may use the API. `*` allows any page that sends a token.
+# Web origins whose pages may use the API. `*` allows any page that sends a token and no cookie.
 apiAllowOrigins: ['*']
 # Proxies trusted to report the client's address.
 apiTrustedProxies: []
@@ -525,8 +513,6 @@ pathDefaults:
 
   # The name that the console shows for a named path, in any script.
   title: ''
-  # Maintained by the API: tells a recorded path from an earlier one of its name.
-  addedInRevision: 0
   # Keep the path's settings and recordings, but end its stream and refuse its clients.
   disabled: no
   # Only nodes of this `cluster.zone` pull the source, or run the path's `runOnInit`, `runOnDemand` or filler.

@@ -23,26 +23,26 @@ pub mod testing;
 
 pub use self::change::document::{Document, Formation, RevisionInfo};
 pub use self::change::draft::{AcceptedEdit, Draft};
-pub use self::change::edit::{Edit, check_own, is_echo, split, without_nulls};
+pub use self::change::edit::{Edit, check_own, split, without_nulls};
 pub use self::change::effective::{EffectiveConfig, LocalConfig};
 pub use self::change::import::{ImportFile, ImportedConfig};
-pub use self::change::overrides::OverriddenKey;
-pub use self::change::supplied::SuppliedSetting;
-pub use self::keys::place::KeyPlace;
-pub use self::records::{Contents, Records};
 pub use self::change::items::RevisionNote;
+pub use self::change::overrides::OverriddenKey;
 pub use self::change::plan::{ChangeEffect, EffectKind};
+pub use self::change::supplied::SuppliedSetting;
 pub use self::change::{edge, formation, protected, users};
 pub use self::keys::compatibility::Compatibility;
 pub use self::keys::flat::ChangedKey;
 pub use self::keys::json::{EditFields, Secrets};
 pub use self::keys::key_set::KeySet;
 pub use self::keys::listener::{Encryption, Listener};
+pub use self::keys::place::KeyPlace;
 pub use self::keys::shared::{Difference, KeyValues, SharedConfig};
 pub use self::keys::{docs, protocols, sample, section};
 pub use self::load::{LoadSource, LoadedConfig, Override, OverrideValue};
 pub use self::records::clip_notes::{ClipNote, ClipNoteEdit};
 pub use self::records::renames::PathRename;
+pub use self::records::{Contents, Records};
 pub use self::settings::model::{
     BootstrapConfig, ClusterTimings, Config, LogConfig, LogLevel, LogRotation, Mode, PathConfig, PathSource,
 };

@@ -20,7 +20,7 @@ use weft_config::policy::unplaceable;
 use weft_proto::id::{Epoch, PathName};
 use weft_proto::time::WallClock;
 
-use super::configuration::{ConfigManager, append_file, append_storages};
+use super::configuration::ConfigManager;
 use super::key_holders::is_last_holder;
 use super::offers::SourceOffers;
 use super::problems::links;
@@ -420,12 +420,7 @@ impl ClusterSource for ClusterApi {
             if self.cluster.identity().is_some() && self.cluster.state().read().revision() == 0 {
                 caught_up.map_err(unavailable)?;
             }
-            let mut bytes = self.cluster.backup();
-            if let Some(registry) = self.config.recording.storage_registry() {
-                append_storages(&mut bytes, &registry);
-            }
-            append_file(&mut bytes, &self.config.in_force());
-            Ok(ClusterBackup { bytes, is_confirmed: caught_up.is_ok() })
+            Ok(ClusterBackup { bytes: self.config.backup().await, is_confirmed: caught_up.is_ok() })
         }
         .boxed()
     }

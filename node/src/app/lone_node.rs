@@ -5,9 +5,10 @@
 //! serves alone, and restarts when they come.
 
 use std::io;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use tokio::sync::watch;
 use tokio::time::timeout;
 use tracing::{error, info};
 use weft_base::exit::Exit;
@@ -47,13 +48,13 @@ pub(super) enum StartMode {
 }
 
 /// Prepares the data folder. If the node is to serve alone for now, also changes the mode in `options`.
-/// `revision` follows the node's configuration. Blocks, before anything else runs on this thread.
+/// `has_settings` turns true with the first change of a setting. Blocks, before anything else runs on this thread.
 pub(super) async fn prepare(
     loaded: &LoadedConfig,
     folder: &DataFolder,
     options: &mut BootstrapOptions,
     clock: Clock,
-    revision: watch::Receiver<u64>,
+    has_settings: Arc<AtomicBool>,
 ) -> Result<StartMode, StartError> {
     let Some(storage) = options.storage.clone() else { return Ok(StartMode::Configured) };
     let failed = |error| StartError::data(&loaded.config.data_dir, error);
@@ -72,7 +73,7 @@ pub(super) async fn prepare(
 
     marker(folder).write(b"").map_err(failed)?;
     if mark.as_deref() != Some(FOUND) {
-        let has_changes = move || *revision.borrow() > 0;
+        let has_changes = move || has_settings.load(Ordering::Relaxed);
         let search = options.look_for_peers(cluster::facts(&loaded.config), clock, has_changes).map_err(failed)?;
         let mut wait = PeerWait { search };
         let Ok(found) = timeout(FIRST_LOOK, wait.search()).await else {

@@ -68,7 +68,9 @@ use weft_serve::server::{RunningServer, ServerError};
 
 pub(crate) use self::access::summary as access_summary;
 pub(crate) use self::cluster::secret;
-pub(crate) use self::configuration::{restore_file, restore_storages, stored_config};
+pub(crate) use self::configuration::{
+    OfflineChange, has_ended_secret, own_edits, restore_contents, restore_storages, stored_config,
+};
 pub(crate) use self::inspect_url::inspect_source;
 pub(crate) use self::preflight::{doubtful, missing};
 pub(crate) use self::problems::machine::FREE_BYTES_MIN;

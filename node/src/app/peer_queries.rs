@@ -27,7 +27,7 @@ use weft_serve::server::PeerResponder;
 use super::camera_news::CameraNewsQuery;
 use super::cameras::DiscoveryRequest;
 use super::cluster_api::label;
-use super::configuration::{FormationQuery, TrialRequest};
+use super::configuration::{ConfigQuery, TrialRequest};
 use super::control::ApiBackends;
 use super::hooks::ReaderQueryRequest;
 use super::moves::{MoveQuery, RebalanceRequest};
@@ -54,7 +54,7 @@ enum PeerQuery {
     CameraNews(CameraNewsQuery),
     Discovery(DiscoveryRequest),
     Trial(TrialRequest),
-    Formation(FormationQuery),
+    Config(ConfigQuery),
 }
 
 impl PeerQuery {
@@ -75,7 +75,7 @@ impl PeerQuery {
             | Self::Camera(CameraQuery { camera_of: path, .. })
             | Self::Snapshot(SnapshotQuery::Snapshot { path, .. }) => edge.scope.contains(path),
             Self::Offer(OfferRequest::ListenForSources { paths }) => paths.iter().all(|path| edge.scope.contains(path)),
-            Self::Discovery(_) | Self::Trial(_) | Self::Formation(_) | Self::Audit(_) => false,
+            Self::Discovery(_) | Self::Trial(_) | Self::Config(_) | Self::Audit(_) => false,
             Self::Move(_) | Self::Rebalance(_) | Self::Acme(_) | Self::Auth(AuthPeerRequest::RefreshJwks) => false,
         };
         match self {
@@ -204,8 +204,8 @@ pub(super) fn answer(
                     reply_later(request.answer(), inquiry);
                     continue;
                 }
-                Some(PeerQuery::Formation(FormationQuery::DescribeFile)) => {
-                    reply_later(configuration.clone().answer_formation(), inquiry);
+                Some(PeerQuery::Config(query)) => {
+                    reply_later(configuration.clone().answer(query), inquiry);
                     continue;
                 }
                 Some(PeerQuery::Api(request)) => api::answer(&*source, &scope, request).await,

@@ -83,7 +83,7 @@ impl Node {
         // A certificate may have changed although no key has.
         match self.prepare(&effective.config) {
             Ok(prepared) => {
-                self.report_shadowed(&effective);
+                self.end_agreed_edits(&loaded).await;
                 let new_warnings = effective.warnings.drain(..).filter(|warning| !loaded.warnings.contains(warning));
                 loaded.warnings.iter().chain(&new_warnings.collect::<Vec<_>>()).for_each(|warning| warn!("{warning}"));
                 self.configuration.clone().log_reload(&self.effective, &effective);
@@ -120,14 +120,6 @@ impl Node {
     /// Lists the file as a problem, until a reload succeeds.
     fn report_not_loaded(&self, cause: &str, remedy: &str) {
         self.reload_failure.set([settings::not_loaded(self.effective.local.file.as_deref(), cause, remedy)]);
-    }
-
-    /// Warns about keys that changed in the file but are overridden by an API edit.
-    fn report_shadowed(&self, effective: &EffectiveConfig) {
-        let own = effective.local.own_shadowed(&self.effective.local);
-        for key in effective.shadowed(&self.effective.local.shared).into_iter().chain(own) {
-            warn!("`{key}` has changed in the file, but a change made through the API overrides it");
-        }
     }
 
     /// Runs the fallible steps for all servers. On error, nothing has changed.
@@ -173,7 +165,7 @@ impl Node {
         self.policy.set(effective.config.clone());
         self.fabric.reconfigured();
         self.hooks.reconfigure();
-        self.recording.reconfigure(effective.revision, &effective.removed_paths(&self.effective));
+        self.recording.reconfigure(effective.revision, &effective.removed_paths);
         self.forwarder.reconfigure();
         self.sources.change(&effective.config);
         self.cluster.sources_changed();

@@ -2,6 +2,7 @@
 
 use std::pin::pin;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::time::{Duration, Instant};
 
 use tokio::sync::watch;
@@ -74,10 +75,16 @@ impl Node {
         let [(revision, in_force), (agreed_tx, agreed)] = [watch::channel(0), watch::channel(0)];
         let host = Arc::new(DeferredOwnershipEvents::new(agreed.clone(), in_force));
         let history = Arc::new(OwnershipHistory::new(clock));
-        let observer = Arc::new(CommitObserver { history: history.clone(), revision: agreed_tx.clone() });
+        let has_settings = Arc::new(AtomicBool::new(false));
+        let observer = CommitObserver {
+            history: history.clone(),
+            revision: agreed_tx.clone(),
+            has_settings: has_settings.clone(),
+        };
+        let observer = Arc::new(observer);
         let chaos = config.chaos.then(|| Faults::new(clock));
         let mut bootstrap = cluster::bootstrap_options(config, state, writer.clone(), chaos.clone())?;
-        let start_mode = lone_node::prepare(&loaded, &data_folder, &mut bootstrap, clock, agreed.clone()).await?;
+        let start_mode = lone_node::prepare(&loaded, &data_folder, &mut bootstrap, clock, has_settings).await?;
         let newcomer = NewcomerGuard::start(&bootstrap, &loaded, &data_folder);
         let mut newcomer = newcomer.map_err(|error| StartError::data(&config.data_dir, error))?;
         let progress = bootstrap.progress.clone();
@@ -104,6 +111,7 @@ impl Node {
             auth.reconfigure(&effective.config.auth);
         }
         let config = &effective.config;
+        configuration::report_overrides(&effective);
         access::report_change(&loaded.config, config);
         access::warn_of_compatibility(config);
         access::warn_if_exposed(config);

@@ -322,6 +322,14 @@ pub(super) enum ConfigCommand {
         #[command(flatten)]
         ask: ApiArgs,
     },
+    /// Print the settings in effect as a configuration file
+    Export {
+        /// Include passwords, their hashes, and keys; needs credentials
+        #[arg(long)]
+        secrets: bool,
+        #[command(flatten)]
+        ask: ApiArgs,
+    },
     /// Compare two revisions of the cluster-wide configuration
     Diff {
         /// The older revision [default: compare the current one with the file of the node at --api]
@@ -337,7 +345,7 @@ pub(super) enum ConfigCommand {
     History(ApiArgs),
     /// Restore an earlier revision, as a new revision
     Rollback {
-        /// Its number; on a standalone node, 0 is the file without API changes
+        /// Its number; on a standalone node, 0 is the file without API changes, and works while the node is stopped too
         #[arg(value_parser = number)]
         revision: u64,
         #[command(flatten)]

@@ -12,6 +12,7 @@ use super::table::some;
 pub(super) struct ChangeSummary {
     added_paths: Vec<String>,
     removed_paths: Vec<String>,
+    added_users: Vec<String>,
     removed_users: Vec<String>,
     /// Keys that are added, changed and removed, other than those of added and removed paths.
     keys: [usize; 3],
@@ -33,6 +34,7 @@ impl ChangeSummary {
                 summary.keys[usize::from(!from.is_null()) + usize::from(to.is_null())] += 1;
             }
             if key == "authInternalUsers" {
+                summary.added_users = user_names(to).difference(&user_names(from)).cloned().collect();
                 summary.removed_users = user_names(from).difference(&user_names(to)).cloned().collect();
             }
         }
@@ -53,7 +55,7 @@ impl fmt::Display for ChangeSummary {
             let parts: Vec<_> = parts.iter().flatten().cloned().collect();
             format!("{verb} {}", if parts.is_empty() { "nothing".to_owned() } else { parts.join(" and ") })
         };
-        let adds = clause("adds", &[named(&self.added_paths, "path"), added]);
+        let adds = clause("adds", &[named(&self.added_paths, "path"), named(&self.added_users, "user"), added]);
         let removes =
             clause("removes", &[named(&self.removed_paths, "path"), named(&self.removed_users, "user"), removed]);
         write!(f, "{adds}; {}; {removes}", clause("changes", &[changed]))
@@ -77,15 +79,14 @@ mod tests {
     #[test]
     fn counts_paths_users_and_settings() {
         let summary = ChangeSummary::of(&json!([
-            {"key": "authInternalUsers", "from": [{"user": "ann"}, {"user": "bob"}], "to": [{"user": "bob"}]},
+            {"key": "authInternalUsers", "from": [{"user": "ann"}, {"user": "bob"}], "to": [{"user": "bob"}, {"user": "cat"}]},
             {"key": "paths.a.b", "from": {}, "to": null},
             {"key": "paths.a.b.source", "from": "rtsp://a/b", "to": null},
             {"key": "paths.door", "from": {}, "to": null},
             {"key": "paths.kept.record", "from": true, "to": null},
             {"key": "paths.new", "from": null, "to": {}},
         ]));
-        let expected =
-            "adds 1 path (new); changes 1 setting; removes 2 paths (a.b, door) and 1 user (ann) and 1 setting";
+        let expected = "adds 1 path (new) and 1 user (cat); changes 1 setting; removes 2 paths (a.b, door) and 1 user (ann) and 1 setting";
         assert_eq!((summary.to_string().as_str(), summary.removes_something()), (expected, true));
         assert!(!ChangeSummary::of(&json!([{"key": "hlsVariant", "from": null, "to": "fmp4"}])).removes_something());
     }

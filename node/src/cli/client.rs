@@ -54,7 +54,7 @@ impl From<ApiClientError> for CodedError {
 }
 
 /// The timeout of an import or rollback, which may check 100,000 paths.
-const CHANGE_TIMEOUT: Duration = Duration::from_secs(120);
+pub(super) const CHANGE_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// The default timeout.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);

@@ -1,15 +1,16 @@
-//! `weft config import|diff|history|rollback`: manages the shared configuration through any node.
+//! `weft config import|export|diff|history|rollback`: manages the shared configuration through any node.
 
 use std::path::Path;
 
 use axum::http::Method;
 use serde_json::{Value, json};
 use weft_base::exit::Exit;
-use weft_config::encoding;
+use weft_config::{LoadSource, encoding};
 
-use super::args::ChangeArgs;
+use super::args::{API_DEFAULT, ApiArgs, ChangeArgs};
 use super::change_summary::ChangeSummary;
-use super::client::{ApiClient, ApiClientError};
+use super::client::{ApiClient, ApiClientError, CHANGE_TIMEOUT};
+use super::data_folder::StoppedNode;
 use super::prompt::{confirm, is_terminal};
 use super::table::{some, table, text, time};
 use super::{complain, say};
@@ -28,12 +29,41 @@ pub(super) fn import(client: &ApiClient, file: &Path, merge: bool, args: ChangeA
     if merge {
         request["merge"] = true.into();
     }
-    change(client, "/cluster/config/import", request, args)
+    let answer =
+        confirmed(args, |is_dry_run, revision| post(client, "/cluster/config/import", &request, is_dry_run, revision));
+    report(client, answer)
 }
 
-/// Rolls back to an earlier revision.
-pub(super) fn rollback(client: &ApiClient, revision: u64, args: ChangeArgs) -> Exit {
-    change(client, "/cluster/config/rollback", json!({"revision": revision}), args)
+/// Prints the settings in effect.
+pub(super) fn export(client: &ApiClient, has_secrets: bool) -> Exit {
+    let path = if has_secrets { "/cluster/config/export?secrets=true" } else { "/cluster/config/export" };
+    match client.get_within::<Value>(path, CHANGE_TIMEOUT) {
+        Ok(answer) => {
+            show(client, &answer, answer["text"].as_str().unwrap_or_default().trim_end());
+            Exit::Ok
+        }
+        Err(error) => failed(&error),
+    }
+}
+
+/// Rolls back to an earlier revision. Revision 0 is also within reach if the node on this machine is stopped.
+pub(super) fn rollback(api: ApiArgs, source: &LoadSource, revision: u64, args: ChangeArgs) -> Exit {
+    let may_be_stopped = revision == 0 && api.api == API_DEFAULT;
+    let client = &ApiClient::new(api, source);
+    let request = json!({"revision": revision});
+    let online = || {
+        confirmed(args, |is_dry_run, expected| post(client, "/cluster/config/rollback", &request, is_dry_run, expected))
+    };
+    // The folder comes first, because another node may have the default port.
+    let answer = match if may_be_stopped { StoppedNode::open(source) } else { Ok(None) } {
+        Ok(Some(node)) => confirmed(args, |is_dry_run, _| node.roll_back(is_dry_run).map_err(ApiClientError::Refused)),
+        Ok(None) => online(),
+        Err(why) => online().map_err(|error| match error {
+            ApiClientError::Unreachable(..) => ApiClientError::Refused(format!("{error}\nwithout the API: {why}")),
+            other => other,
+        }),
+    };
+    report(client, answer)
 }
 
 /// Compares two revisions. `to` defaults to the current one; without `from`, that is compared with the node's file.
@@ -77,16 +107,26 @@ pub(super) fn history(client: &ApiClient) -> Exit {
     }
 }
 
-/// Sends an import or a rollback. On a terminal it first asks about removals, access and expiring footage; `None` if the user declines.
-fn send_change(
+fn post(
     client: &ApiClient,
     path: &str,
-    mut request: Value,
+    request: &Value,
+    is_dry_run: bool,
+    revision: Option<u64>,
+) -> Result<Value, ApiClientError> {
+    let mut request = request.clone();
+    request["dryRun"] = is_dry_run.into();
+    parse(&client.post_change(path, request, revision)?)
+}
+
+/// Makes an import or a rollback. `send` takes whether it is a dry run, and the revision that must still be current. On a
+/// terminal it first asks about removals, access and expiring footage; `None` if the user declines.
+fn confirmed(
     args: ChangeArgs,
+    send: impl Fn(bool, Option<u64>) -> Result<Value, ApiClientError>,
 ) -> Result<Option<Value>, ApiClientError> {
     let is_interactive = !args.dry_run && !args.yes && is_terminal();
-    request["dryRun"] = (args.dry_run || is_interactive).into();
-    let answer = parse(&client.post_change(path, request.clone(), None)?)?;
+    let answer = send(args.dry_run || is_interactive, None)?;
     if !is_interactive {
         return Ok(Some(answer));
     }
@@ -99,13 +139,12 @@ fn send_change(
     if (summary.removes_something() || has_effects) && !confirm(&question) {
         return Ok(None);
     }
-    request["dryRun"] = false.into();
     // A path that was added since the dry run must not be removed unseen.
-    parse(&client.post_change(path, request, Some(answer["revision"].as_u64().unwrap_or_default()))?).map(Some)
+    send(false, Some(answer["revision"].as_u64().unwrap_or_default())).map(Some)
 }
 
-fn change(client: &ApiClient, path: &str, request: Value, args: ChangeArgs) -> Exit {
-    let answer = match send_change(client, path, request, args) {
+fn report(client: &ApiClient, answer: Result<Option<Value>, ApiClientError>) -> Exit {
+    let answer = match answer {
         Ok(Some(answer)) => answer,
         Ok(None) => {
             complain("nothing was changed");
@@ -144,10 +183,28 @@ fn differences(differences: &Value) -> String {
     let line = |one: &Value| match (&one["from"], &one["to"]) {
         (Value::Null, to) => format!("+ {}: {to}", text(&one["key"])),
         (from, Value::Null) => format!("- {}: {from}", text(&one["key"])),
-        (from, to) => format!("~ {}: {from} -> {to}", text(&one["key"])),
+        (from, to) => {
+            let [from, to] = without_common_entries([from, to]);
+            format!("~ {}: {from} -> {to}", text(&one["key"]))
+        }
     };
     differences.as_array().into_iter().flatten().map(line).collect::<Vec<_>>().join("\n")
 }
+
+/// Shortens two long lists to the entries in which they differ.
+fn without_common_entries(sides: [&Value; 2]) -> [String; 2] {
+    let [Value::Array(from), Value::Array(to)] = sides else { return sides.map(Value::to_string) };
+    if from.len().max(to.len()) <= ENTRIES_SHOWN_MAX {
+        return sides.map(Value::to_string);
+    }
+    [(from, to), (to, from)].map(|(ours, theirs)| {
+        let own: Vec<_> = ours.iter().filter(|entry| !theirs.contains(entry)).collect();
+        format!("{} and {} more", json!(own), ours.len() - own.len())
+    })
+}
+
+/// Lists up to this length are printed whole.
+const ENTRIES_SHOWN_MAX: usize = 8;
 
 fn get(client: &ApiClient, method: Method, path: &str, body: Option<Value>) -> Result<Value, ApiClientError> {
     parse(&client.ask(method, path, body)?)
@@ -170,6 +227,12 @@ fn failed(error: &ApiClientError) -> Exit {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn long_lists_show_only_what_changes() {
+        let all = json!([{"key": "a", "from": Vec::from_iter(0..300), "to": Vec::from_iter(1..300)}]);
+        assert_eq!(differences(&all), "~ a: [0] and 299 more -> [] and 299 more");
+    }
 
     #[test]
     fn differences_print_one_per_line() {

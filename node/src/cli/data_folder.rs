@@ -1,21 +1,25 @@
-//! `weft cluster restore`, `recover` and `leave`, which work on the data folder of a stopped node.
+//! `weft cluster restore`, `recover` and `leave`, and `weft config rollback 0`, which work on the data folder of a stopped node.
 
 use std::path::Path;
+use std::sync::Arc;
 use std::{fs, io};
 
+use serde_json::{Value, json};
+use weft_base::clock::rfc3339;
 use weft_base::exit::Exit;
 use weft_base::state::DataFolder;
-use weft_base::text::count;
+use weft_base::state::files::NODE;
+use weft_base::text::{count, sanitize};
 use weft_base::unreadable;
-use weft_cluster::membership::{is_edge_folder, levels, set_cluster_aside};
+use weft_cluster::membership::{is_edge_folder, levels, mark_rotated_keys, set_cluster_aside};
 use weft_cluster::ownership::{MemberInfo, NodeId, State};
 use weft_cluster::raft::{Disk, begin_alone, read_backup, replay_log};
 use weft_cluster::{NodeState, Storage};
-use weft_config::{Config, LoadSource, LoadedConfig};
+use weft_config::{Config, Document, Edit, LoadSource, LoadedConfig, LocalConfig, Records};
 
 use super::cluster::finish;
 use super::{complain, prompt, refuse};
-use crate::app::{restore_file, restore_storages, stored_config};
+use crate::app::{OfflineChange, has_ended_secret, own_edits, restore_contents, restore_storages, stored_config};
 
 /// Runs a command directly on the data folder. The node must be stopped.
 pub(super) fn offline(source: &LoadSource, work: impl FnOnce(&LoadedConfig) -> Result<String, String>) -> Exit {
@@ -44,16 +48,30 @@ pub(super) fn restore(loaded: &LoadedConfig, file: &Path) -> Result<String, Stri
     let config = &loaded.config;
     let bytes = fs::read(file).map_err(|error| format!("cannot read {}: {error}", file.display()))?;
     let mut state = read_backup(&bytes).map_err(|error| format!("{}: {error}", file.display()))?;
-    let has_added = restore_file(&bytes, &mut state, loaded).map_err(|error| format!("{}: {error}", file.display()))?;
+    let restored =
+        restore_contents(&bytes, &mut state, loaded).map_err(|error| format!("{}: {error}", file.display()))?;
     let storage = open(config)?;
     if storage.recall().is_ok() {
         return Err(format!("{} already holds a node's data: restore into a new folder", config.data_dir.display()));
     }
     restore_storages(&bytes, &DataFolder::at(&config.data_dir))
         .map_err(|error| format!("cannot restore the list of storages: {error}"))?;
-    let node = draw_id();
-    begin(&storage, &state, node, (0, 0), None)?;
-    if has_added {
+    if has_ended_secret(&bytes) {
+        block_on(mark_rotated_keys(&storage))?.map_err(|error| error.to_string())?;
+        complain("`weft cluster rekey` had ended the bootstrap secret, so only tokens admit other nodes.");
+    }
+    begin(&storage, &state, draw_id(), (0, 0), None)?;
+    if restored.ended_logins > 0 {
+        complain(&format!("Ended: {}. Those browsers must log in again.", count(restored.ended_logins, "saved login")));
+    }
+    if !restored.links.is_empty() {
+        complain("These links work, even if they were revoked after the backup. Revoke them in the console:");
+    }
+    for link in &restored.links {
+        let (action, until, note) = (link.action.as_str(), rfc3339(link.expires), sanitize(&link.note));
+        complain(format!("  {}  {action} {}  until {until}  {note}", link.id, link.path).trim_end());
+    }
+    if restored.has_added_settings {
         complain("The backup has settings that this node's file lacks. They now count as changes through the API.");
     }
     let edges = if state.edges().is_empty() { "" } else { ". Let each edge in with `weft cluster approve`" };
@@ -80,6 +98,65 @@ pub(super) fn recover(config: &Config) -> Result<String, String> {
         "recovered: this node is now the only member, without {others} others. They must not rejoin with their \
          logs: run `weft cluster leave --force` on each, then invite them with `weft cluster token`{edges}"
     ))
+}
+
+/// The data folder of a stopped node, locked.
+pub(super) struct StoppedNode {
+    source: LoadSource,
+    loaded: LoadedConfig,
+    storage: Storage,
+}
+
+impl StoppedNode {
+    /// Returns `None` if the configuration names no data folder that a node has used.
+    pub(super) fn open(source: &LoadSource) -> Result<Option<Self>, String> {
+        let loaded = Config::load(source).map_err(|errors| errors.to_string())?;
+        if source.is_ephemeral || unreadable::is_absent(&loaded.config.data_dir.join(NODE)) {
+            return Ok(None);
+        }
+        Ok(Some(Self { source: source.clone(), storage: open(&loaded.config)?, loaded }))
+    }
+
+    /// Ends all changes that were made through the API; in a cluster only those of node keys. Answers like the API.
+    pub(super) fn roll_back(&self, is_dry_run: bool) -> Result<Value, String> {
+        let Self { source, loaded, storage } = self;
+        let failed = |error: io::Error| format!("{}: {error}", loaded.config.data_dir.display());
+        let own_file = own_edits(&DataFolder::at(&loaded.config.data_dir));
+        // Edits that are damaged, or that conflict with the file, are removed unseen.
+        let edited = Config::load(&LoadSource { edits: own_file.load().unwrap_or_default(), ..source.clone() });
+        let mut differences = edited.map(|edited| LocalConfig::of(&edited).own_differences()).unwrap_or_default();
+        let known = storage.recall().map_err(failed)?;
+        let mut answer =
+            json!({"status": "ok", "revision": 0, "dryRun": is_dry_run, "own": [], "warnings": [], "plan": []});
+        if known.cluster.is_some() || is_edge_folder(&loaded.config.data_dir) {
+            answer["warnings"] = json!(["this node is in a cluster, so only its node keys return to the file"]);
+        } else if storage.has_log().map_err(failed)? {
+            let (mut state, term, last) = replay_log(&storage.load().map_err(failed)?).map_err(failed)?;
+            let config =
+                Arc::new(stored_config(&state, loaded).ok_or("the stored settings need a newer version of Weft")?);
+            let credentials = |records: &Records| records.links.len() + records.logins.len();
+            let lost = credentials(&config.document.records).saturating_sub(credentials(&config.records));
+            if lost > 0 {
+                answer["warnings"] = json!([format!(
+                    "links and saved logins whose user, password or path this file lacks end too ({lost}): if the node \
+                     runs with another file or with variables, give this command the same"
+                )]);
+            }
+            let file_alone = Edit::Rollback(0, Document::default().over(&config.local.shared).into());
+            let change = OfflineChange::apply(&mut state, &config, file_alone)?;
+            if !is_dry_run && state.revision() != config.revision {
+                begin(storage, &state, known.id, (term, last.max(state.revision())), Some(known))?;
+            }
+            differences.extend(change.differences);
+            answer["plan"] = json!(change.outcome.plan);
+            answer["revision"] = if is_dry_run { config.settings_revision } else { state.settings_revision() }.into();
+        }
+        if !is_dry_run {
+            own_file.remove().map_err(failed)?;
+        }
+        answer["differences"] = json!(differences);
+        Ok(answer)
+    }
 }
 
 /// Ensures that the node has a CA key. Non-voters have none, and could not admit new members without it.

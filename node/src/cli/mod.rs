@@ -76,9 +76,10 @@ where
             configuration::import(&api(ask), &file, merge, change)
         }
         Some(CliCommand::Config(ConfigCommand::Diff { from, to, ask })) => configuration::diff(&api(ask), from, to),
+        Some(CliCommand::Config(ConfigCommand::Export { secrets, ask })) => configuration::export(&api(ask), secrets),
         Some(CliCommand::Config(ConfigCommand::History(ask))) => configuration::history(&api(ask)),
         Some(CliCommand::Config(ConfigCommand::Rollback { revision, change, ask })) => {
-            configuration::rollback(&api(ask), revision, change)
+            configuration::rollback(ask, &source, revision, change)
         }
         Some(CliCommand::Config(ConfigCommand::Sample)) => config::sample(),
         Some(CliCommand::Config(ConfigCommand::Docs)) => config::docs(),

@@ -89,7 +89,7 @@ pub(super) fn set_object(object: String) {
 
 /// Names the object of an edit.
 pub(super) fn set_edit(edit: &Edit, before: &EffectiveConfig) {
-    set_object(edit.subject(&before.shared));
+    set_object(edit.subject(before));
 }
 
 /// Notes that the request is a dry run.

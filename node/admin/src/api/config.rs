@@ -19,8 +19,8 @@ use serde_json::{Value, json};
 use utoipa::ToSchema;
 use weft_config::protected::{PRIVILEGED_IPS, identifies_callers, is_protected};
 use weft_config::{
-    ChangeEffect, Difference, Document, Edit, EditError, EditFields, EffectiveConfig, KeyValues, RevisionNote, Secrets,
-    check_own, keys, split, without_nulls,
+    ChangeEffect, Difference, Document, Edit, EditError, EditFields, EffectiveConfig, Formation, KeyValues,
+    RevisionNote, Secrets, SuppliedSetting, check_own, keys, split, without_nulls,
 };
 use weft_proto::id::PathName;
 use weft_proto::query::parameter;
@@ -83,6 +83,8 @@ pub struct WriteRequest {
     pub user: Option<String>,
     /// Whether the caller may change [protected keys](weft_config::protected).
     pub is_privileged: bool,
+    /// Set if a new cluster imports its first configuration.
+    pub formation: Option<Formation>,
 }
 
 /// A change that was made.
@@ -147,6 +149,9 @@ pub trait ConfigSource: Send + Sync {
     /// Pulls the source that `path` would have after a change, from a node that may pull it.
     fn try_source(&self, edit: Edit, path: PathName, is_privileged: bool) -> ConfigFuture<'_, SourceTrial>;
 
+    /// Returns what variables and flags supply on the other core nodes, as far as they respond.
+    fn supplied_by_peers(&self) -> BoxFuture<'_, Vec<SuppliedSetting>>;
+
     /// Returns the newest revisions, oldest first.
     fn revisions(&self) -> ConfigFuture<'_, Vec<Revision>>;
 
@@ -200,7 +205,12 @@ pub(super) fn routes(source: Arc<dyn ConfigSource>) -> Routes<Arc<dyn ApiSource>
     let of_path = |operation| change(operation).may_take(path_keys());
     let with_secrets = |operation: Operation| operation.query("secrets", "boolean", "Show passwords and keys");
     let mut routes = Routes::default()
-        .route(get("/v3/config/global/get", "The global keys").returns(global_keys()), global)
+        .route(
+            get("/v3/config/global/get", "The global keys")
+                .query("records", "boolean", "With false, only the settings")
+                .returns(global_keys()),
+            global,
+        )
         .route(change(patch("/v3/config/global/patch", "Change global keys")).may_take(global_keys()), patch_global)
         .route(
             with_secrets(get("/v3/config/pathdefaults/get", "The path defaults").also("/v3/config/path-defaults/get"))
@@ -239,14 +249,18 @@ pub(super) fn conditional(operation: Operation) -> Operation {
         .parameter(header("Idempotency-Key", "A request that is sent again with this key is applied once"))
 }
 
-async fn global(State(source): ConfigState) -> Response {
+async fn global(State(source): ConfigState, uri: Uri) -> Response {
     let in_force = source.in_force();
-    tagged(in_force.revision, in_force.shown_global())
+    let mut shown = in_force.shown_global();
+    if parameter(uri.query().unwrap_or_default(), "records").is_none_or(|value| is_set(Some(value))) {
+        shown.extend(in_force.records.shown());
+    }
+    tagged(in_force.settings_revision, shown)
 }
 
 async fn defaults(State(source): ConfigState, caller: Caller, Query(secrets): Query<SecretsQuery>) -> ConfigResult {
     let in_force = source.in_force();
-    Ok(tagged(in_force.revision, in_force.shown_defaults(secrets.granted(&caller)?)))
+    Ok(tagged(in_force.settings_revision, in_force.shown_defaults(secrets.granted(&caller)?)))
 }
 
 async fn paths(
@@ -260,7 +274,7 @@ async fn paths(
     let in_force = source.in_force();
     let search = query.search();
     let names = in_force.shared.paths.keys().filter(|name| search.matches(name));
-    Ok(tagged(in_force.revision, window.page_of(names, |name| in_force.shown_path(name, secrets).into())))
+    Ok(tagged(in_force.settings_revision, window.page_of(names, |name| in_force.shown_path(name, secrets).into())))
 }
 
 async fn path(
@@ -270,19 +284,25 @@ async fn path(
     Query(secrets): Query<SecretsQuery>,
 ) -> ConfigResult {
     let in_force = source.in_force();
-    Ok(tagged(in_force.revision, in_force.shown_path(&name, secrets.granted(&caller)?).ok_or(EditError::NotFound)?))
+    Ok(tagged(
+        in_force.settings_revision,
+        in_force.shown_path(&name, secrets.granted(&caller)?).ok_or(EditError::NotFound)?,
+    ))
 }
 
 /// `?secrets=true`: show a path's passwords and keys.
 #[derive(Deserialize)]
-struct SecretsQuery {
+pub(super) struct SecretsQuery {
     secrets: Option<String>,
 }
 
 impl SecretsQuery {
     /// Tools in `apiPrivilegedIPs` get the secrets without asking: they copy a path to rename it.
     fn granted(&self, caller: &Caller) -> Result<Secrets, ConfigError> {
-        let is_default = caller.as_ref().is_some_and(|user| user.has_privileged_address);
+        self.granted_or(caller.as_ref().is_some_and(|user| user.has_privileged_address), caller)
+    }
+
+    pub(super) fn granted_or(&self, is_default: bool, caller: &Caller) -> Result<Secrets, ConfigError> {
         if !self.secrets.as_deref().map_or(is_default, |value| is_set(Some(value))) {
             return Ok(Secrets::Redacted);
         }
@@ -296,13 +316,18 @@ pub(super) fn is_privileged(caller: &Caller) -> bool {
     caller.as_ref().is_some_and(|user| user.name.is_some() || user.has_privileged_address)
 }
 
+/// Whether only a privileged caller may change a top-level key.
+pub(super) fn needs_privilege(in_force: &EffectiveConfig, key: &str) -> bool {
+    let has_privileged_networks = in_force.config.privileged_networks.as_ref().is_some_and(|all| !all.is_empty());
+    is_protected(key) || has_privileged_networks && identifies_callers(key)
+}
+
 async fn patch_global(State(source): ConfigState, caller: Caller, head: ChangeHead, body: Bytes) -> ConfigResult {
     let in_force = source.in_force();
-    let mut fields = patch_fields(&in_force, &keys::GLOBAL, &body)?;
+    let mut fields = in_force.changed_global(patch_fields(&in_force, &keys::GLOBAL, &body)?);
     // Clients send back what they read. Drop these keys if unchanged, or the request would be refused.
     let shown = in_force.shown_global();
-    let has_privileged_networks = in_force.config.privileged_networks.as_ref().is_some_and(|all| !all.is_empty());
-    let is_protected = |key: &str| is_protected(key) || has_privileged_networks && identifies_callers(key);
+    let is_protected = |key: &str| needs_privilege(&in_force, key);
     let is_guarded = |key: &str| is_protected(key) || matches!(key, "cluster" | "mode" | PRIVILEGED_IPS);
     fields.retain(|key, value| !is_guarded(key) || shown.get(key) != Some(value));
     let changed = fields.iter().filter(|(key, value)| shown.get(*key) != Some(value));
@@ -317,10 +342,11 @@ async fn patch_global(State(source): ConfigState, caller: Caller, head: ChangeHe
         return Err(ConfigError::Protected(key.clone()));
     }
     if head.is_dry_run {
-        return revisions::apply_change(source, Edit::Global(shared), write_request, (true, Vec::new(), Vec::new()))
-            .await;
+        return revisions::apply_change(source, Edit::Global(shared), write_request, true)
+            .await
+            .map(IntoResponse::into_response);
     }
-    let mut revision = in_force.revision;
+    let mut revision = in_force.settings_revision;
     let mut plan = Vec::new();
     if !shared.is_empty() {
         WriteResponse { revision, plan, .. } = source.write(Edit::Global(shared), write_request).await?;
@@ -371,8 +397,9 @@ async fn delete_path(source: ConfigState, caller: Caller, Path(name): Path<Strin
 
 pub(super) async fn change(State(source): ConfigState, edit: Edit, caller: Caller, head: &ChangeHead) -> ConfigResult {
     if head.is_dry_run {
-        return revisions::apply_change(source, edit, write_request(head, &caller)?, (true, Vec::new(), Vec::new()))
-            .await;
+        return revisions::apply_change(source, edit, write_request(head, &caller)?, true)
+            .await
+            .map(IntoResponse::into_response);
     }
     audit::set_edit(&edit, &source.in_force());
     let written = source.write(edit, write_request(head, &caller)?).await?;
@@ -447,7 +474,7 @@ pub(super) fn write_request(head: &ChangeHead, caller: &Caller) -> Result<WriteR
         id => id.map(str::to_owned),
     };
     let user = caller.as_ref().and_then(|user| user.name.as_deref()).map(str::to_owned);
-    Ok(WriteRequest { expected, id, user, is_privileged: is_privileged(caller) })
+    Ok(WriteRequest { expected, id, user, is_privileged: is_privileged(caller), formation: None })
 }
 
 /// Builds a JSON response with the revision as its `ETag`.

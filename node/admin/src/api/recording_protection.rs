@@ -176,7 +176,7 @@ impl ProtectionStore {
     }
 
     fn notes(&self, path: &PathName) -> Vec<ClipNote> {
-        let all = self.config.iter().flat_map(|config| ClipNote::stored(&config.in_force().shared.global));
+        let all = self.config.iter().flat_map(|config| config.in_force().records.notes.clone());
         all.filter(|note| note.path == path.as_str()).collect()
     }
 

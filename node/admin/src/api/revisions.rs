@@ -1,4 +1,4 @@
-//! `/cluster/config/…`: history, diff, import and rollback of the shared configuration. Any node can serve these.
+//! `/cluster/config/…`: history, diff, export, import and rollback of the shared configuration. Any node can serve these.
 
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
@@ -6,20 +6,20 @@ use std::time::{Duration, SystemTime};
 use axum::Json;
 use axum::body::Bytes;
 use axum::extract::{Path, Query, State};
-use axum::response::IntoResponse;
+use axum::response::{IntoResponse, Response};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use utoipa::ToSchema;
 use weft_cluster::task::spawn_blocking;
 use weft_config::{
-    ChangeEffect, Difference, Edit, EditError, EffectiveConfig, KeyValues, RevisionNote, SharedConfig, import,
+    ChangeEffect, Difference, Edit, EditError, EffectiveConfig, ImportFile, KeyValues, RevisionNote, SharedConfig,
 };
 
 use super::OK;
 use super::audit;
 use super::config::{
-    Caller, ChangeHead, ConfigError, ConfigResult, ConfigSource, ConfigState, Revision, WriteRequest, conditional,
-    tagged, warnings_of, write_request,
+    Caller, ChangeHead, ConfigError, ConfigResult, ConfigSource, ConfigState, DryRunResponse, Revision, SecretsQuery,
+    WriteRequest, conditional, needs_privilege, tagged, warnings_of, write_request,
 };
 use super::openapi::{Routes, Schema, get, post};
 use super::shapes::Timestamp;
@@ -36,6 +36,12 @@ pub(super) fn routes() -> Routes<Arc<dyn ConfigSource>> {
         .route(get("/cluster/config/history", "List the revisions").returns(Schema::list_of::<RevisionView>()), history)
         .route(get("/cluster/config/revisions/{number}", "One revision").returns(one()), revision)
         .route(comparison.returns(Schema::of::<DiffView>()), diff)
+        .route(
+            get("/cluster/config/export", "The settings in effect, as a file")
+                .query("secrets", "boolean", "Include passwords, their hashes, and keys")
+                .returns(Schema::of::<ExportView>()),
+            export,
+        )
         .route(change("/cluster/config/import", "Import a file").takes(Schema::of::<ImportRequest>()), import_file)
         .route(
             change("/cluster/config/rollback", "Restore a revision").takes(Schema::of::<RollbackRequest>()),
@@ -85,7 +91,7 @@ pub(super) struct ConfigStatus {
 
 impl ConfigStatus {
     pub(super) fn of(in_force: &EffectiveConfig) -> Self {
-        Self { revision: in_force.revision, file: file(in_force) }
+        Self { revision: in_force.settings_revision, file: file(in_force) }
     }
 }
 
@@ -100,7 +106,7 @@ struct DiffView {
 /// Returns the latest revision known to this node.
 async fn document(State(source): ConfigState) -> ConfigResult {
     let in_force = source.in_force();
-    let revision = Revision { number: in_force.revision, note: RevisionNote::of(&in_force.document) };
+    let revision = Revision { number: in_force.settings_revision, note: RevisionNote::of(&in_force.document) };
     let mut shown = described(&revision);
     shown.shared = Some(json!({
         "global": redacted(&in_force, |shared| &shared.global),
@@ -108,7 +114,7 @@ async fn document(State(source): ConfigState) -> ConfigResult {
         "paths": in_force.shared.paths.size(),
     }));
     shown.file = Some(file(&in_force));
-    Ok(tagged(in_force.revision, shown))
+    Ok(tagged(in_force.settings_revision, shown))
 }
 
 fn redacted(in_force: &EffectiveConfig, part: impl Fn(&SharedConfig) -> &KeyValues) -> Value {
@@ -150,7 +156,7 @@ async fn revision(State(source): ConfigState, Path(number): Path<u64>) -> Config
     let document = source.document(number).await?;
     let mut shown = described(&Revision { number, note: RevisionNote::of(&document) });
     let nothing = SharedConfig::default();
-    let says = nothing.differences(&document.over(&source.in_force().local.shared));
+    let says = nothing.differences(&document.over(&source.in_force().local.shared).shared);
     shown.says = Some(says.into_iter().map(|one| (one.key, one.to.unwrap_or_default())).collect());
     Ok(tagged(number, shown))
 }
@@ -167,16 +173,37 @@ async fn diff(State(source): ConfigState, Query(DiffQuery { from, to }): Query<D
     let local = &in_force.local.shared;
     let Some(from) = from else {
         let differences = in_force.shared.differences(local);
-        let shown = DiffView { from: in_force.revision, to: "file".into(), differences };
+        let shown = DiffView { from: in_force.settings_revision, to: "file".into(), differences };
         return Ok(Json(shown).into_response());
     };
-    let before = source.document(from).await?.over(local);
+    let before = source.document(from).await?.over(local).shared;
     let (number, after) = match to {
-        Some(to) => (to, source.document(to).await?.over(local)),
-        None => (in_force.revision, in_force.shared.clone()),
+        Some(to) => (to, source.document(to).await?.over(local).shared),
+        None => (in_force.settings_revision, in_force.shared.clone()),
     };
     let shown = DiffView { from, to: number.into(), differences: before.differences(&after) };
     Ok(Json(shown).into_response())
+}
+
+/// A file with the settings in effect.
+#[derive(Serialize, ToSchema)]
+struct ExportView {
+    revision: u64,
+    /// YAML, as an import takes it.
+    text: String,
+}
+
+async fn export(State(source): ConfigState, caller: Caller, Query(query): Query<SecretsQuery>) -> ConfigResult {
+    let in_force = source.in_force();
+    if in_force.shared.edge.is_some() {
+        return Err(ConfigError::OnEdge(
+            "an edge has only a part of the settings: export them from a core node".into(),
+        ));
+    }
+    let secrets = query.granted_or(false, &caller)?;
+    let revision = in_force.settings_revision;
+    let text = spawn_blocking(move || in_force.export(secrets)).await;
+    Ok(tagged(revision, ExportView { revision, text: text.map_err(|error| ConfigError::Internal(error.to_string()))? }))
 }
 
 /// A file to be imported.
@@ -198,7 +225,7 @@ struct ImportRequest {
 /// The result of an import or a rollback, or of its dry run.
 #[derive(Debug, Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
-struct ChangeResponse {
+pub(super) struct ChangeResponse {
     status: &'static str,
     revision: u64,
     dry_run: bool,
@@ -214,20 +241,26 @@ struct ChangeResponse {
 
 async fn import_file(State(source): ConfigState, caller: Caller, head: ChangeHead, body: Bytes) -> ConfigResult {
     let ImportRequest { name, text, merge, dry_run } = request(&body, "{\"name\": …, \"text\": …}")?;
-    let read = spawn_blocking(move || (import(&name, &text), name)).await;
-    let (imported, name) = read.map_err(|error| ConfigError::Internal(error.to_string()))?;
-    let imported = imported.map_err(|errors| EditError::Invalid(errors.to_string()))?;
-    let warnings = imported.warnings.iter().map(ToString::to_string).collect();
     let mut write = write_request(&head, &caller)?;
-    let shared = if merge {
-        let in_force = source.in_force();
+    let peers = source.supplied_by_peers().await;
+    let in_force = source.in_force();
+    let applied = in_force.settings_revision;
+    let read =
+        spawn_blocking(move || (in_force.import(ImportFile { name: &name, text: &text, merges: merge }, &peers), name));
+    let (imported, name) = read.await.map_err(|error| ConfigError::Internal(error.to_string()))?;
+    let mut imported = imported?;
+    if imported.is_conditional {
         // The result must not undo a change that this node has not applied yet.
-        write.expected = Some(write.expected.unwrap_or(u64::MAX).min(in_force.revision));
-        imported.merged_into(&in_force.shared)
-    } else {
-        imported.shared
-    };
-    apply_change(source, Edit::Import(name, shared), write, (dry_run || head.is_dry_run, imported.own, warnings)).await
+        write.expected = Some(write.expected.unwrap_or(u64::MAX).min(applied));
+    }
+    if write.is_privileged {
+        imported.warnings.append(&mut imported.overridden);
+    }
+    let response = apply_change(source, Edit::Import(name, imported.shared), write, dry_run || head.is_dry_run).await?;
+    // Those about the file have their lines.
+    let is_new = |warning: &String| !imported.warnings.iter().any(|known| known.contains(warning));
+    let warnings = imported.warnings.iter().cloned().chain(response.warnings.into_iter().filter(is_new)).collect();
+    Ok(ChangeResponse { own: imported.own, warnings, ..response }.into_response())
 }
 
 /// A revision to roll back to.
@@ -247,45 +280,52 @@ async fn rollback(State(source): ConfigState, caller: Caller, head: ChangeHead, 
         let message = format!("cannot roll back to revision {revision}: it was made before this node was in a cluster");
         return Err(EditError::Invalid(message).into());
     }
-    let edit = Edit::Rollback(revision, old.over(&in_force.local.shared));
-    apply_change(source, edit, write_request(&head, &caller)?, (dry_run || head.is_dry_run, Vec::new(), Vec::new()))
-        .await
+    let edit = Edit::Rollback(revision, old.over(&in_force.local.shared).into());
+    let (write, dry_run) = (write_request(&head, &caller)?, dry_run || head.is_dry_run);
+    // Revision 0 is the file alone, so the edits of node keys end too.
+    let own = if revision == 0 { in_force.local.own_differences() } else { Vec::new() };
+    if let Some(difference) = own.iter().find(|it| needs_privilege(&in_force, &it.key) && !write.is_privileged) {
+        return Err(ConfigError::Protected(difference.key.clone()));
+    }
+    let mut response = apply_change(source.clone(), edit, write, dry_run).await?;
+    if !dry_run && !own.is_empty() {
+        source.write_own(KeyValues::new(), own.iter().map(|difference| difference.key.clone()).collect()).await?;
+    }
+    response.differences.splice(..0, own);
+    Ok(response.into_response())
 }
 
 pub(super) async fn apply_change(
     source: Arc<dyn ConfigSource>,
     edit: Edit,
     write_request: WriteRequest,
-    (dry_run, own, mut warnings): (bool, Vec<String>, Vec<String>),
-) -> ConfigResult {
+    dry_run: bool,
+) -> Result<ChangeResponse, ConfigError> {
     audit::set_edit(&edit, &source.in_force());
     if dry_run {
         audit::skip();
     }
-    let tried = source.dry_run(edit.clone(), write_request.is_privileged).await?;
-    warnings.extend(
-        tried
-            .warnings
-            .into_iter()
-            .filter(|warning| !warnings.iter().any(|known| known.contains(warning)))
-            .collect::<Vec<_>>(),
-    );
-    let expires_footage = tried.plan.iter().any(|effect| effect.kind.is_expiry());
-    warnings.extend(warnings_of(&tried.plan));
-    let revision = if dry_run { tried.revision } else { source.write(edit, write_request).await?.revision };
-    Ok(tagged(
+    let DryRunResponse { revision, differences, mut warnings, plan } =
+        source.dry_run(edit.clone(), write_request.is_privileged).await?;
+    warnings.extend(warnings_of(&plan));
+    let revision = if dry_run { revision } else { source.write(edit, write_request).await?.revision };
+    let expires_footage = plan.iter().any(|effect| effect.kind.is_expiry());
+    Ok(ChangeResponse {
+        status: OK.status,
         revision,
-        ChangeResponse {
-            status: OK.status,
-            revision,
-            dry_run,
-            differences: tried.differences,
-            own,
-            warnings,
-            expires_footage,
-            plan: tried.plan,
-        },
-    ))
+        dry_run,
+        differences,
+        own: Vec::new(),
+        warnings,
+        expires_footage,
+        plan,
+    })
+}
+
+impl IntoResponse for ChangeResponse {
+    fn into_response(self) -> Response {
+        tagged(self.revision, self)
+    }
 }
 
 pub(super) fn request<'a, T: Deserialize<'a>>(body: &'a [u8], expected: &str) -> Result<T, ConfigError> {

@@ -114,7 +114,7 @@ async fn check(State((link, config)): SetupState, body: Bytes) -> ConfigResult {
     let request = parse(&body)?;
     let in_force = config.in_force();
     Ok(refusal(link.0.lock().await.as_ref(), &request, &in_force).unwrap_or_else(|| {
-        let users = users::shown(&in_force.shared).into_iter().map(|(_, user)| user);
+        let users = users::shown(&in_force).into_iter().map(|(_, user)| user);
         Json(SetupView { anonymous: users.filter(|user| user["user"] == "any").collect() }).into_response()
     }))
 }
@@ -139,7 +139,12 @@ async fn create(State((link, config)): SetupState, body: Bytes) -> ConfigResult 
     let fields =
         hash_password(EditFields::from_iter(fields.map(|(name, value)| (name.to_owned(), value))), &in_force).await?;
     // The revision keeps a link of another node from creating a second one.
-    let write = WriteRequest { expected: Some(in_force.revision), id: None, user: Some(user), is_privileged: true };
+    let write = WriteRequest {
+        expected: Some(in_force.revision),
+        user: Some(user),
+        is_privileged: true,
+        ..WriteRequest::default()
+    };
     config.write(Edit::User(UserEdit::Setup(Uuid::new_v4(), fields, keep)), write).await?;
     *link = None;
     Ok(Json(OK).into_response())

@@ -91,16 +91,16 @@ pub(super) fn routes() -> Routes<Arc<dyn ConfigSource>> {
 async fn list(State(source): ConfigState, Query(query): Query<PageQuery>) -> ConfigResult {
     let in_force = source.in_force();
     let search = query.search();
-    let all = users::shown(&in_force.shared).into_iter().enumerate();
+    let all = users::shown(&in_force).into_iter().enumerate();
     let found = all.filter(|(_, (_, user))| search.matches(user["user"].as_str().unwrap_or_default()));
-    Ok(tagged(in_force.revision, query.window()?.page_of(found, view)))
+    Ok(tagged(in_force.settings_revision, query.window()?.page_of(found, view)))
 }
 
 async fn one(State(source): ConfigState, Path(id): Path<String>) -> ConfigResult {
     let id = parse_id(&id)?;
     let in_force = source.in_force();
-    let found = users::shown(&in_force.shared).into_iter().enumerate().find(|(_, (known, _))| *known == id);
-    Ok(tagged(in_force.revision, view(found.ok_or(EditError::NoUser)?)))
+    let found = users::shown(&in_force).into_iter().enumerate().find(|(_, (known, _))| *known == id);
+    Ok(tagged(in_force.settings_revision, view(found.ok_or(EditError::NoUser)?)))
 }
 
 fn view((index, (id, mut user)): (usize, (Uuid, Value))) -> Value {

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use utoipa::ToSchema;
 use weft_base::text::without_url_paths;
-use weft_config::{EffectiveConfig, PathRename};
+use weft_config::EffectiveConfig;
 use weft_proto::id::PathName;
 use weft_recording::problems::ProblemSeverity;
 use weft_serve::audit::AuditAct;
@@ -131,7 +131,7 @@ async fn list(
     }
     let known = catalog.known().await;
     let in_force = catalog.config.in_force();
-    let renames = PathRename::all(&in_force.shared);
+    let renames = in_force.records.renames(&in_force.shared);
     let wants_cameras = is_set(selection.cameras.as_deref());
     // A path that is named counts even while it has neither a publisher nor recordings.
     let mut named: Vec<&str> = selection.names.iter().flat_map(|names| names.split(',').take(PAGE_PATHS_MAX)).collect();

@@ -78,7 +78,9 @@ codes! {
 
     FileNotLoaded = "fileNotLoaded", Warning, Local, 2, "Configuration file not loaded";
     UsersNotApplied = "usersNotApplied", Warning, Local, 3, "The file's users are not in effect";
+    FileOverridden = "fileOverridden", Warning, Local, 3, "An edit of the file is not in effect";
     FileDiffers = "fileDiffers", Note, Local, 3, "The file's settings are not in effect";
+    PasswordMissing = "passwordMissing", Error, Shared, 0, "An administrator has no password";
     PermissionIgnored = "permissionIgnored", Warning, Shared, 0, "A permission's path is ignored";
     PathUnplaceable = "pathUnplaceable", Warning, Shared, 3, "No such node";
 

@@ -173,7 +173,12 @@ impl Document {
 
     /// Like [`Self::over`], given the result for a document of the same kind that differs only in the `changed` paths
     /// and in keys outside `paths`.
-    pub(crate) fn over_earlier(&self, file: &SharedConfig, earlier: &SharedConfig, changed: &BTreeSet<String>) -> Contents {
+    pub(crate) fn over_earlier(
+        &self,
+        file: &SharedConfig,
+        earlier: &SharedConfig,
+        changed: &BTreeSet<String>,
+    ) -> Contents {
         self.completed(file, || {
             let names = || changed.iter().map(String::as_str);
             let (part, mut paths) = (self.edits.only(names()).over(&file.only(names())), earlier.paths.clone());
@@ -183,7 +188,8 @@ impl Document {
     }
 
     fn completed(&self, file: &SharedConfig, edited: impl FnOnce() -> SharedConfig) -> Contents {
-        let mut contents = Contents { shared: self.whole.clone().unwrap_or_else(edited), records: self.records.clone() };
+        let mut contents =
+            Contents { shared: self.whole.clone().unwrap_or_else(edited), records: self.records.clone() };
         if self.whole.is_none() {
             self.edits.follow_access(&mut contents, file);
         }
@@ -211,7 +217,12 @@ impl Document {
         }
         let edited = |document: &Self| {
             let Edits { global, path_defaults, paths, .. } = document.edits.only(names());
-            (document.whole.is_some(), global.into_keys().collect::<Vec<_>>(), path_defaults, paths)
+            (
+                document.whole.is_some(),
+                global.into_keys().filter(|key| key != USERS).collect::<Vec<_>>(),
+                path_defaults,
+                paths,
+            )
         };
         next.minor = write.changed.is_empty() && edited(&next) == edited(self);
         if !next.minor {
@@ -335,7 +346,8 @@ impl Edits {
     /// The edited settings, except those of paths that `file` lacks.
     pub(crate) fn places(&self, file: &SharedConfig) -> Vec<KeyPlace> {
         let follows_file = |key: &&String| *key == USERS && self.users.as_ref().is_some_and(EditedUsers::is_empty);
-        let mut places: Vec<_> = self.global.keys().filter(|key| !follows_file(key)).cloned().map(KeyPlace::Global).collect();
+        let mut places: Vec<_> =
+            self.global.keys().filter(|key| !follows_file(key)).cloned().map(KeyPlace::Global).collect();
         places.extend(self.path_defaults.keys().cloned().map(KeyPlace::Defaults));
         let fewer: Vec<_> = match self.paths.size() < file.paths.size() {
             true => self.paths.keys().collect(),
@@ -388,7 +400,12 @@ mod tests {
     fn next(document: &Document, wanted: &SharedConfig, whole: bool) -> Document {
         let before = document.over(&file()).shared;
         let touched = before.changed_paths(wanted).map(str::to_owned).collect();
-        document.next((&Contents { shared: wanted.clone(), ..Contents::default() }, &touched), &file(), whole, RevisionInfo::default().listing(&before.differences(wanted)))
+        document.next(
+            (&Contents { shared: wanted.clone(), ..Contents::default() }, &touched),
+            &file(),
+            whole,
+            RevisionInfo::default().listing(&before.differences(wanted)),
+        )
     }
 
     #[test]

@@ -96,7 +96,8 @@ impl Draft {
 
     /// Whether the edit adds an action or a source that releases before 0.3.0 cannot read. They would drop the whole user.
     pub fn adds_camera_control(&self, edit: &DraftEdit) -> bool {
-        let [before, after] = parts([&self.contents.shared, &edit.wanted.shared], &edit.touched).map(|part| camera_control_uses(&part));
+        let [before, after] =
+            parts([&self.contents.shared, &edit.wanted.shared], &edit.touched).map(|part| camera_control_uses(&part));
         after > before
     }
 
@@ -108,7 +109,9 @@ impl Draft {
             // Existing problems, such as a newer release's keys, must not fail this request.
             let known = match self.config.paths.inherits(&compatibility::expanded(&edit.wanted.shared).path_defaults) {
                 true => rebuild(&self.contents.shared),
-                false => self.base.local.rebuild(&self.contents.shared, (&Paths::default(), &edit.touched), &Origin::Request),
+                false => {
+                    self.base.local.rebuild(&self.contents.shared, (&Paths::default(), &edit.touched), &Origin::Request)
+                }
             };
             let known: BTreeSet<String> = known.problems.into_iter().map(|problem| problem.message).collect();
             rebuilt.problems.retain(|problem| !known.contains(&problem.message));

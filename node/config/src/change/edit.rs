@@ -248,7 +248,7 @@ impl Edit {
 }
 
 /// Whether a request sends back all that a GET has shown. It then means only the keys that it changes.
-pub fn is_echo(table: &KeyTable, fields: &EditFields) -> bool {
+pub(crate) fn is_echo(table: &KeyTable, fields: &EditFields) -> bool {
     fields.len() * 2 > table.keys().count()
 }
 
@@ -257,7 +257,8 @@ fn path_fields(fields: &EditFields, own: &KeyValues, config: &SharedConfig) -> E
     let mut fields = hook_names::to_current(fields, &[own, &config.path_defaults]);
     if is_echo(&keys::PATH, &fields) {
         // Otherwise the path would no longer follow its defaults.
-        let inherited = all(&keys::PATH, &[&compatibility::expanded(config).path_defaults], |_| None, json::Secrets::Redacted);
+        let inherited =
+            all(&keys::PATH, &[&compatibility::expanded(config).path_defaults], |_| None, json::Secrets::Redacted);
         fields.retain(|key, value| own.contains_key(key) || inherited.get(key) != Some(value));
     }
     fields
@@ -361,7 +362,6 @@ pub fn split(fields: EditFields) -> Result<(EditFields, BTreeMap<String, Json>),
                 ));
             }
             PRIVILEGED_IPS => problems.push(format!("`{name}` cannot be changed through the API: set it in the file")),
-            record if keys::RECORD_KEYS.contains(record) => {}
             _ if found.is_some_and(is_shared) => drop(shared.insert(name, value)),
             _ => drop(own.insert(name, value)),
         }

@@ -16,7 +16,7 @@ use super::plan::{ChangeEffect, PlanSide, plan};
 use super::supplied::SuppliedSetting;
 use crate::keys::catch_all::is_catch_all;
 use crate::keys::flat::{ChangedKey, FlatSettings};
-use crate::keys::json::{self, Secrets};
+use crate::keys::json::{self, EditFields, Secrets};
 use crate::keys::layers::Layers;
 use crate::keys::place::KeyPlace;
 use crate::keys::shared::{Difference, KeyValues, SharedConfig, is_shared};
@@ -97,6 +97,11 @@ impl LocalConfig {
     /// Whether there is a file with at least one key.
     pub const fn file_has_keys(&self) -> bool {
         self.layers.file_has_keys
+    }
+
+    /// Changes with the file's text, and with the shared settings that variables and flags supply.
+    pub fn fingerprint(&self) -> uuid::Uuid {
+        super::users::id_of(&serde_json::json!([self.file_hash, self.supplied]).to_string())
     }
 
     /// Whether a file, a variable or a flag has said anything.
@@ -244,6 +249,14 @@ impl EffectiveConfig {
             _ => self.local.layers.global.get(key.name).map(|setting| json::of(&setting.value)),
         };
         edit::all(&keys::GLOBAL, &[&compatibility::expanded(&self.shared).global], own, Secrets::Redacted)
+    }
+
+    /// Removes from a PATCH of top-level keys what the client has only sent back: the records, and the unchanged keys of an
+    /// echo, which would otherwise override the file for ever.
+    pub fn changed_global(&self, mut fields: EditFields) -> EditFields {
+        let shown = if edit::is_echo(&keys::GLOBAL, &fields) { self.shown_global() } else { Map::new() };
+        fields.retain(|key, value| !keys::RECORD_KEYS.contains(key) && shown.get(key) != Some(value));
+        fields
     }
 
     /// `pathDefaults` as the API shows them.

@@ -94,11 +94,11 @@ fn whole_document_overrides_shared_file_keys() {
 }
 
 #[test]
-fn shadowed_file_change_is_reported() {
+fn overridden_key_is_reported() {
     let before = effective("paths: {cam: {maxReaders: 1}}\n");
     let edited = edit(&before, &Edit::PatchPath("cam".into(), fields(json!({"maxReaders": 2}))), false).unwrap();
     let after = EffectiveConfig::of(local("paths: {cam: {maxReaders: 3, standby: yes}}\n"), 1, edited.document);
-    assert_eq!(after.shadowed(&before.local.shared), ["paths.cam.maxReaders"]);
+    assert!(after.overridden().iter().map(|key| key.place.to_string()).eq(["paths.cam.maxReaders"]));
     assert_eq!(after.shown_path("cam", Secrets::Redacted).unwrap()["maxReaders"], 2);
     assert_eq!(after.shown_path("cam", Secrets::Redacted).unwrap()["standby"], true);
     assert_eq!(after.file_differs(), []);
@@ -137,28 +137,12 @@ fn sections_are_shown_without_secrets() {
 }
 
 #[test]
-fn import_takes_only_shared_keys() {
-    let imported = import("f.yml", "logLevel: debug\nauthJWTIssuer: a\npaths: {cam: {}}\n").unwrap();
-    assert_eq!(
-        (imported.own, imported.shared.global.len(), imported.shared.paths.size()),
-        (vec!["logLevel".to_owned()], 1, 1)
-    );
-    let error = import("f.yml", "paths: {cam: {x: 1}}\n").err().expect("import fails").to_string();
-    assert!(error.starts_with("f.yml:1:") && error.contains("unknown key `x`"), "{error}");
-}
-
-#[test]
 fn unreadable_access_rules_fail_closed() {
     let newer = [r#"{"authMethod": "ldap"}"#, r#"{"authInternalUsers": [{"user": "a", "otp": "1"}]}"#];
     let newer = newer.map(|global| Document::parse(&format!(r#"{{"whole": {{"global": {global}}}}}"#)).unwrap());
     for document in newer.into_iter().chain([Document::closed()]) {
         assert_eq!(EffectiveConfig::of(local("api: yes"), 7, document).config.auth.anonymous, []);
     }
-}
-
-#[test]
-fn empty_file_is_not_imported() {
-    assert!(import("f.yml", "# nothing yet\n").err().expect("refused").to_string().contains("f.yml is empty"));
 }
 
 fn add(name: &str, keys: Json) -> Edit {
@@ -203,7 +187,8 @@ fn rollback_drops_edits_that_the_file_agrees_with() {
     let patch = Edit::PatchPath("a".into(), fields(json!({"maxReaders": 2})));
     let edited = edit(&effective("paths: {a: {}}\n"), &patch, false).unwrap();
     let reloaded = EffectiveConfig::of(local("paths: {a: {maxReaders: 2}}\n"), 1, edited.document);
-    let after = edit(&reloaded, &Edit::Rollback(0, reloaded.local.shared.clone()), false).unwrap();
+    let after =
+        edit(&reloaded, &Edit::Rollback(0, Document::default().over(&reloaded.local.shared).into()), false).unwrap();
     assert!(after.document.edits.is_empty());
 }
 
@@ -244,9 +229,9 @@ proptest! {
             (follower, writer, is_stored) = (follower.followed_by(next.revision, document, changed), next, true);
 
             let mut layers = load::text("weft.yml", "logLevel: info").unwrap().layers;
-            let shared = Document::parse(&writer.document.text()).unwrap().over(&writer.local.shared);
+            let shared = Document::parse(&writer.document.text()).unwrap().over(&writer.local.shared).shared;
             layers.replace_shared(&shared, &Origin::Request);
-            let full = build::build(&layers);
+            let full = settings::build::build(&layers);
             prop_assert_eq!(&follower.document, &writer.document);
             prop_assert_eq!((&follower.shared, &follower.config), (&shared, &full));
             let (ours, theirs) = (&follower.config.paths, &full.paths);
@@ -280,4 +265,33 @@ fn hooks_are_read_and_written_under_both_names() {
             assert_eq!(names(&edit(&before, &patch, true).unwrap())[1], Some(json!(expected)), "{file}: {old}, {new}");
         }
     }
+}
+
+#[test]
+fn cluster_recognises_minor_revisions_in_both_formats() {
+    use weft_cluster::ownership::{Amendment, Entry, MemberInfo, NodeId, State};
+    use weft_proto::wire::SCALE_LEVEL;
+
+    let mut state = State::default();
+    let facts = MemberInfo { level: SCALE_LEVEL, ..MemberInfo::default() };
+    state.apply(1, &Entry::Join { node: NodeId(1), facts, token: None });
+    state.apply(2, &Entry::RaiseLevel { level: SCALE_LEVEL });
+    let mut seen = Vec::new();
+    for (index, minor) in (3..).zip([true, false, true, true, false, true]) {
+        let (document, expected) = (Document { minor, ..Document::default() }, state.revision());
+        let entry = match index {
+            ..6 => Entry::Configure { expected, document: document.text() },
+            _ => Entry::Amend(Arc::new(Amendment { expected, note: document.note(), ..Amendment::default() })),
+        };
+        state.apply(index, &entry);
+        seen.push(state.settings_revision());
+    }
+    assert_eq!(seen, [0, 4, 4, 4, 7, 7]);
+}
+
+#[test]
+fn every_deleted_path_is_reported_to_retention() {
+    let before = effective(&format!("paths:\n{}", String::from_iter((0..40).map(|n| format!("  cam{n}:\n")))));
+    let all = before.shared.paths.keys().cloned().map(Edit::DeletePath).collect();
+    assert_eq!(edit(&before, &Edit::Batch(all), false).unwrap().removed_paths.len(), 40);
 }

@@ -82,8 +82,13 @@ impl EffectiveConfig {
         refuse_lost_passwords(&self.shared.global, &shared.global, variables_set_users)?;
 
         let own = loaded.layers.global.keys().filter(|name| edit::is_own(name)).map(|name| (*name).to_owned());
-        let warnings = loaded.warnings.iter().map(ToString::to_string).collect();
-        Ok(ImportedConfig { shared, own: own.collect(), warnings, overridden, is_conditional: merges || has_placeholders })
+        Ok(ImportedConfig {
+            shared,
+            own: own.collect(),
+            warnings,
+            overridden,
+            is_conditional: merges || loaded.has_placeholders,
+        })
     }
 }
 

@@ -29,6 +29,9 @@ pub(crate) fn mark_new_paths(
     let may_delete = |keys: &KeyValues| {
         keys.iter().any(|(key, value)| key == "record" && value == true || key.ends_with("DeleteAfter"))
     };
+    if matches!(edit, Edit::Rollback(..) | Edit::Restore(_)) {
+        return;
+    }
     let names_paths = edit.paths().is_some();
     for name in touched {
         let Some(mut keys) = after.paths.get(name).map(StoredKeys::values) else { continue };

@@ -114,8 +114,8 @@ pub(crate) fn normalized(value: &Json) -> Json {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::shared;
     use crate::keys::Kind;
+    use crate::testing::shared;
 
     #[test]
     fn file_and_command_keys_are_protected() {

@@ -24,7 +24,8 @@ use crate::records::{Contents, Records};
 use crate::syntax::error::EditError;
 use crate::syntax::url_secrets::REDACTED;
 
-pub(crate) const USERS: &str = "authInternalUsers";
+/// The key.
+pub const USERS: &str = "authInternalUsers";
 
 /// A change of one user.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -54,7 +55,11 @@ impl UserEdit {
         };
         let name = self.name(before);
         // A hashed name is as secret as a password.
-        if name.contains(':') { format!("{verb} {}", describe(&name)) } else { format!("{verb} user {}", sanitize(&name)) }
+        if name.contains(':') {
+            format!("{verb} {}", describe(&name))
+        } else {
+            format!("{verb} user {}", sanitize(&name))
+        }
     }
 
     /// The name of the user, or else its id.
@@ -64,7 +69,8 @@ impl UserEdit {
                 fields.get("user").and_then(Json::as_str).unwrap_or_default().to_owned()
             }
             Self::Patch(id, _) | Self::Replace(id, _) | Self::Delete(id) => {
-                let user = identified(&before.shared.global, &before.records).into_iter().find(|(known, _)| known == id);
+                let user =
+                    identified(&before.shared.global, &before.records).into_iter().find(|(known, _)| known == id);
                 user.map_or_else(|| id.to_string(), |(_, user)| name_of(&user).to_owned())
             }
         }

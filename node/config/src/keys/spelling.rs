@@ -34,11 +34,11 @@ pub(crate) fn long_form(item: &Arc<YamlNode>, field: &str) -> Arc<YamlNode> {
 
 #[cfg(test)]
 mod tests {
-    use crate::{SharedConfig, import};
+    use crate::{SharedConfig, load};
 
     fn stored(keys: &str) -> Result<SharedConfig, String> {
-        import("weft.yml", &format!("paths: {{cam: {{{keys}}}}}"))
-            .map(|it| it.shared)
+        load::text("weft.yml", &format!("paths: {{cam: {{{keys}}}}}"))
+            .map(|it| SharedConfig::of(&it.layers))
             .map_err(|errors| errors.to_string())
     }
 
@@ -59,7 +59,7 @@ mod tests {
             let [typed, usual] = [typed, usual].map(|value| stored(&format!("{key}: {value}")).unwrap());
             assert_eq!(typed, usual);
         }
-        import("weft.yml", "rtspTransports: [tcp]\nmulticastIPRange: ''").unwrap();
+        load::text("weft.yml", "rtspTransports: [tcp]\nmulticastIPRange: ''").unwrap();
     }
 
     #[test]

@@ -45,7 +45,9 @@ pub(super) fn resolve(layers: &mut Layers, present: impl Fn(&KeyPlace) -> Option
             None if matches!(level, KeyLevel::Global) && !is_shared(key) => {}
             None => layers.problem(
                 &setting.origin,
-                format!("`{place}` has the placeholder {REDACTED}, but no present secret belongs there: write the real one"),
+                format!(
+                    "`{place}` has the placeholder {REDACTED}, but no present secret belongs there: write the real one"
+                ),
             ),
         }
     }

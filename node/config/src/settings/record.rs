@@ -212,7 +212,7 @@ mod tests {
 
     #[test]
     fn min_free_is_validated() {
-        let is_valid = |value| import("f", &format!("paths: {{cam: {{recordMinFree: {value}}}}}")).is_ok();
+        let is_valid = |value| crate::load::text("f", &format!("paths: {{cam: {{recordMinFree: {value}}}}}")).is_ok();
         assert_eq!(["auto", "0", "5G", "10%"].map(is_valid), [true; 4]);
         assert_eq!(["much", "101%", "-1"].map(is_valid), [false; 3]);
     }

@@ -73,7 +73,8 @@ impl Yaml {
 
 /// Quotes a text that any YAML parser could take for something else.
 fn quoted(text: &str) -> String {
-    let is_invisible = |c: char| c.is_control() || ['\u{2028}', '\u{2029}', '\u{feff}', '\u{fffe}', '\u{ffff}'].contains(&c);
+    let is_invisible =
+        |c: char| c.is_control() || ['\u{2028}', '\u{2029}', '\u{feff}', '\u{fffe}', '\u{ffff}'].contains(&c);
     if text.contains(is_invisible) {
         let escape = |c: char| match c {
             '"' | '\\' => format!("\\{c}"),

@@ -1,32 +1,94 @@
-//! Adds to a backup what the replicated state lacks: the earlier storages, and the file of a standalone node.
+//! Adds to a backup what the replicated state lacks: whether the secret has ended, the earlier storages, and the file of a
+//! standalone node.
 //!
-//! They follow the state, where older releases ignore them.
+//! They follow the state, where older releases ignore them. Those look only at the last two sections.
 
 use std::io;
 use std::sync::Arc;
 
-use weft_admin::api::WriteRequest;
+use weft_admin::api::ConfigSource as _;
 use weft_base::state::DataFolder;
-use weft_base::state::files::{Backup, STORAGES};
-use weft_cluster::Clock;
-use weft_cluster::ownership::{Entry, EntryResponse, State};
-use weft_config::{Edit, EffectiveConfig, LoadedConfig, RevisionInfo, SharedConfig};
-use weft_proto::wire::SCALE_LEVEL;
+use weft_base::state::files::{Backup, EXTRA_AUTHORITIES, STORAGES};
+use weft_cluster::membership::has_rotated_keys;
+use weft_cluster::ownership::State;
+use weft_config::auth::AccessLink;
+use weft_config::users::USERS;
+use weft_config::{Edit, LoadedConfig, Records, SharedConfig};
 
-use super::commit_plan::{CommitPlan, CommitStep, PlanBasis, RequestedChange};
 use super::stored::stored_config;
+use super::{ConfigManager, ConfigQuery, OfflineChange};
 
 /// The first line of the section with the keys of the file.
 const FILE_SECTION: Backup = Backup::Section("weft file 1");
 
-/// Appends the registry of second storages, before the file. Without it, the footage in earlier ones would vanish.
-pub(in crate::app) fn append_storages(backup: &mut Vec<u8>, registry: &[u8]) {
-    append_section(backup, STORAGES.backup, registry);
+/// The number of sections that a backup can have.
+const SECTIONS_MAX: usize = 3;
+
+/// What a restore has done to the configuration.
+pub(crate) struct RestoredContents {
+    /// Whether the file in the backup had settings that this node's lacks.
+    pub(crate) has_added_settings: bool,
+    pub(crate) ended_logins: usize,
+    /// The links that work again, although they may have been revoked since the backup.
+    pub(crate) links: Vec<AccessLink>,
 }
 
-/// Writes that registry into a new data folder.
+impl ConfigManager {
+    pub(in crate::app) async fn backup(&self) -> Vec<u8> {
+        // A node that has joined after a rotation does not know of it.
+        let has_rotated = self.ask_cores(&ConfigQuery::HasRotatedKeys).await.contains(&true);
+        let (mut backup, config) = (self.cluster.backup(), self.in_force());
+        if has_rotated || has_rotated_keys(&config.config.data_dir) {
+            append_section(&mut backup, EXTRA_AUTHORITIES.backup, b"{}");
+        }
+        // Without the registry, the footage in earlier storages would vanish.
+        if let Some(registry) = self.recording.storage_registry() {
+            append_section(&mut backup, STORAGES.backup, &registry);
+        }
+        if config.document.whole.is_none() {
+            // Cannot fail: all map keys are strings.
+            append_section(&mut backup, FILE_SECTION, &serde_json::to_vec(&config.local.shared).unwrap_or_default());
+        }
+        backup
+    }
+}
+
+/// Whether a key rotation had ended the bootstrap secret.
+pub(crate) fn has_ended_secret(backup: &[u8]) -> bool {
+    section(backup, EXTRA_AUTHORITIES.backup).is_some()
+}
+
+/// Writes the registry of second storages into a new data folder.
 pub(crate) fn restore_storages(backup: &[u8], folder: &DataFolder) -> io::Result<()> {
     section(backup, STORAGES.backup).map_or(Ok(()), |registry| weft_recording::restore_registry(registry, folder))
+}
+
+/// Ends the saved logins of a restored state, and adds what the file in its backup had and the `loaded` one lacks.
+pub(crate) fn restore_contents(
+    backup: &[u8],
+    state: &mut State,
+    loaded: &LoadedConfig,
+) -> Result<RestoredContents, String> {
+    let read = |state: &State| stored_config(state, loaded).ok_or("the backup needs a newer version of Weft");
+    let config = Arc::new(read(state)?);
+    let mut wanted = config.document.over(&config.local.shared);
+    if let Some(json) = section(backup, FILE_SECTION) {
+        let mut earlier: SharedConfig = serde_json::from_slice(json).map_err(|_| "the backup is damaged")?;
+        // A file may have had the keys of records.
+        Records::take_from(&mut earlier.global);
+        // Users and links must not end because the new file lacks what they were based on.
+        let mut before = config.document.over(&earlier);
+        wanted = config.document.over(&config.local.shared.completed_from(earlier));
+        wanted.records = before.records;
+        if config.document.edits.global.contains_key(USERS) {
+            wanted.shared.global.extend(before.shared.global.remove_entry(USERS));
+        }
+    }
+    let ended_logins = std::mem::take(&mut wanted.records.logins).len();
+    let change = OfflineChange::apply(state, &config, Edit::Restore(wanted.into()));
+    let change = change.map_err(|error| format!("its settings conflict with this node's file: {error}"))?;
+    let links = read(state)?.records.links.into_iter().filter(|link| !link.time_left().is_zero()).collect();
+    Ok(RestoredContents { has_added_settings: !change.differences.is_empty(), ended_logins, links })
 }
 
 /// Sections are JSON, and so contain no zero byte. A zero also ends the optional parts of the state.
@@ -39,51 +101,6 @@ fn append_section(backup: &mut Vec<u8>, kind: Backup, json: &[u8]) {
 
 fn section(backup: &[u8], kind: Backup) -> Option<&[u8]> {
     let Backup::Section(line) = kind else { return None };
-    let mut sections = backup.rsplit(|byte| *byte == 0).take(2);
+    let mut sections = backup.rsplit(|byte| *byte == 0).take(SECTIONS_MAX);
     sections.find_map(|section| section.strip_prefix(line.as_bytes())?.strip_prefix(b"\n"))
-}
-
-/// Appends the node's file to a backup, if the file is in effect.
-pub(in crate::app) fn append_file(backup: &mut Vec<u8>, config: &EffectiveConfig) {
-    if config.document.whole.is_none() {
-        // Cannot fail: all map keys are strings.
-        append_section(backup, FILE_SECTION, &serde_json::to_vec(&config.local.shared).unwrap_or_default());
-    }
-}
-
-/// Adds to a restored state what the file in its backup had, and the `loaded` one lacks. Returns whether there was any.
-pub(crate) fn restore_file(backup: &[u8], state: &mut State, loaded: &LoadedConfig) -> Result<bool, String> {
-    let Some(json) = section(backup, FILE_SECTION) else { return Ok(false) };
-    let earlier: SharedConfig = serde_json::from_slice(json).map_err(|_| "the backup is damaged")?;
-    let config = Arc::new(stored_config(state, loaded).ok_or("the backup needs a newer version of Weft")?);
-    // Users and links must not end because the new file lacks what they were based on.
-    let access = config.document.edits.stored_access(&earlier);
-    let wanted = config.document.over(&config.local.shared.completed_from(earlier));
-    if wanted == config.shared && access.iter().all(|(key, value)| wanted.global.get(key) == Some(value)) {
-        return Ok(false);
-    }
-    let access = (!access.is_empty()).then(|| Edit::Global(access.into_iter().collect()));
-    let edits = [Edit::Import("the file in the backup".into(), wanted)].into_iter().chain(access);
-    let request = WriteRequest { is_privileged: true, ..WriteRequest::default() };
-    let changes: Vec<_> = edits.map(|edit| Arc::new(RequestedChange { edit, request: request.clone() })).collect();
-    let id = uuid::Uuid::new_v4().simple().to_string();
-    let info = RevisionInfo { at_micros: Clock::start().wall().unix_micros(), ..RevisionInfo::default() };
-    loop {
-        let basis = PlanBasis::new(config.clone(), false, state, std::iter::empty());
-        let plan = basis.plan(&changes, (&id, info.clone()), |_| Ok(()));
-        let CommitPlan { outcomes, step } = plan.map_err(|error| error.to_string())?;
-        if let Some(error) = outcomes.into_iter().find_map(Result::err) {
-            return Err(format!("its settings conflict with this node's file: {error}"));
-        }
-        let entry = match step {
-            CommitStep::Nothing => return Ok(false),
-            CommitStep::Propose(entry) => *entry,
-            CommitStep::RaiseLevel(_) => Entry::RaiseLevel { level: SCALE_LEVEL },
-        };
-        match state.apply(config.revision + 1, &entry) {
-            EntryResponse::Revision(_) => return Ok(true),
-            EntryResponse::Done => {}
-            refusal => return Err(format!("cannot store its settings: {refusal}")),
-        }
-    }
 }

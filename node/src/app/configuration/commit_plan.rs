@@ -42,6 +42,8 @@ pub(super) struct CommitPlan {
     /// The consequences or the refusal of each change.
     pub(super) outcomes: Vec<Result<AcceptedEdit, ConfigError>>,
     pub(super) step: CommitStep,
+    /// Whether the changes leave the settings as they are.
+    pub(super) is_minor: bool,
 }
 
 pub(super) enum CommitStep {
@@ -103,16 +105,14 @@ impl PlanBasis {
         };
         let outcomes = changes.iter().map(&mut decide).collect();
         let what = match accepted.as_slice() {
-            [] => return Ok(CommitPlan { outcomes, step: CommitStep::Nothing }),
-            [only] => only.edit.what(),
-            [first, others @ ..] => format!("{} and {} more", first.edit.what(), others.len()),
+            [] => return Ok(CommitPlan { outcomes, step: CommitStep::Nothing, is_minor: true }),
+            [only] => only.edit.what(&self.config),
+            [first, others @ ..] => format!("{} and {} more", first.edit.what(&self.config), others.len()),
         };
-        let document = draft.document(self.is_whole, RevisionInfo { what, ..write });
-        if document.write.changed.is_empty()
-            && document.whole.is_some() == self.config.document.whole.is_some()
-            && document.edits.has_same_access(&self.config.document.edits)
-        {
-            return Ok(CommitPlan { outcomes, step: CommitStep::Nothing });
+        let formed = accepted[0].request.formation;
+        let document = draft.document(self.is_whole, RevisionInfo { what, formed, ..write });
+        if document.repeats(&self.config.document) {
+            return Ok(CommitPlan { outcomes, step: CommitStep::Nothing, is_minor: true });
         }
         let changed = document.only(draft.touched().iter().map(String::as_str)).text();
         if serde_json::from_str::<serde_json::Value>(&changed).is_err() {
@@ -122,8 +122,9 @@ impl PlanBasis {
         let requests = [(id.to_owned(), String::new())].into_iter().chain(keyed).collect();
         let is_conditional =
             |change: &Arc<RequestedChange>| change.request.expected.is_some() || change.edit.paths().is_none();
-        let is_exclusive = accepted.iter().any(is_conditional) || !draft.is_independent();
-        Ok(CommitPlan { outcomes, step: self.step(document, &draft, requests, is_exclusive)? })
+        let is_minor = document.minor;
+        let is_exclusive = is_minor || accepted.iter().any(is_conditional) || !draft.is_independent();
+        Ok(CommitPlan { outcomes, step: self.step(document, &draft, requests, is_exclusive)?, is_minor })
     }
 
     /// Whether this change was already applied under its ID. A different change with the same ID is refused.
@@ -142,8 +143,10 @@ impl PlanBasis {
         RequestedChange { edit, request }: &RequestedChange,
         admit: impl Fn(bool) -> Result<(), ConfigError>,
     ) -> Result<AcceptedEdit, ConfigError> {
-        if request.expected.is_some_and(|expected| expected != self.config.revision) {
-            return Err(ConfigError::OtherRevision(self.config.revision));
+        // A node of an earlier release may have shown the number of a minor revision.
+        let EffectiveConfig { settings_revision, revision, .. } = *self.config;
+        if request.expected.is_some_and(|expected| !(settings_revision..=revision).contains(&expected)) {
+            return Err(ConfigError::OtherRevision(settings_revision));
         }
         let prepared = draft.prepare(edit);
         if !request.is_privileged {

@@ -23,23 +23,34 @@ pub(in crate::app) fn begin(
     let newest = agreed.as_ref().map_or(0, |stored| stored.number);
     // The observer has not seen a revision that was loaded from a snapshot.
     agreed_tx.send_if_modified(|known| std::mem::replace(known, (*known).max(newest)) < newest);
-    let read = agreed.map(|stored| (stored.number, stored.document()));
-    let (revision, document) = match read {
-        Some((revision, Some(document))) => (revision, document),
-        Some((revision, None)) => {
+    let unstored = |document| EffectiveConfig::of(Arc::new(LocalConfig::of(loaded)), 0, document);
+    let effective = match agreed {
+        Some(stored) => stored.over(loaded).unwrap_or_else(|| {
             // Use revision 0, so that no change is based on the unreadable revision.
-            error!(revision, "cannot read the stored configuration, so no client is admitted: upgrade this node");
-            (0, Document::closed())
-        }
-        None => (0, Document::default()),
+            error!(
+                revision = newest,
+                "cannot read the stored configuration, so no client is admitted: upgrade this node"
+            );
+            unstored(Document::closed())
+        }),
+        None => unstored(Document::default()),
     };
-    let effective = EffectiveConfig::of(Arc::new(LocalConfig::of(loaded)), revision, document);
     let is_new = |warning: &&Problem| !loaded.warnings.iter().any(|known| known.message == warning.message);
     effective.warnings.iter().filter(is_new).for_each(|warning| warn!("{warning}"));
-    if revision > 0 && !effective.document.edits.is_empty() {
-        info!(revision, "changes made through the API override the configuration file");
-    }
     effective
+}
+
+/// Names the keys in which the configuration is not what the file says.
+pub(in crate::app) fn report_overrides(effective: &EffectiveConfig) {
+    let keys: Vec<_> = effective.overridden().iter().map(|key| key.place.to_string()).collect();
+    if !keys.is_empty() {
+        info!(
+            revision = effective.settings_revision,
+            count = keys.len(),
+            "changes made through the API override the configuration file for {}; `weft config rollback 0` ends them",
+            keys[..keys.len().min(LOGGED_MAX)].join(", ")
+        );
+    }
 }
 
 impl Node {
@@ -47,6 +58,7 @@ impl Node {
     pub(in crate::app) fn over(&self, loaded: &LoadedConfig) -> EffectiveConfig {
         let EffectiveConfig { revision, document, .. } = &self.effective;
         let mut effective = EffectiveConfig::of(Arc::new(LocalConfig::of(loaded)), *revision, document.clone());
+        effective.settings_revision = self.effective.settings_revision;
         self.newcomer.restrict(&mut effective);
         effective
     }
@@ -72,14 +84,18 @@ impl Node {
         let write = effective.document.write.clone();
         let had_none = self.effective.document.whole.is_none() && effective.document.whole.is_some();
 
-        info!(
-            revision = effective.revision,
-            by = write.node,
-            user = write.user,
-            what = write.what,
-            changed = write.changed[..write.changed.len().min(LOGGED_MAX)].join(", "),
-            "applying configuration revision"
-        );
+        if effective.settings_revision == self.effective.settings_revision {
+            info!("applying a change of links, logins or other records");
+        } else {
+            info!(
+                revision = effective.settings_revision,
+                by = write.node,
+                user = write.user,
+                what = write.what,
+                changed = write.changed[..write.changed.len().min(LOGGED_MAX)].join(", "),
+                "applying configuration revision"
+            );
+        }
         let known = &self.effective.config.auth.ignored_paths;
         effective
             .config
@@ -118,7 +134,7 @@ impl Node {
         };
         let removal = format!("removes {} {}", unlisted.len(), if unlisted.len() == 1 { "path" } else { "paths" });
         let keys: Vec<_> = differs.iter().map(|one| one.key.as_str()).filter(|key| !is_of_unlisted(key)).collect();
-        let (revision, count) = (self.effective.revision, differs.len());
+        let (revision, count) = (self.effective.settings_revision, differs.len());
         if keys.is_empty() {
             // Normal where a backend adds paths through the API.
             return info!(revision, "the cluster has paths that {file} does not list; importing that file {removal}");

@@ -3,7 +3,7 @@
 //! Each node asks the others for a summary of their files, and all rank them alike. The node whose settings win imports
 //! them, together with the winning access keys. A node that was a cluster before the others came imports its own.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -13,37 +13,22 @@ use weft_admin::api::{ConfigError, ConfigSource, WriteRequest};
 use weft_cluster::membership::MemberStatus;
 use weft_cluster::ownership::{NodeId, State};
 use weft_config::formation::FileSummary;
-use weft_config::{Document, Edit, EffectiveConfig, LoadedConfig, Mode};
+use weft_config::{Document, Edit, EffectiveConfig, Formation, LoadedConfig, Mode};
 
-use super::ConfigManager;
 use super::stored::{self, stored_config};
-
-/// The end of the description of a cluster's first revision.
-const AT_FORMATION: &str = " at formation";
-
-/// Precedes that if a node was absent.
-const INCOMPLETE: &str = ", with a node missing,";
+use super::{ConfigManager, ConfigQuery};
 
 /// How often to check which node should import, until one has.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 
-const QUERY_TIMEOUT: Duration = Duration::from_secs(1);
-
 /// How long a cluster with a quorum waits for a node that has died during the formation, or runs an older release.
 const ABSENCE_MAX: Duration = Duration::from_secs(15);
 
-/// A query whose answer is a [`FormationOffer`].
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub(in crate::app) enum FormationQuery {
-    DescribeFile,
-}
-
-#[derive(Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-struct FormationOffer {
+pub(super) struct FormationOffer {
     is_sole_founder: bool,
     /// `None` on a witness, whose file has no media settings.
     file: Option<FileSummary>,
@@ -79,22 +64,18 @@ fn has_missed_formation(config: &EffectiveConfig) -> bool {
 
 /// Whether a node was absent when the cluster chose its files, and nothing has changed since.
 pub(in crate::app) fn lacks_a_file(config: &EffectiveConfig) -> bool {
-    config.document.write.what.ends_with(&format!("{INCOMPLETE}{AT_FORMATION}"))
+    config.document.write.formation() == Some(Formation::Incomplete)
 }
 
 /// Whether a state has no settings that the node's file could not supply again.
 pub(in crate::app) fn has_only_file(state: &State, loaded: &LoadedConfig) -> bool {
     let Some(stored) = stored_config(state, loaded) else { return false };
-    let is_imported = stored.document.write.what.ends_with(AT_FORMATION) && stored::history(state)().len() == 1;
-    stored.revision == 0 || is_imported && (stored.shared.is_default() || stored.shared == stored.local.shared)
+    let is_imported = stored.document.write.formation().is_some() && stored::history(state)().len() == 1;
+    stored.settings_revision == 0 || is_imported && (stored.shared.is_default() || stored.shared == stored.local.shared)
 }
 
 impl ConfigManager {
-    pub(in crate::app) async fn answer_formation(self: Arc<Self>) -> Option<Vec<u8>> {
-        serde_json::to_vec(&self.offer(&self.in_force()).await).ok()
-    }
-
-    async fn offer(&self, config: &EffectiveConfig) -> FormationOffer {
+    pub(super) async fn offer(&self, config: &EffectiveConfig) -> FormationOffer {
         let file = (config.config.mode != Mode::Witness).then(|| FileSummary::of(&self.node, config));
         FormationOffer { is_sole_founder: self.cluster.is_sole_founder().await, file }
     }
@@ -106,7 +87,7 @@ impl ConfigManager {
             return;
         }
         if own.is_sole_founder {
-            return self.import_first(&config, None, "").await;
+            return self.import_first(&config, None, Formation::Complete).await;
         }
 
         let me = self.cluster.id();
@@ -114,13 +95,13 @@ impl ConfigManager {
         nodes.extend(status.nodes.iter().filter(|node| node.is_core()).map(|node| node.id));
         nodes.remove(&me);
         let expected = config.config.cluster.bootstrap.as_ref().map_or(0, |it| it.expect).max(nodes.len() + 1);
-        let mut offers = self.ask_for_offers(nodes).await;
+        let mut offers: FormationOffers = self.ask(nodes, &ConfigQuery::DescribeFile).await;
         offers.insert(me, own);
         if (offers.len() >= expected || is_overdue)
             && let Some(access) = access_for(me, &offers)
         {
-            let remark = if offers.len() < expected { INCOMPLETE } else { "" };
-            self.import_first(&config, Some(access), remark).await;
+            let formation = if offers.len() < expected { Formation::Incomplete } else { Formation::Complete };
+            self.import_first(&config, Some(access), formation).await;
         }
     }
 
@@ -131,28 +112,21 @@ impl ConfigManager {
         let own = FileSummary::of(&self.node, &alone);
         let imported = FileSummary::of(&current.document.write.node, &current);
         let winner = if own.settings_rank() < imported.settings_rank() { &alone } else { &*current };
-        self.import_first(winner, Some(&own), "").await;
-    }
-
-    async fn ask_for_offers(&self, nodes: BTreeSet<NodeId>) -> FormationOffers {
-        let question = serde_json::to_vec(&FormationQuery::DescribeFile).unwrap_or_default();
-        let questions = nodes.into_iter().map(|node| (node, question.clone())).collect();
-        let responses = self.cluster.query_client().query_each(questions, QUERY_TIMEOUT).await;
-        responses
-            .parts
-            .iter()
-            .filter_map(|part| Some((part.node, serde_json::from_slice(&part.answer).ok()?)))
-            .collect()
+        self.import_first(winner, Some(&own), Formation::Complete).await;
     }
 
     /// Imports this node's settings, with the keys of `access` if they fit.
-    async fn import_first(&self, config: &EffectiveConfig, access: Option<&FileSummary>, remark: &str) {
+    async fn import_first(&self, config: &EffectiveConfig, access: Option<&FileSummary>, formation: Formation) {
         let file = config.local.file.as_ref();
         let name = file.map_or_else(|| "the defaults".to_owned(), |file| file.display().to_string());
         let write = |name: &str, settings| {
-            let request =
-                WriteRequest { expected: Some(config.revision), is_privileged: true, ..WriteRequest::default() };
-            self.write(Edit::Import(format!("{name}{remark}{AT_FORMATION}"), settings), request)
+            let request = WriteRequest {
+                expected: Some(config.revision),
+                is_privileged: true,
+                formation: Some(formation),
+                ..WriteRequest::default()
+            };
+            self.write(Edit::Import(format!("{name}{}", formation.remark()), settings), request)
         };
         let mut settings = config.shared.clone();
         let mut origin = name.clone();

@@ -11,7 +11,9 @@ mod follow;
 mod forming;
 mod guesses;
 mod newcomer;
+mod offline;
 mod own;
+mod peers;
 mod projector;
 mod reconcile;
 mod stored;
@@ -19,10 +21,12 @@ mod trial;
 mod writer;
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use arc_swap::ArcSwap;
 use futures_util::FutureExt;
+use futures_util::future::BoxFuture;
 use tokio::sync::{mpsc, oneshot, watch};
 use tracing::{info, warn};
 use weft_admin::api::{
@@ -32,7 +36,7 @@ use weft_cluster::task::{spawn_blocking, spawn_local};
 use weft_config::policy::unplaceable;
 use weft_config::{
     AcceptedEdit, ChangeEffect, Config, Difference, Document, Draft, Edit, EffectKind, EffectiveConfig, KeyValues,
-    Paths, RevisionInfo, RevisionNote,
+    Paths, RevisionInfo, RevisionNote, SuppliedSetting,
 };
 
 use weft_cluster::Clock;
@@ -51,13 +55,15 @@ pub(super) use self::trial::TrialRequest;
 use self::writer::{QueuedChange, WrittenChange};
 use super::sites;
 
-pub(super) use backup::{append_file, append_storages};
-pub(crate) use backup::{restore_file, restore_storages};
+pub(crate) use backup::{has_ended_secret, restore_contents, restore_storages};
 pub(super) use deferred::DeferredOwnershipEvents;
-pub(super) use follow::begin;
-pub(super) use forming::{FormationQuery, has_only_file, import, lacks_a_file};
+pub(super) use follow::{begin, report_overrides};
+pub(super) use forming::{has_only_file, import, lacks_a_file};
 pub(super) use newcomer::NewcomerGuard;
+pub(crate) use offline::OfflineChange;
 pub(super) use own::read;
+pub(crate) use own::store as own_edits;
+pub(super) use peers::ConfigQuery;
 pub(super) use projector::EdgeProjector;
 pub(crate) use stored::stored_config;
 
@@ -219,11 +225,11 @@ impl ConfigSource for ConfigManager {
             let begun = Instant::now();
             let before = self.in_force.load().config.paths.clone();
             queue.send(QueuedChange { change: change.clone(), reply }).await.map_err(|_| stopping())?;
-            let WrittenChange { mut response, is_first } = answer.await.map_err(|_| stopping())??;
-            if is_first {
+            let WrittenChange { mut response, first_of } = answer.await.map_err(|_| stopping())??;
+            if let Some(revision) = first_of {
                 // Only a span of the request's own task links to its caller.
-                let span = Trace::Configuration(response.revision).root("change configuration");
-                span.set_number("weft.revision", response.revision).took(begun.elapsed());
+                let span = Trace::Configuration(revision).root("change configuration");
+                span.set_number("weft.revision", revision).took(begun.elapsed());
             }
             log_plan(&response.plan);
             let after = self.in_force.load_full();
@@ -251,7 +257,7 @@ impl ConfigSource for ConfigManager {
             let now = self.newest().await?;
             let before = now.clone();
             let tried = blocking(move || {
-                let (revision, mut draft) = (now.revision, Draft::new(now));
+                let (revision, mut draft) = (now.settings_revision, Draft::new(now));
                 let AcceptedEdit { warnings, plan } = draft.accept_with_plan(draft.prepare(&edit)?, &edit)?;
                 let response = DryRunResponse { revision, warnings, plan, differences: draft.differences() };
                 Ok::<_, ConfigError>((response, edit, draft))
@@ -272,6 +278,10 @@ impl ConfigSource for ConfigManager {
 
     fn try_source(&self, edit: Edit, path: PathName, is_privileged: bool) -> ConfigFuture<'_, SourceTrial> {
         self.trial(edit, path, is_privileged).boxed()
+    }
+
+    fn supplied_by_peers(&self) -> BoxFuture<'_, Vec<SuppliedSetting>> {
+        async { self.ask_cores::<Vec<_>>(&ConfigQuery::SuppliedSettings).await.concat() }.boxed()
     }
 
     fn revisions(&self) -> ConfigFuture<'_, Vec<Revision>> {
@@ -311,19 +321,28 @@ impl ConfigSource for ConfigManager {
 pub(super) struct CommitObserver {
     pub(super) history: Arc<OwnershipHistory>,
     pub(super) revision: watch::Sender<u64>,
+    /// Whether any revision has changed a setting.
+    pub(super) has_settings: Arc<AtomicBool>,
+}
+
+impl CommitObserver {
+    fn announce(&self, state: &State) {
+        self.has_settings.store(state.settings_revision() > 0, Ordering::Relaxed);
+        self.revision.send_replace(state.revision());
+    }
 }
 
 impl Observer for CommitObserver {
     fn applied(&self, index: u64, entry: &Entry, answer: EntryResponse, state: &State) {
         self.history.applied(index, entry, answer, state);
         if let EntryResponse::Revision(_) = answer {
-            self.revision.send_replace(state.revision());
+            self.announce(state);
         }
     }
 
     fn installed(&self, state: &State) {
         self.history.installed(state);
-        self.revision.send_replace(state.revision());
+        self.announce(state);
     }
 
     fn viewed(&self, state: &State) {

@@ -1,4 +1,4 @@
-//! Node-local keys set through the API. They are stored in the data folder and override the file.
+//! Node-local keys set through the API. They are stored in the data folder and override the file until it agrees.
 
 use std::io;
 
@@ -13,7 +13,7 @@ use super::LocalEditRequest;
 use crate::app::Node;
 use crate::app::reload_guard::ReloadRisk;
 
-fn store(folder: &DataFolder) -> StateFile<KeyValues> {
+pub(crate) fn store(folder: &DataFolder) -> StateFile<KeyValues> {
     StateFile::new(folder, EDITS)
 }
 
@@ -33,6 +33,9 @@ pub(in crate::app) fn read(
     match Config::load(&with) {
         Ok(edited) => {
             *source = with;
+            if end_agreed(&mut source.edits, &edited) {
+                store(folder).save(&source.edits);
+            }
             Ok(edited)
         }
         Err(errors) => {
@@ -47,7 +50,20 @@ pub(in crate::app) fn read(
     }
 }
 
+/// Removes the edits that the file agrees with. Returns whether there were any.
+fn end_agreed(edits: &mut KeyValues, loaded: &LoadedConfig) -> bool {
+    loaded.agreed_edits().filter_map(|key| edits.remove(key)).count() > 0
+}
+
 impl Node {
+    /// Ends the edits that a reloaded file agrees with.
+    pub(in crate::app) async fn end_agreed_edits(&mut self, loaded: &LoadedConfig) {
+        if end_agreed(&mut self.source.edits, loaded) {
+            // A failure is listed as a problem, and the next start tries again.
+            let _ = store(&self.data_folder).save_in_background(&self.source.edits).await;
+        }
+    }
+
     /// Applies a change of node-local keys.
     pub(in crate::app) async fn take_edit_request(&mut self, request: LocalEditRequest) {
         let LocalEditRequest { set, unset, reply } = request;
@@ -61,7 +77,7 @@ impl Node {
 
     async fn edit_own(&mut self, edits: KeyValues) -> Result<(), ConfigError> {
         let internal = |error: tokio::task::JoinError| ConfigError::Internal(error.to_string());
-        let source = LoadSource { edits, ..self.source.clone() };
+        let mut source = LoadSource { edits, ..self.source.clone() };
         let with = source.clone();
         let loaded = spawn_blocking(move || Config::load(&with)).await.map_err(internal)?;
         let loaded = loaded.map_err(|errors| invalid(&errors))?;
@@ -76,6 +92,7 @@ impl Node {
         let prepared = self
             .prepare(&effective.config)
             .map_err(|failure| ConfigError::Edit(EditError::Invalid(failure.to_string())))?;
+        end_agreed(&mut source.edits, &loaded);
         let file = store(&self.data_folder);
         let edits = source.edits.clone();
         let written = spawn_blocking(move || file.write(&edits)).await.map_err(internal)?;

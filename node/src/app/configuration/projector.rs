@@ -60,8 +60,9 @@ impl ProjectorState {
             (self.revision, self.document) = (newer.number, newer.document_after(&self.document)?);
         }
         let Some(shared) = &self.document.whole else { return Some(EdgeSettings::new(0, Vec::new())) };
-        let whole = EdgeProjection { shared, site: &site, key: &key?.0, salt, hashes: &self.hashes }.derive();
-        let items = Document { whole: Some(whole), ..Document::default() }.changed_items(None, &BTreeSet::new());
+        let projection = EdgeProjection { shared, site: &site, key: &key?.0, salt, hashes: &self.hashes };
+        let (whole, records) = (Some(projection.derive()), projection.links(&self.document.records));
+        let items = Document { whole, records, ..Document::default() }.changed_items(None, &BTreeSet::new());
         Some(EdgeSettings::new(
             self.revision,
             items.into_iter().filter_map(|(key, value)| Some((key, value?))).collect(),

@@ -1,15 +1,15 @@
-//! Stores what a standalone node's file has done to its users and links.
+//! Stores what a change of a standalone node's file means for the edits on top of it.
 //!
-//! Such a change takes effect at once. Storing it keeps an ended link from returning with a later edit of the file, and a
-//! deleted user from returning with a downgrade.
+//! The edits that the file agrees with end. Storing what it has done to users and links keeps an ended link from returning
+//! with a later edit of the file, and a deleted user from returning with a downgrade.
 
 use std::sync::{Arc, Weak};
 
 use tracing::warn;
 use weft_admin::api::{ConfigError, ConfigSource as _, WriteRequest};
-use weft_config::{Draft, Edit, EditFields, EffectiveConfig, RevisionInfo};
+use weft_config::{Draft, Edit, EffectiveConfig};
 
-use super::ConfigManager;
+use super::{ConfigManager, blocking};
 use crate::app::reload_guard::CONFIRM_AFTER;
 
 /// Runs until the node stops.
@@ -22,7 +22,7 @@ pub(super) async fn run(manager: Arc<ConfigManager>) {
         match store(&manager, &config).await {
             Ok(()) => reconciled = Arc::downgrade(&config.local),
             Err(_) if std::mem::replace(&mut has_warned, true) => {}
-            Err(error) => warn!("cannot store the users and links that the file has changed: {error}"),
+            Err(error) => warn!("cannot store what the file has changed: {error}"),
         }
         drop(config);
         if applied.wait_for(|_| Arc::as_ptr(&manager.in_force().local) != reconciled.as_ptr()).await.is_err() {
@@ -44,11 +44,9 @@ async fn wait_for_stable_file(manager: &ConfigManager) {
 }
 
 async fn store(manager: &ConfigManager, config: &Arc<EffectiveConfig>) -> Result<(), ConfigError> {
-    let next = Draft::new(config.clone()).document(false, RevisionInfo::default());
-    if config.revision > 0 && !next.edits.has_same_access(&config.document.edits) {
-        // Every change stores the users and links in effect, even an empty one.
-        let request = WriteRequest { is_privileged: true, ..WriteRequest::default() };
-        manager.write(Edit::Global(EditFields::new()), request).await?;
+    let config = config.clone();
+    if blocking(move || Draft::needs_settling(&config)).await?? {
+        manager.write(Edit::Settle, WriteRequest { is_privileged: true, ..WriteRequest::default() }).await?;
     }
     Ok(())
 }

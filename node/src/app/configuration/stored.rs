@@ -11,6 +11,8 @@ use weft_config::{Document, EffectiveConfig, LoadedConfig, LocalConfig, Revision
 /// A revision that has not been parsed yet.
 pub(super) struct StoredRevision {
     pub(super) number: u64,
+    /// The newest revision that was not minor when this one was copied.
+    settings_number: u64,
     content: StoredContent,
 }
 
@@ -38,7 +40,7 @@ impl StoredRevision {
                 StoredContent::Items { items: items.at(number)?, note: items.note(number)?.to_owned() }
             }
         };
-        Some(Self { number, content })
+        Some(Self { number, settings_number: state.settings_revision(), content })
     }
 
     /// Copies as little as is needed to get from revision `known` to the newest, if that is another one.
@@ -47,7 +49,8 @@ impl StoredRevision {
         let changes = state.config_items().and_then(|items| {
             Some(StoredContent::Changes { items: items.changes_since(known)?, note: items.note(number)?.to_owned() })
         });
-        changes.map(|content| Self { number, content }).or_else(|| Self::at(state, number))
+        let settings_number = state.settings_revision();
+        changes.map(|content| Self { number, settings_number, content }).or_else(|| Self::at(state, number))
     }
 
     /// Parses a revision from [`Self::at`]; `None` if it is unreadable.
@@ -65,7 +68,16 @@ impl StoredRevision {
             StoredContent::Changes { items, .. } => Some(Document::paths_of(items)),
             _ => None,
         };
-        Some(known.followed_by(self.number, self.document_after(&known.document)?, changed))
+        let mut effective = known.followed_by(self.number, self.document_after(&known.document)?, changed);
+        effective.settings_revision = self.settings_number;
+        Some(effective)
+    }
+
+    /// The configuration of a node with this file at the newest revision, from [`Self::at`]; `None` if it is unreadable.
+    pub(super) fn over(&self, loaded: &LoadedConfig) -> Option<EffectiveConfig> {
+        let mut effective = EffectiveConfig::of(Arc::new(LocalConfig::of(loaded)), self.number, self.document()?);
+        effective.settings_revision = self.settings_number;
+        Some(effective)
     }
 
     /// Like [`Self::following`], for the document alone.
@@ -95,9 +107,8 @@ pub(super) fn history(state: &State) -> impl FnOnce() -> Vec<(u64, Option<Revisi
 
 /// The configuration that a node with this state and this file would have; `None` if it is unreadable.
 pub(crate) fn stored_config(state: &State, loaded: &LoadedConfig) -> Option<EffectiveConfig> {
-    let document = match state.revision() {
-        0 => Document::default(),
-        newest => StoredRevision::at(state, newest)?.document()?,
-    };
-    Some(EffectiveConfig::of(Arc::new(LocalConfig::of(loaded)), state.revision(), document))
+    match state.revision() {
+        0 => Some(EffectiveConfig::of(Arc::new(LocalConfig::of(loaded)), 0, Document::default())),
+        newest => StoredRevision::at(state, newest)?.over(loaded),
+    }
 }

@@ -14,7 +14,7 @@ use weft_admin::api::{ConfigError, WriteResponse};
 use weft_cluster::limits::{DOCUMENT_BYTES_MAX, ITEMS_BYTES_MAX};
 use weft_cluster::ownership::{Entry, EntryRefusal, EntryResponse};
 use weft_cluster::raft::ProposeError;
-use weft_config::{AcceptedEdit, Edit, RevisionInfo};
+use weft_config::{AcceptedEdit, Edit, EffectiveConfig, RevisionInfo};
 use weft_proto::wire::SCALE_LEVEL;
 
 use super::commit_plan::{CommitPlan, CommitStep, PlanBasis, RequestedChange, invalid};
@@ -30,14 +30,16 @@ pub(super) struct QueuedChange {
 #[derive(Clone)]
 pub(super) struct WrittenChange {
     pub(super) response: WriteResponse,
-    /// Whether it is the first change of a new revision.
-    pub(super) is_first: bool,
+    /// The new revision, if this is its first change.
+    pub(super) first_of: Option<u64>,
 }
 
 /// The result of a group.
 struct WrittenGroup {
     /// The revision that contains the accepted changes.
     revision: u64,
+    /// The latest revision of the settings at that point.
+    settings_revision: u64,
     is_new: bool,
     outcomes: Outcomes,
 }
@@ -141,13 +143,15 @@ impl ConfigManager {
         let mut proposed = None;
         while begun.elapsed() < BUSY_TIMEOUT {
             let basis = self.basis(&id, &changes, begun, proposed.is_some()).await?;
-            let revision = basis.config.revision;
+            let EffectiveConfig { revision, settings_revision, .. } = *basis.config;
             if let Some(outcomes) = proposed.take().filter(|_| basis.is_committed(&id)) {
-                return Ok(WrittenGroup { revision, is_new: false, outcomes });
+                return Ok(WrittenGroup { revision, settings_revision, is_new: false, outcomes });
             }
-            let CommitPlan { outcomes, step } = self.plan(basis, id.clone(), changes.clone()).await?;
+            let CommitPlan { outcomes, step, is_minor } = self.plan(basis, id.clone(), changes.clone()).await?;
             let entry = match step {
-                CommitStep::Nothing => return Ok(WrittenGroup { revision, is_new: false, outcomes }),
+                CommitStep::Nothing => {
+                    return Ok(WrittenGroup { revision, settings_revision, is_new: false, outcomes });
+                }
                 CommitStep::Propose(entry) => *entry,
                 CommitStep::RaiseLevel(bytes) => {
                     self.raise_level(bytes, begun).await?;
@@ -156,7 +160,10 @@ impl ConfigManager {
             };
             let answer = self.with_quorum(begun, |within| self.cluster.propose(entry.clone(), within)).await;
             match answer.map_err(|cause| unavailable(&cause, true))?.1 {
-                EntryResponse::Revision(revision) => return Ok(WrittenGroup { revision, is_new: true, outcomes }),
+                EntryResponse::Revision(revision) => {
+                    let settings_revision = if is_minor { settings_revision } else { revision };
+                    return Ok(WrittenGroup { revision, settings_revision, is_new: true, outcomes });
+                }
                 // Either another change won, or this one was committed and the response lost. The retry finds out.
                 EntryResponse::Refused(EntryRefusal::OtherRevision(_)) => proposed = Some(outcomes),
                 EntryResponse::Refused(EntryRefusal::TooMany) => {
@@ -252,14 +259,14 @@ impl ConfigManager {
 
     /// Waits until this node has applied the revision. A delay is not an error, because the changes are committed.
     async fn responses(&self, group: WrittenGroup) -> Vec<Result<WrittenChange, ConfigError>> {
-        let WrittenGroup { revision, mut is_new, outcomes } = group;
+        let WrittenGroup { revision, settings_revision, mut is_new, outcomes } = group;
         let mut applied = self.revision.subscribe();
         if tokio::time::timeout(APPLY_TIMEOUT, applied.wait_for(|applied| *applied >= revision)).await.is_err() {
             warn!(revision, "a configuration revision is committed, but not yet applied on this node");
         }
         let mut written = |AcceptedEdit { warnings, plan }| WrittenChange {
-            response: WriteResponse { revision, warnings, plan },
-            is_first: std::mem::take(&mut is_new),
+            response: WriteResponse { revision: settings_revision, warnings, plan },
+            first_of: std::mem::take(&mut is_new).then_some(revision),
         };
         outcomes.into_iter().map(|outcome| outcome.map(&mut written)).collect()
     }

@@ -6,7 +6,7 @@
 //! | `members`, `links`, `peers` | The members and the quorum; the links between them; the configured peers |
 //! | `unconnected` | How the address of an absent member responds |
 //! | `machine` | The data folder's disk and files, and certificates |
-//! | `settings`, `file_access` | The configuration and its file; the users of that file |
+//! | `settings`, `file_access`, `file_edits` | The configuration and its file; the users of that file; its overridden edits |
 //! | `sources`, `placement` | The sources on this node; those that no node runs |
 //! | `publishers` | The named paths whose publisher is absent |
 //! | `outputs`, `recordings` | Forwards and transcoding; recordings |
@@ -15,6 +15,7 @@
 
 mod announcer;
 mod file_access;
+mod file_edits;
 mod inputs;
 pub(super) mod links;
 pub(super) mod machine;

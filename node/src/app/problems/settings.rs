@@ -3,15 +3,18 @@
 use std::path::Path;
 use std::sync::{Arc, Weak};
 
+use tracing::warn;
 use weft_admin::problems::{ProblemCode, ProblemFinding, SubjectKind};
-use weft_base::state::files::FILE_ACCESS;
+use weft_base::state::files::{FILE_ACCESS, FILE_SETTINGS};
 use weft_base::state::{DataFolder, StateFile};
 use weft_cluster::membership::Cluster;
 use weft_config::EffectiveConfig;
 use weft_config::auth::Action;
 use weft_config::formation::is_access_key;
+use weft_config::users::describe;
 
 use super::file_access::AppliedAccess;
+use super::file_edits::SeenOverrides;
 use crate::app::configuration::lacks_a_file;
 
 /// The most keys or users that a cause names.
@@ -24,12 +27,49 @@ pub(super) struct SettingsCheck {
     cluster: Option<String>,
     is_edge: bool,
     applied: AppliedAccess,
+    overrides: OverrideCheck,
     checked: Weak<EffectiveConfig>,
     findings: Vec<ProblemFinding>,
 }
 
+/// Watches for edits of the file that have no effect.
+struct OverrideCheck {
+    file: StateFile<SeenOverrides>,
+    seen: SeenOverrides,
+    listed: Vec<String>,
+}
+
+impl OverrideCheck {
+    fn new(folder: &DataFolder) -> Self {
+        let file = StateFile::<SeenOverrides>::new(folder, FILE_SETTINGS);
+        Self { seen: file.load().unwrap_or_default(), file, listed: Vec::new() }
+    }
+
+    fn check(&mut self, config: &EffectiveConfig) -> Option<ProblemFinding> {
+        let mut overridden = config.overridden();
+        // `usersNotApplied` covers these.
+        overridden.retain(|key| !is_access_key(&key.place.to_string()));
+        let before = self.seen.clone();
+        let keys: Vec<_> =
+            self.seen.update(config.local.fingerprint(), &overridden).iter().map(|key| format!("`{key}`")).collect();
+        if self.seen != before {
+            drop(self.file.save_in_background(&self.seen));
+        }
+        for key in keys.iter().filter(|key| !self.listed.contains(key)).take(NAMED_MAX) {
+            warn!("{key} has changed in the file, but a change made through the API overrides it");
+        }
+        self.listed = keys;
+        let cause = format!("a change made through the API overrides the file for {}", some_of(&self.listed));
+        let remedy = "`weft config import FILE` applies the file's shared keys, and `weft config rollback 0` all of it; \
+                      both remove what only the API has added, unless the import has `--merge`";
+        let finding =
+            ProblemFinding::new(ProblemCode::FileOverridden, SubjectKind::File, file_name(config), cause, remedy);
+        (!self.listed.is_empty()).then_some(finding)
+    }
+}
+
 impl SettingsCheck {
-    /// Reads a small file of the data folder.
+    /// Reads small files of the data folder.
     pub(super) fn new(cluster: &Cluster, folder: &DataFolder) -> Self {
         let file = StateFile::<AppliedAccess>::new(folder, FILE_ACCESS);
         Self {
@@ -37,6 +77,7 @@ impl SettingsCheck {
             is_edge: cluster.is_edge(),
             applied: file.load().unwrap_or_default(),
             file,
+            overrides: OverrideCheck::new(folder),
             checked: Weak::new(),
             findings: Vec::new(),
         }
@@ -47,6 +88,8 @@ impl SettingsCheck {
             self.checked = Arc::downgrade(config);
             self.findings = ignored_permissions(config);
             self.findings.extend(unapplied_settings(config, self.is_edge));
+            self.findings.extend(missing_passwords(config).filter(|_| !self.is_edge));
+            self.findings.extend(self.overrides.check(config));
             let access = self.unapplied_access(config);
             self.findings.extend(access);
         }
@@ -66,7 +109,7 @@ impl SettingsCheck {
             drop(self.file.save_in_background(&self.applied));
         }
         let unknown = config.document.edits.users.iter().flat_map(|users| users.of_unknown_origin());
-        pending.extend(unknown.map(weft_config::users::describe));
+        pending.extend(unknown.map(describe));
         pending.sort();
         pending.dedup();
         if pending.is_empty() && config.withheld.is_empty() {
@@ -104,6 +147,18 @@ pub(super) fn absent_file(config: &EffectiveConfig, members: usize) -> Option<Pr
 pub(in crate::app) fn not_loaded(file: Option<&Path>, cause: &str, remedy: &str) -> ProblemFinding {
     let cause = format!("{cause}, so the node keeps its earlier settings");
     ProblemFinding::new(ProblemCode::FileNotLoaded, SubjectKind::File, name_of(file), cause, remedy)
+}
+
+fn missing_passwords(config: &EffectiveConfig) -> Option<ProblemFinding> {
+    let users = config.config.auth.administrators_without_password();
+    let names: Vec<_> =
+        users.map(|user| user.name.plain().map_or_else(|| "a user with a hashed name".to_owned(), describe)).collect();
+    let cause = format!("{} may use the API with any password", some_of(&names));
+    let remedy =
+        "set a password in the console or the file; if a variable should supply it, check that the node has it";
+    let finding =
+        ProblemFinding::new(ProblemCode::PasswordMissing, SubjectKind::Setting, "authInternalUsers", cause, remedy);
+    (!names.is_empty()).then_some(finding)
 }
 
 fn ignored_permissions(config: &EffectiveConfig) -> Vec<ProblemFinding> {

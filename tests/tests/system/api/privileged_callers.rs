@@ -37,10 +37,7 @@ fn listed_caller_changes_commands_and_renames_a_camera() {
     let added = send(&server, "POST /v3/config/paths/add/door", LISTED, &camera);
     assert_eq!(added.status, 200, "{}", added.body);
     camera["name"] = "door".into();
-    let door = get(LISTED, "door").json();
-    assert!(door["addedInRevision"].as_u64() > camera["addedInRevision"].as_u64());
-    camera["addedInRevision"] = door["addedInRevision"].clone();
-    assert_eq!(door, camera);
+    assert_eq!(get(LISTED, "door").json(), camera);
 }
 
 #[test]

@@ -25,7 +25,9 @@ fn user_deleted_from_the_file_loses_access() {
     assert_eq!(admitted(), [true; 4]);
 
     server.rewrite(&server.ports().configuration(&keys(&["ann"])));
-    for line in ["the user `bob` is removed", "a read link to `door` ends", "update users and links"] {
+    for line in
+        ["the user `bob` is removed", "a read link to `door` ends", "a change of links, logins or other records"]
+    {
         server.wait_log(&[line]);
     }
     assert_eq!(admitted(), [true, false, true, false]);

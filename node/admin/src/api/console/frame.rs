@@ -92,7 +92,7 @@ impl<'a> LiveFrame<'a> {
             time: Timestamp(SystemTime::now()),
             user,
             status: live.status.as_deref()?,
-            revision: config.revision,
+            revision: config.settings_revision,
             players: PlayerPort::all(&config.config),
             loads: &inventory.loads,
             history: inventory.history.iter().map(total).collect(),

@@ -118,11 +118,11 @@ impl Journal {
     }
 
     pub(super) fn observe_configuration(&mut self, config: &EffectiveConfig, now: SystemTime) {
-        if self.revision.replace(config.revision).is_some_and(|before| before != config.revision) {
+        if self.revision.replace(config.settings_revision).is_some_and(|before| before != config.settings_revision) {
             let write = &config.document.write;
             let user = write.user.as_ref().map(|user| format!(" by {user}")).unwrap_or_default();
             let place = if self.is_alone() { String::new() } else { format!(" on node {}", write.node) };
-            let detail = format!("Revision {}{user}{place}: {}.", config.revision, write.what);
+            let detail = format!("Revision {}{user}{place}: {}.", config.settings_revision, write.what);
             self.add(now, Notice, "The configuration changed".into(), detail);
         }
     }

@@ -1,7 +1,7 @@
 //! JSON Schemas for the configuration keys.
 
 use serde_json::{Map, Value, json};
-use weft_config::keys::{GLOBAL, Key, Kind, PATH};
+use weft_config::keys::{GLOBAL, Key, Kind, PATH, RECORD_KEYS};
 use weft_config::protected::is_protected;
 
 /// A set of keys. The variant's name is also the schema's name.
@@ -16,7 +16,7 @@ pub(in crate::api) enum KeyLevelSchema {
 impl KeyLevelSchema {
     pub(super) fn schema(self) -> Value {
         match self {
-            Self::GlobalConf => object(&mut GLOBAL.keys()),
+            Self::GlobalConf => object(&mut GLOBAL.keys().chain(RECORD_KEYS.all())),
             Self::PathConf => {
                 let mut schema = object(&mut PATH.keys());
                 schema["properties"]["name"] = json!({"type": "string", "readOnly": true});

@@ -68,7 +68,8 @@ impl EdgeProjection<'_> {
         let mut layers = Layers::default();
         layers.replace_shared(&self.shared.only([]), &Origin::Default);
         let (auth, _) = auth::read(&layers, &Paths::default());
-        let links = all.links.iter().filter(|link| self.site.scope.may_overlap(link.path.as_str()) && link.is_upheld(&auth));
+        let links =
+            all.links.iter().filter(|link| self.site.scope.may_overlap(link.path.as_str()) && link.is_upheld(&auth));
         Records { links: links.cloned().map(AccessLink::anonymous).collect(), ..Records::default() }
     }
 

@@ -1,8 +1,6 @@
 //! Applies changes as a node does, and compares the plans with the real decisions.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
-use std::time::{Duration, SystemTime};
 
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
@@ -11,30 +9,16 @@ use uuid::Uuid;
 use weft_proto::id::PathName;
 
 use super::*;
-use crate::change::users::{self, UserEdit};
-use crate::settings::auth::{Access, AccessLink, Action, LinkEdit, Permission};
+use crate::change::testing::{TestNode, fields};
+use crate::change::users::UserEdit;
+use crate::settings::auth::{Access, Action, LinkEdit, Permission};
 use crate::syntax::network::UNKNOWN_CLIENT;
-use crate::{Document, Draft, EditFields, EffectiveConfig, LocalConfig, RevisionInfo, load};
+use crate::{Document, EditFields, EffectiveConfig};
 
 const NAMES: [&str; 3] = ["ann", "bob", "any"];
 const PATHS: [&str; 3] = ["door", "yard", "pub/gate"];
 const PATTERNS: [&str; 5] = ["door", "yard", "pub/gate", "~^pub/", ""];
 const ACTIONS: [Action; 2] = [Action::Read, Action::Playback];
-
-struct PlannedNode {
-    config: Arc<EffectiveConfig>,
-    history: Vec<Document>,
-    is_whole: bool,
-}
-
-fn effective(file: &Json, document: Document) -> Arc<EffectiveConfig> {
-    let local = LocalConfig::of(&load::text("weft.yml", &file.to_string()).unwrap());
-    Arc::new(EffectiveConfig::of(Arc::new(local), 1, document))
-}
-
-fn fields(value: &Json) -> EditFields {
-    value.as_object().unwrap().clone()
-}
 
 fn user(name: &str, password: &str, permissions: &[(Action, &str)]) -> Json {
     let permissions: Vec<_> =
@@ -54,60 +38,6 @@ fn assert_retentions(before: &EffectiveConfig, after: &EffectiveConfig, effects:
         let planned =
             effects.iter().filter(|effect| effect.paths.iter().any(|it| it == entry)).find_map(|it| it.seconds);
         assert_eq!(planned, (old != new).then_some(new), "{path}");
-    }
-}
-
-impl PlannedNode {
-    fn new(file: &Json) -> Self {
-        Self { config: effective(file, Document::default()), history: vec![Document::default()], is_whole: false }
-    }
-
-    /// Returns `None` if the edit is refused.
-    fn apply(&mut self, edit: &Edit) -> Option<Vec<ChangeEffect>> {
-        let mut draft = Draft::new(self.config.clone());
-        let effects = draft.accept_with_plan(draft.prepare(edit).ok()?, edit).ok()?.plan;
-        let text = draft.document(self.is_whole, RevisionInfo::default()).text();
-        let document = Document::parse(&text).unwrap();
-        assert_eq!(document.minor, text.starts_with(weft_cluster::ownership::State::MINOR_DOCUMENT));
-        let next = Arc::new(self.config.followed_by(1, document.clone(), Some(draft.touched().clone())));
-        assert_retentions(&self.config, &next, &effects);
-        self.config = next;
-        self.history.push(document);
-        Some(effects)
-    }
-
-    fn reload(&mut self, file: &Json) -> Vec<ChangeEffect> {
-        let next = effective(file, self.config.document.clone());
-        let effects = next.plan_since(&self.config);
-        assert_retentions(&self.config, &next, &effects);
-        self.config = next;
-        self.apply(&Edit::Global(EditFields::new())).unwrap();
-        effects
-    }
-
-    fn rollback(&self, at: usize) -> Edit {
-        Edit::Rollback(0, self.history[at % self.history.len()].over(&self.config.local.shared))
-    }
-
-    fn id(&self, name: &str) -> Uuid {
-        users::shown(&self.config.shared).into_iter().find(|(_, user)| user["user"] == name).unwrap_or_default().0
-    }
-
-    fn share(&self, name: &str, action: Action, path: &str) -> Edit {
-        let maker = self.config.config.auth.users().iter().find(|user| user.name.plain() == Some(name));
-        let now = SystemTime::now();
-        let (mut link, _) =
-            AccessLink::new(action, PathName::new(path).unwrap(), now + Duration::from_secs(3600), maker);
-        link.user = maker.map_or("", |_| name).into();
-        Edit::Link(LinkEdit::Add(Box::new(link), now))
-    }
-
-    fn logins(&self) -> String {
-        let login = |user: &Json| format!("{}:{}", users::name_of(user), user["pass"].as_str().unwrap_or_default());
-        BTreeSet::from_iter(users::stored(&self.config.shared.global).iter().map(login))
-            .into_iter()
-            .collect::<Vec<_>>()
-            .join(" ")
     }
 }
 
@@ -173,7 +103,8 @@ proptest! {
 
 fn run_steps(is_whole: bool, steps: &[(usize, usize, [Json; 2])]) {
     let mut file = json!({"authInternalUsers": [], "paths": {"door": {}}});
-    let mut node = PlannedNode { is_whole, ..PlannedNode::new(&file) };
+    let mut node = TestNode::new(&file);
+    node.is_whole = is_whole;
     let mut reader = PlanReader::default();
     for (kind, number, users) in steps {
         let [path, other] = [number % 3, number / 3 % 3].map(|at| PATHS[at].to_owned());
@@ -199,11 +130,12 @@ fn run_steps(is_whole: bool, steps: &[(usize, usize, [Json; 2])]) {
                     1 => file["authInternalUsers"] = json!(users),
                     _ => file["paths"] = json!({path: {"recordDeleteAfter": days.unwrap_or("1d")}}),
                 }
-                reader.read(node.reload(&file));
-                Edit::Global(EditFields::new())
+                Edit::Settle
             }
         };
-        reader.read(node.apply(&edit).unwrap_or_default());
+        let effects = if edit == Edit::Settle { node.reload(&file) } else { node.apply(&edit).unwrap_or_default() };
+        assert_retentions(&before, &node.config, &effects);
+        reader.read(effects);
         if let Edit::Link(LinkEdit::Add(link, _)) = &edit
             && node.config.config.auth.link(link.id).is_some()
         {
@@ -216,11 +148,11 @@ fn run_steps(is_whole: bool, steps: &[(usize, usize, [Json; 2])]) {
         }
 
         let mut stored = node.config.document.clone();
-        reader.assert_matches(&effective(&file, stored.clone()));
+        reader.assert_matches(&node.restarted(&file, &stored));
         // Earlier releases ignore these fields.
         stored.edits.users = None;
         stored.edits.linked_paths.clear();
-        reader.assert_matches(&effective(&file, stored));
+        reader.assert_matches(&node.restarted(&file, &stored));
     }
 }
 
@@ -229,7 +161,7 @@ fn rename_moves_access_and_references() {
     let users =
         [user("ann", "1", &ACTIONS.map(|action| (action, "door"))), user("any", "", &[(Action::Read, "~^pub/")])];
     let paths = json!({"door": {}, "yard": {"fallback": "/door", "renditions": ["door"]}});
-    let mut node = PlannedNode::new(&json!({"authInternalUsers": users, "paths": paths}));
+    let mut node = TestNode::new(&json!({"authInternalUsers": users, "paths": paths}));
     for action in ACTIONS {
         node.apply(&node.share("ann", action, "door")).unwrap();
     }
@@ -259,7 +191,7 @@ fn file_with(logins: &str) -> Json {
 
 #[test]
 fn rollback_names_passwords_and_users() {
-    let mut node = PlannedNode::new(&file_with("ann:1 bob:1"));
+    let mut node = TestNode::new(&file_with("ann:1 bob:1"));
     let opened = node.apply(&Edit::User(UserEdit::Replace(node.id("ann"), fields(&json!({"user": "ann"})))));
     assert_eq!(texts(opened.unwrap()), ["the user `ann` is admitted with any password"]);
     node.apply(&Edit::User(UserEdit::Delete(node.id("bob")))).unwrap();
@@ -271,7 +203,7 @@ fn rollback_names_passwords_and_users() {
 
 #[test]
 fn new_default_names_its_exceptions() {
-    let mut node = PlannedNode::new(&json!({"paths": {"door": {"recordDeleteAfter": "1d"}, "yard": {}}}));
+    let mut node = TestNode::new(&json!({"paths": {"door": {"recordDeleteAfter": "1d"}, "yard": {}}}));
     let effects = node.apply(&Edit::Defaults(fields(&json!({"recordDeleteAfter": "30d"}))));
     assert_eq!(
         texts(effects.unwrap()),
@@ -284,7 +216,7 @@ fn new_default_names_its_exceptions() {
 
 #[test]
 fn users_are_merged_by_name() {
-    let mut node = PlannedNode::new(&file_with("ann:1 bob:1 cat:1 dan:1"));
+    let mut node = TestNode::new(&file_with("ann:1 bob:1 cat:1 dan:1"));
     for edit in [
         UserEdit::Patch(node.id("ann"), fields(&json!({"pass": "2"}))),
         UserEdit::Delete(node.id("bob")),
@@ -302,7 +234,7 @@ fn users_are_merged_by_name() {
 
 #[test]
 fn setup_ends_anonymous_access_for_good() {
-    let mut node = PlannedNode::new(&json!({"paths": {}}));
+    let mut node = TestNode::new(&json!({"paths": {}}));
     node.apply(&node.share("any", Action::Read, "door")).unwrap();
     node.apply(&Edit::User(UserEdit::Setup(Uuid::new_v4(), fields(&user("ann", "1", &[])), Vec::new()))).unwrap();
     assert_eq!(node.config.config.auth.links, []);
@@ -316,10 +248,8 @@ fn setup_ends_anonymous_access_for_good() {
 fn list_of_an_earlier_release_stays() {
     let file = file_with("ann:2 bob:1 cat:1");
     let stored = json!({"edits": {"global": file_with("ann:1 bob:1 dan:1")}});
-    let mut node = PlannedNode {
-        config: effective(&file, Document::parse(&stored.to_string()).unwrap()),
-        ..PlannedNode::new(&file)
-    };
+    let mut node = TestNode::new(&file);
+    node.config = node.restarted(&file, &Document::parse(&stored.to_string()).unwrap());
     node.reload(&file);
     assert_eq!(node.logins(), "ann:1 bob:1 dan:1");
     assert!(node.config.document.edits.users.as_ref().unwrap().of_unknown_origin().eq(["dan"]));
@@ -334,7 +264,7 @@ fn file_still_revokes_after_a_rename() {
         let permissions: Vec<_> = paths.iter().map(|path| (Action::Read, *path)).collect();
         json!({"authInternalUsers": [user("ann", password, &permissions)], "paths": {"door": {}}})
     };
-    let mut node = PlannedNode::new(&file("1", &["door", "yard"]));
+    let mut node = TestNode::new(&file("1", &["door", "yard"]));
     node.apply(&Edit::RenamePath("door".into(), "gate".into())).unwrap();
     assert_eq!(texts(node.reload(&file("2", &["door", "yard"]))), ["the user `ann` gets another password"]);
     assert_eq!(texts(node.reload(&file("2", &["door"]))), ["the user `ann` loses read on `yard`"]);
@@ -344,7 +274,7 @@ fn file_still_revokes_after_a_rename() {
 #[test]
 fn file_grants_playback_of_a_reused_name() {
     let [ann, bob] = ["ann", "bob"].map(|name| user(name, "1", &[(Action::Playback, "door")]));
-    let mut node = PlannedNode::new(&json!({"authInternalUsers": [ann], "paths": {}}));
+    let mut node = TestNode::new(&json!({"authInternalUsers": [ann], "paths": {}}));
     node.apply(&Edit::AddPath("door".into(), EditFields::new())).unwrap();
     node.apply(&Edit::RenamePath("door".into(), "gate".into())).unwrap();
     assert_eq!(
@@ -359,7 +289,7 @@ fn file_grants_playback_of_a_reused_name() {
 
 #[test]
 fn rollback_shows_no_other_camera_to_a_link() {
-    let mut node = PlannedNode::new(&json!({"paths": {"door": {"source": "rtsp://private/"}}}));
+    let mut node = TestNode::new(&json!({"paths": {"door": {"source": "rtsp://private/"}}}));
     node.apply(&Edit::RenamePath("door".into(), "gate".into())).unwrap();
     node.apply(&Edit::AddPath("door".into(), fields(&json!({"source": "rtsp://public/"})))).unwrap();
     node.apply(&node.share("any", Action::Read, "door")).unwrap();
@@ -368,8 +298,64 @@ fn rollback_shows_no_other_camera_to_a_link() {
 
 #[test]
 fn new_path_names_existing_links() {
-    let mut node = PlannedNode::new(&json!({"paths": {"all_others": {}}}));
+    let mut node = TestNode::new(&json!({"paths": {"all_others": {}}}));
     node.apply(&node.share("any", Action::Read, "door")).unwrap();
     let effects = node.apply(&Edit::AddPath("door".into(), EditFields::new())).unwrap();
     assert_eq!(texts(effects), ["a read link to `door` exists already, and opens the new path"]);
+}
+
+const SHOP: &str = "
+authInternalUsers: [{user: ann, pass: x, permissions: [{action: read, path: '~^shop/'}]}]
+paths: {shop/till: {renditions: [shop/till-sub]}, shop/till-sub: , vault: }";
+
+#[test]
+fn rendition_that_stays_visible_is_named() {
+    let patch = Edit::PatchPath("shop/till".into(), fields(&json!({"disabled": true})));
+    for edit in
+        [Edit::RenamePath("shop/till".into(), "office/till".into()), patch, Edit::DeletePath("shop/till".into())]
+    {
+        let plan = texts(TestNode::new(SHOP).apply(&edit).unwrap());
+        let expected = "the user `ann` no longer gets `shop/till`, but still gets its rendition `shop/till-sub`";
+        assert_eq!(plan.last().unwrap(), expected, "{edit:?}");
+    }
+    let both = Edit::Batch(["shop/till", "shop/till-sub"].map(|name| Edit::DeletePath(name.into())).into());
+    assert_eq!(TestNode::new(SHOP).apply(&both).unwrap(), []);
+}
+
+#[test]
+fn video_that_a_rendition_opens_is_named() {
+    let mut node = TestNode::new(SHOP);
+    node.apply(&node.share("ann", Action::Read, "shop/till")).unwrap();
+    let patch = Edit::PatchPath("shop/till".into(), fields(&json!({"renditions": ["vault"]})));
+    assert_eq!(
+        texts(node.apply(&patch).unwrap()),
+        [
+            "the user `ann` gets the video of `vault`, as a rendition of `shop/till`",
+            "a read link to `shop/till` gets the video of `vault`, as a rendition of `shop/till`"
+        ]
+    );
+    let bob = Edit::User(UserEdit::Add(Uuid::new_v4(), fields(&user("bob", "1", &[(Action::Read, "shop/till")]))));
+    let plan = texts(node.apply(&bob).unwrap());
+    assert_eq!(plan[2..], ["the user `bob` gets the video of `vault`, as a rendition of `shop/till`"]);
+}
+
+#[test]
+fn footage_that_loses_its_password_is_a_warning() {
+    for edit in [Edit::DeletePath("vault".into()), Edit::RenamePath("vault".into(), "safe".into())] {
+        let plan = TestNode::new("paths: {vault: {readUser: a, readPass: b}, all_others: }").apply(&edit).unwrap();
+        assert!(matches!(&plan[..], [only] if only.kind.is_warning() && only.paths == ["vault"]), "{plan:?}");
+    }
+}
+
+#[test]
+fn ended_logins_and_remaining_passwords_are_named() {
+    let mut node = TestNode::new(&file_with("ann:1 ann:2"));
+    let plan = node.apply(&Edit::User(UserEdit::Patch(node.id("ann"), fields(&json!({"pass": "3"})))));
+    assert_eq!(
+        texts(plan.unwrap()),
+        ["the user `ann` gets another password, but an earlier one still works in another entry"]
+    );
+    node.apply(&node.save_login("ann")).unwrap();
+    let plan = node.import(&file_with("ann:4").to_string(), false);
+    assert_eq!(texts(plan.unwrap()), ["the user `ann` gets another password", "the user `ann` loses 1 saved login"]);
 }

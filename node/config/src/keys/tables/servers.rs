@@ -30,7 +30,7 @@ pub(crate) static API: &[Key] = &http_server!(
     ":9997",
     "yes",
     "The HTTP API. On by default, unlike in MediaMTX; without users, only this machine may use it.",
-    "Web origins whose pages may use the API. `*` allows any page that sends a token."
+    "Web origins whose pages may use the API. `*` allows any page that sends a token and no cookie."
 );
 pub(crate) static METRICS: &[Key] = &http_server!(
     Key::served,

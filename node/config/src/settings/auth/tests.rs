@@ -148,6 +148,6 @@ fn ignored_restrictions_cause_a_warning() {
 #[test]
 fn wildcard_in_a_permission_is_reported() {
     let file = "authInternalUsers: [{user: a, pass: x, permissions: [{action: read, path: 'shop/*'}]}]";
-    let warnings = crate::import("weft.yml", file).unwrap().warnings;
+    let warnings = load::text("weft.yml", file).unwrap().warnings;
     assert!(warnings.iter().any(|warning| warning.message.contains("`~^shop/.*$`")), "{warnings:?}");
 }

@@ -5,19 +5,18 @@
 import { confirmAction, toast } from './actions.js';
 import { explain, get, post } from './api.js';
 import { isCluster } from './connection.js';
-import { differences, isSetting, settingLines } from './differences.js';
+import { differences, settingLines } from './differences.js';
 import { alert, badge, empty, h, panel } from './dom.js';
 import { sentence, time } from './format.js';
 import { PAGE_ROWS, nothing, pager, searchBox } from './lists.js';
 import { Loaded } from './loaded.js';
 import { problemPanel } from './problems.js';
 import { refine, route } from './route.js';
-import { allUsers } from './users.js';
 
 /** @typedef {{ history: Revision[], shown: number, settings: string[][], inForce: string[][], changes: Difference[] | null }} Shown */
 
 /** The problems that this page shows. */
-const CODES = ['fileNotLoaded', 'usersNotApplied', 'fileDiffers', 'permissionIgnored', 'pathUnplaceable'];
+const CODES = ['fileNotLoaded', 'usersNotApplied', 'fileDiffers', 'fileOverridden', 'passwordMissing', 'permissionIgnored', 'pathUnplaceable'];
 
 /** @type {Loaded<Shown>} */
 const loaded = new Loaded();
@@ -43,16 +42,13 @@ async function load(shown) {
   /** @type {Revision[]} */
   const history = await get('cluster/config/history');
   const previous = history.sort((a, b) => b.revision - a.revision).find(({ revision }) => revision < shown);
-  const [{ says }, global, defaults, users, diff] = await Promise.all([
+  const [{ says }, global, defaults, diff] = await Promise.all([
     get(`cluster/config/revisions/${shown}`),
-    get('v3/config/global/get'),
+    get('v3/config/global/get?records=false'),
     get('v3/config/pathdefaults/get'),
-    allUsers(),
     previous && get(`cluster/config/diff?from=${previous.revision}&to=${shown}`),
   ]);
-  const lines = (/** @type {object} */ keys, prefix = '') => Object.entries(keys).flatMap(([key, value]) => (isSetting(key) ? settingLines(prefix + key, value) : []));
-  // The history has only the ids of users.
-  for (const entry of history) entry.what = entry.what.replace(/user ([\da-f-]{36})/, (_, id) => `user ${users.find((one) => one.id === id)?.user ?? '(removed)'}`);
+  const lines = (/** @type {object} */ keys, prefix = '') => Object.entries(keys).flatMap(([key, value]) => settingLines(prefix + key, value));
   const inForce = [...lines(global), ...lines(defaults, 'pathDefaults.')];
   return { history, shown, settings: lines(says), inForce, changes: diff ? diff.differences : null };
 }
@@ -82,7 +78,8 @@ async function restore(/** @type {number} */ revision) {
   try {
     const trial = await post('cluster/config/rollback', { revision, dryRun: true });
     const warnings = /** @type {string[]} */ (trial.warnings).map((warning) => h('p.problem', {}, warning));
-    const preview = [h('p', {}, 'These changes apply at once.'), differences(trial.differences), warnings];
+    const plan = /** @type {{ text: string }[]} */ (trial.plan).filter(({ text }) => !trial.warnings.includes(text)).map(({ text }) => h('p', {}, sentence(text)));
+    const preview = [h('p', {}, 'These changes apply at once.'), differences(trial.differences), plan, warnings];
     confirmAction(`Restore revision ${revision}?`, 'Restore', preview, async () => {
       await post('cluster/config/rollback', { revision }, { 'If-Match': `"${trial.revision}"` });
       refine({ revision: '' });

@@ -7,11 +7,6 @@ import { number } from './format.js';
 import { PAGE_ROWS } from './lists.js';
 import { describe } from './users.js';
 
-/** Keys that only do the API's bookkeeping. */
-const MAINTAINED = ['internalUserIDs', 'formerPaths', 'renamedPaths', 'authLinks', 'authLogins', 'protectionNotes'];
-
-export const isSetting = (/** @type {string} */ key) => !MAINTAINED.includes(key);
-
 /**
  * A key's value as pairs of label and text. Each user gets a line.
  * @type {(key: string, value: unknown) => string[][]}
@@ -22,8 +17,7 @@ export function settingLines(key, value) {
     [`user ${user}`, `may ${describe(permissions ?? []) || 'do nothing'}${ips?.length ? `, from ${ips}` : ''}${pass ? '' : ', without a password'}`]));
 }
 
-export function differences(/** @type {Difference[]} */ changes) {
-  const all = changes.filter(({ key }) => isSetting(key));
+export function differences(/** @type {Difference[]} */ all) {
   if (!all.length) return empty('No differences.');
   const lines = all.slice(0, PAGE_ROWS).map(({ key, from, to }) => {
     const [before, after] = [from, to].map((value) => (value === null ? [] : settingLines(key, value).map((line) => line.join(': '))));
