@@ -87,6 +87,8 @@ impl DrillSite<'_> {
                 let revision = self.revisions[self.revisions.len() - changes];
                 self.cli(node, &format!("config rollback {revision} --yes"))?;
             }
+            DrillStep::RoundTrip => self.round_trip(node)?,
+            DrillStep::Undo { path } => self.undo(node, path)?,
             _ => {}
         }
         Ok(())

@@ -92,6 +92,8 @@ impl TurnGenerator {
             33 => DrillStep::RollBack { changes: 1 + self.below(4) },
             34 => DrillStep::Mistake { path, to: self.pick(&PATHS) },
             35 | 36 => DrillStep::Bootstrap { used: flag },
+            39 => DrillStep::RoundTrip,
+            40 => DrillStep::Undo { path },
             _ => DrillStep::Wait,
         }
     }

@@ -16,6 +16,7 @@ mod faults;
 mod footage;
 mod generate;
 mod judge;
+mod laws;
 mod machines;
 mod members;
 mod model;

@@ -164,7 +164,9 @@ impl Model {
             DrillStep::AddCamera { path, storage, .. } => is_free(path) && is_storage(storage),
             DrillStep::RenameCamera { path, to } => paths.contains_key(path) && is_free(to),
             DrillStep::Mistake { path, to } => paths.contains_key(path) && paths.contains_key(to) && path != to,
-            DrillStep::ReplaceCamera { path, .. } | DrillStep::DeleteCamera { path } => paths.contains_key(path),
+            DrillStep::ReplaceCamera { path, .. } | DrillStep::DeleteCamera { path } | DrillStep::Undo { path } => {
+                paths.contains_key(path)
+            }
             DrillStep::DisableCamera { path, disabled } => {
                 paths.get(path).is_some_and(|it| it.is_disabled != *disabled)
             }
@@ -191,12 +193,14 @@ impl Model {
             DrillStep::EditFile { user } => self.file.as_ref().is_some_and(|file| file.users.contains_key(user)),
             DrillStep::Import { path, .. } => is_path(path),
             DrillStep::RollBack { changes } => (1..=self.history.len()).contains(changes),
-            DrillStep::KillLeader | DrillStep::Restore | DrillStep::Wait => true,
+            DrillStep::KillLeader | DrillStep::Restore | DrillStep::RoundTrip | DrillStep::Wait => true,
         }
     }
 
     fn allows_fault(&self, fault: &DrillFault, step: &DrillStep) -> bool {
         match fault {
+            // Half of such a step proves nothing.
+            _ if matches!(step, DrillStep::RoundTrip | DrillStep::Undo { .. }) => false,
             DrillFault::NodeDown { node } | DrillFault::FullDisk { node } => {
                 self.cores.len() > 1 && self.cores.contains(node) && !step.is_on_nodes()
             }
@@ -316,7 +320,8 @@ impl Model {
             }
             DrillStep::SaveLogin { token, user } => _ = self.saved_logins.insert(token, user),
             DrillStep::RevokeLogin { token } => _ = self.saved_logins.remove(&token),
-            DrillStep::Import { .. } => self.settings.renamed.clear(),
+            DrillStep::Restore => self.saved_logins.clear(),
+            DrillStep::Undo { .. } => self.note_revision(),
             DrillStep::RemoveLink { link } => _ = self.links.remove(&link),
             DrillStep::EditFile { user } => {
                 // A cluster ignores the file. On a lone node, a rollback only restores the changes on top of it.

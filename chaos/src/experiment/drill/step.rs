@@ -149,6 +149,12 @@ pub(super) enum DrillStep {
         path: String,
         to: String,
     },
+    /// Sends back what the API shows, and imports an export. Nothing may change.
+    RoundTrip,
+    /// Changes a camera, and rolls back to the `ETag` from before. Nothing may change.
+    Undo {
+        path: String,
+    },
     Wait,
 }
 

@@ -73,7 +73,9 @@ fn token_survives_a_crash_but_not_a_password_in_the_file() {
     server.kill_and_start();
     assert_eq!(first_path(server.api_address(), &token).unwrap(), "door");
     server.rewrite(&server.ports().configuration(&USERS.replace("secret", "changed")));
-    let stored = || server.api("/v3/config/global/get").json()["authLogins"].take();
-    wait::until("the login to be deleted", 40, || (stored() == json!([])).then_some(()));
-    assert_eq!(send_as(server.api_address(), &token, "GET", "/v3/viewer/paths", &Value::Null).status, 401);
+    server.wait_log(&["a change of links, logins or other records"]);
+    server.rewrite(&server.ports().configuration(USERS));
+    let status = |login| send_as(server.api_address(), login, "GET", "/v3/viewer/paths", &Value::Null).status;
+    wait::until("the first password", 20, || (status("guard:secret") == 200).then_some(()));
+    assert_eq!(status(&token), 401);
 }

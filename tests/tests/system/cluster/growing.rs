@@ -15,13 +15,13 @@ pub(super) fn wait_ready(node: &Node) {
     wait::until(format!("{} to be ready", node.name), 30, || (node.ready() == Some(200)).then_some(()));
 }
 
-pub(super) fn start_alone(node: &mut Node) {
+pub(crate) fn start_alone(node: &mut Node) {
     node.start_with(&["--mode", "standalone"]);
     wait_ready(node);
 }
 
 /// Runs `weft` on a node's machine, and returns the exit code and all output.
-pub(super) fn run_on(node: &Node, arguments: &str) -> (i32, String) {
+pub(crate) fn run_on(node: &Node, arguments: &str) -> (i32, String) {
     let mut command = node.command();
     command.args(arguments.split(' '));
     if node.is_running() {

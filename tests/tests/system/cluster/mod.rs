@@ -8,7 +8,7 @@ pub(crate) mod edges;
 mod first_configuration;
 mod fleet;
 mod formation;
-mod growing;
+pub(crate) mod growing;
 mod high_latency;
 mod load_balancers;
 mod lone_survivor;

@@ -2,6 +2,7 @@
 
 mod cluster_in_containers;
 mod config_import;
+mod config_in_git;
 mod config_reload;
 mod diagnostics;
 mod error_messages;
@@ -9,6 +10,7 @@ mod haproxy;
 mod large_config;
 mod log_destinations;
 mod proxy_protocol;
+mod records;
 mod released_data;
 mod replicated_config;
 mod rolling_upgrade;

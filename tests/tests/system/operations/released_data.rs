@@ -20,7 +20,8 @@ use crate::cluster::edges::{contents, holds};
 use crate::recording::{decode, download, files, playback_address};
 
 /// Each released commit, and whether its archive also has a user and recordings.
-const RELEASES: [(&str, bool); 4] = [("266df0e", false), ("4a50ae0", true), ("c9943f0", true), ("f2b4f03", true)];
+const RELEASES: [(&str, bool); 5] =
+    [("266df0e", false), ("4a50ae0", true), ("c9943f0", true), ("f2b4f03", true), ("66dc123e", true)];
 
 fn unpack(commit: &str) -> TempDir {
     let folder = TempDir::new().expect("create a temporary folder");
@@ -64,6 +65,25 @@ fn assert_link(api: SocketAddr, folder: &Path) {
     let expires = weft_proto::time::parse_iso8601(stored["expires"].as_str().unwrap()).unwrap();
     let is_valid = unix_seconds().cast_signed() < expires.unix_micros() / 1_000_000;
     assert_eq!(viewer(token.trim())["linkExpires"].is_string(), is_valid);
+}
+
+/// Checks the logins, titles, former name and note of an archive that has a saved login.
+fn assert_records(api: SocketAddr, folder: &Path) {
+    let Ok(token) = std::fs::read_to_string(folder.join("login")) else { return };
+    let ended = std::fs::read_to_string(folder.join("ended-login")).expect("read the revoked login");
+    // The lone node also admits anonymous callers.
+    let is_staff =
+        |token: &str| send_as(api, token.trim(), "GET", "/v3/viewer/paths", &Value::Null).json()["user"] == "staff";
+    assert!(is_staff(&token) && !is_staff(&ended));
+    assert_eq!(get(api, "/v3/config/paths/get/new/name")["title"], "仓库");
+    assert_ne!(get(api, "/v3/config/paths/get/file/a")["title"], "");
+    let global = get(api, "/v3/config/global/get");
+    assert_eq!(global["renamedPaths"], json!([{"from": "old/name", "to": "new/name"}]));
+    wait::until("the protected footage", 30, || {
+        (get(api, "/v3/recordings/protected/old/name")["items"][0]["notes"][0]["note"] == "incident").then_some(())
+    });
+    let newest = get(api, "/cluster/config/history").as_array().and_then(|all| all.last().cloned());
+    assert_eq!(get(api, "/cluster/config")["revision"], newest.expect("a history")["revision"]);
 }
 
 /// Checks that the API lists all segments below `folder`, and that playback serves every frame of the MP4 ones.
@@ -146,6 +166,7 @@ fn standalone_data_opens() {
         if has_recordings {
             assert_recordings(api, playback, &folder);
             assert_link(api, &folder);
+            assert_records(api, &folder);
         }
     }
 }
@@ -172,6 +193,7 @@ fn cluster_data_opens() {
             // The files are on the second node.
             assert_recordings(address(1, 9997), address(1, 9996), &trio.join("n2"));
             assert_link(address(1, 9997), &trio);
+            assert_records(address(1, 9997), &trio);
         }
         if folders[3].exists() {
             // The edge had the whole log, with this hash of a user's password.
