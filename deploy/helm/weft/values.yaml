@@ -51,7 +51,7 @@ checkReady: true
 # For Argo CD, which renders the chart without seeing the pods: an image of kubectl, with which a Job makes that check.
 checkReadyImage: ""
 
-# Imports the paths and users in `config` after each upgrade and rollback. This removes those that were added through the API.
+# Imports the paths and users in `config` after each upgrade and rollback. This removes those that were added through the API, and keeps what `env` supplies.
 importConfig:
   enabled: false
   # An image whose entry point is kubectl, within one minor version of the cluster.
