@@ -204,7 +204,11 @@ fn next_start(folder: &Path, new_id: NodeId, wall_micros: u64) -> io::Result<Nod
         Err(error) if is_lost(&error) && folder.join(EDGE).exists() => {
             NodeState { cluster: Some(ClusterId::NONE), ..new }
         }
-        Err(error) if error.kind() == io::ErrorKind::NotFound => new,
+        Err(error) if error.kind() == io::ErrorKind::NotFound && !folder.join(LOG_USED).exists() => new,
+        Err(error) if is_lost(&error) => {
+            let file = folder.join(NODE);
+            return Err(io::Error::new(error.kind(), format!("{}: {error}: {LOST_LOG_ADVICE}", file.display())));
+        }
         Err(error) => return Err(error),
     };
     Ok(NodeState {

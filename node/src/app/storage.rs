@@ -13,10 +13,11 @@ use std::sync::Arc;
 use tracing::{info, warn};
 use weft_admin::problems::{ProblemCode, ProblemFinding, SubjectKind};
 use weft_base::state::DataFolder;
+use weft_base::state::files::{LOG, LOG_USED};
 use weft_base::sys::{account, machine};
 use weft_base::unreadable;
 use weft_cluster::ownership::NodeId;
-use weft_cluster::raft::{Disk, MemoryDisk};
+use weft_cluster::raft::{Disk, DiskImage, MemoryDisk};
 use weft_cluster::{Clock, NodeState, ReadOnlyDisk, Storage};
 use weft_config::{Config, LoadSource, Mode};
 
@@ -69,7 +70,7 @@ pub(super) async fn open(config: &Config, folder: &DataFolder, clock: Clock) -> 
 
     let has_state = folder.has_state();
     let error = match begin(path, new_id, wall_micros).await {
-        Ok(storage) => return Ok(storage),
+        Ok(storage) => return storage.unless_log_is_lost(path),
         Err(error) if is_unwritable(&error) => error,
         Err(error) => return Err(StartError::data(path, error)),
     };
@@ -80,7 +81,7 @@ pub(super) async fn open(config: &Config, folder: &DataFolder, clock: Clock) -> 
         let (disk, state) = opened.map_err(|error| StartError::data(path, error))?;
         folder.refuse_writes();
         let storage = NodeStorage { disk: Arc::new(disk), ..NodeStorage::in_memory(state) };
-        (storage, "its settings apply, and changes are refused", remedy)
+        (storage.unless_log_is_lost(path)?, "its settings apply, and changes are refused", remedy)
     } else {
         folder.discard_writes();
         let remedy = format!("name another with --data, do without one with --ephemeral, or {remedy}");
@@ -112,6 +113,19 @@ async fn begin(path: &Path, new_id: NodeId, wall_micros: u64) -> io::Result<Node
 impl NodeStorage {
     fn in_memory(state: NodeState) -> Self {
         Self { state, disk: Arc::new(MemoryDisk), writer: None, problem: None }
+    }
+
+    /// A standalone node's log has its users. A member of a cluster gets other advice, when it rejoins.
+    fn unless_log_is_lost(self, folder: &Path) -> Result<Self, StartError> {
+        let has_had_log = self.state.cluster.is_none() && folder.join(LOG_USED).exists();
+        if has_had_log && self.disk.load().is_ok_and(|image| image == DiskImage::default()) {
+            return Err(StartError::State(io::Error::other(format!(
+                "{} is missing or empty, and held the users and paths from the API: restore a backup into a new data \
+                 folder, or delete this folder to start with the file alone",
+                folder.join(LOG).display()
+            ))));
+        }
+        Ok(self)
     }
 }
 

@@ -84,6 +84,22 @@ fn cluster_member_stays_closed() {
     assert_law(&site);
 }
 
+#[test]
+fn lost_file_stops_the_start() {
+    let _limit = Deadline::seconds(120);
+    let site = Site::new("");
+    restrict_through_api(&site);
+    for name in ["weft-data/raft.redb", "weft-data/node"] {
+        let content = fs::read(site.path(name)).unwrap();
+        for loss in ["rm", ": >"] {
+            site.start_after(&format!("{loss} {name}"), "").unwrap_err().assert_says(4, &[name, "restore a backup"]);
+        }
+        fs::write(site.path(name), content).unwrap();
+    }
+    let _node = site.start();
+    assert_closed(&site, "with the files restored");
+}
+
 /// Covers the entries that only edges, cameras, ACME and the like create.
 #[test]
 fn unreadable_entry_stops_the_start_or_is_listed() {
