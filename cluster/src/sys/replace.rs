@@ -4,7 +4,7 @@ use std::fs::{self, OpenOptions};
 use std::io::{self, Write as _};
 use std::path::Path;
 
-use super::{replace_file, sync_file};
+use super::{inherit_owner, replace_file, sync_file};
 use crate::state_files::Durability;
 
 /// The extension of a file that is still being written.
@@ -15,6 +15,7 @@ const DRAFT_EXTENSION: &str = "new";
 pub fn write_whole(file: &Path, bytes: &[u8], mut options: OpenOptions, durability: Durability) -> io::Result<()> {
     let draft = file.with_added_extension(format!("{:016x}.{DRAFT_EXTENSION}", rand::random::<u64>()));
     let mut out = options.write(true).create_new(true).open(&draft)?;
+    inherit_owner(&out, file);
     let written = out.write_all(bytes).and_then(|()| match durability {
         Durability::Synced => {
             sync_file(&out)?;

@@ -3,7 +3,7 @@
 use std::fs::{DirBuilder, File, OpenOptions};
 use std::io;
 use std::os::fd::AsRawFd;
-use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
+use std::os::unix::fs::{DirBuilderExt, MetadataExt as _, OpenOptionsExt, fchown};
 use std::path::Path;
 use std::time::Duration;
 
@@ -23,6 +23,14 @@ pub fn private_file_options() -> OpenOptions {
     let mut options = OpenOptions::new();
     options.mode(0o600);
     options
+}
+
+/// Gives a new file the owner of the one that it replaces, so that a command under `sudo` locks no service out.
+pub(super) fn inherit_owner(new: &File, old: &Path) {
+    if let Ok(old) = old.symlink_metadata() {
+        // Only root may do this, and only root needs to.
+        let _ = fchown(new, Some(old.uid()), Some(old.gid()));
+    }
 }
 
 /// Waits until a file is on its disk.

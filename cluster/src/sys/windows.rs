@@ -34,6 +34,9 @@ pub fn private_file_options() -> OpenOptions {
     OpenOptions::new()
 }
 
+/// Does nothing, because a new file inherits the access rules of its folder.
+pub(super) const fn inherit_owner(_: &File, _: &Path) {}
+
 /// Waits until a file that is open for writing is on its disk.
 pub fn sync_file(file: &File) -> io::Result<()> {
     file.sync_all()
