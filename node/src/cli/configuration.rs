@@ -54,8 +54,15 @@ pub(super) fn rollback(api: ApiArgs, source: &LoadSource, revision: u64, args: C
     let online = || {
         confirmed(args, |is_dry_run, expected| post(client, "/cluster/config/rollback", &request, is_dry_run, expected))
     };
-    // The folder comes first, because another node may have the default port.
+    let names_node = source.file.is_some() || !source.overrides.is_empty();
+    let is_another_running =
+        || !matches!(client.ask(Method::GET, "/ready", None), Err(ApiClientError::Unreachable(..)));
     let answer = match if may_be_stopped { StoppedNode::open(source) } else { Ok(None) } {
+        Ok(Some(node)) if !names_node && is_another_running() => Err(ApiClientError::Refused(format!(
+            "a node is running, and {} belongs to another one that is stopped: name the first with --api, or the second \
+             with --data",
+            node.folder().display()
+        ))),
         Ok(Some(node)) => confirmed(args, |is_dry_run, _| node.roll_back(is_dry_run).map_err(ApiClientError::Refused)),
         Ok(None) => online(),
         Err(why) => online().map_err(|error| match error {

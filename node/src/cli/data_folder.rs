@@ -117,6 +117,10 @@ impl StoppedNode {
         Ok(Some(Self { source: source.clone(), storage: open(&loaded.config)?, loaded }))
     }
 
+    pub(super) fn folder(&self) -> &Path {
+        self.storage.folder()
+    }
+
     /// Ends all changes that were made through the API; in a cluster only those of node keys. Answers like the API.
     pub(super) fn roll_back(&self, is_dry_run: bool) -> Result<Value, String> {
         let Self { source, loaded, storage } = self;

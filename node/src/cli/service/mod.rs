@@ -11,10 +11,12 @@ use std::time::{Duration, Instant};
 use clap::Subcommand;
 use serde_json::json;
 use weft_base::exit::Exit;
-use weft_base::state::DataFolder;
+use weft_base::state::files::FILE_ACCESS;
+use weft_base::state::{DataFolder, StateFile};
 use weft_base::sys::fs::{replace_file, sync_file};
 use weft_base::sys::service::{self, LOG_HINT, RIGHTS_HINT, ServiceLayout, ServiceState};
-use weft_config::{Config, ConfigErrors, LoadSource};
+use weft_config::formation::is_access_key;
+use weft_config::{Config, ConfigErrors, KeyValues, LoadSource, LoadedConfig, LocalConfig};
 
 use self::adoption::Adoption;
 use super::{complain, refuse, say};
@@ -142,10 +144,23 @@ fn inheritance(source: &LoadSource, layout: &ServiceLayout) -> io::Result<Result
         Err(errors) => return Ok(Err(errors)),
     };
     let adoption = Adoption::find(&here.config, layout)?;
+    if adoption.is_some() && (here.file.is_some() || !layout.config.exists()) && lacks_the_last_users(&here) {
+        return Err(io::Error::other(
+            "the node in this folder has run with a file that has users, and the service would start without them: name \
+             that file with --config. If you have removed them, start the node once, and run this again",
+        ));
+    }
     // A file that no node has used here does not replace one that was prepared for the service.
     let is_wanted = adoption.is_some() || !layout.config.exists();
     let file = if is_wanted { here.file } else { source.file.clone() };
     Ok(Ok(Inheritance { file, adoption }))
+}
+
+/// Whether the file of the node's last run has restricted access, and this one does not.
+fn lacks_the_last_users(here: &LoadedConfig) -> bool {
+    let last = StateFile::<KeyValues>::new(&DataFolder::at(&here.config.data_dir), FILE_ACCESS).load();
+    let has_access_keys = LocalConfig::of(here).shared.global.keys().any(|key| is_access_key(key));
+    !has_access_keys && last.is_some_and(|last| !last.is_empty())
 }
 
 fn is_same(one: &Path, other: &Path) -> bool {

@@ -7,7 +7,7 @@ use std::time::{Duration, SystemTime};
 
 use serde_json::json;
 use weft_tests::deadline::Deadline;
-use weft_tests::sys;
+use weft_tests::{sys, wait};
 
 use super::site::{Site, stop, users};
 
@@ -88,4 +88,36 @@ fn install_stops_if_it_cannot_adopt() {
     fs::rename(site.path("recordings"), site.path("disk")).unwrap();
     sys::link_folder("disk", site.path("recordings")).unwrap();
     assert_stops("", "begin `recordPath` with that absolute name");
+}
+
+#[test]
+fn install_asks_for_the_file_with_the_users() {
+    let _limit = Deadline::seconds(120);
+    let site = Site::new(&format!("authInternalUsers: {}", users()));
+    let node = site.start();
+    wait::until("the node to note its users", 20, || site.path("weft-data/file-access.json").exists().then_some(()));
+    stop(node);
+    let (is_installed, output) = install(&site, "mv weft.yml site.yml");
+    assert!(!is_installed && output.contains("name that file with --config"), "{output}");
+    let (is_installed, output) = install(&site, "mv site.yml weft.yml");
+    assert!(is_installed, "{output}");
+}
+
+/// As in the download folder after an adoption. The running node has the default port, in a network of its own.
+#[test]
+fn rollback_does_not_guess_between_two_nodes() {
+    let _limit = Deadline::seconds(120);
+    let site = used_site();
+    let script = r#"exec unshare --net sh -ec '
+        ip link set lo up
+        mkdir other && cd other
+        "$WEFT" >log &
+        trap "kill $!" EXIT
+        until "$WEFT" health --ready >/dev/null 2>&1; do sleep 0.1; done
+        cd ..
+        ! "$WEFT" config rollback 0 --yes 2>&1
+        "$WEFT" config rollback 0 --yes --data weft-data'"#;
+    let output = String::from_utf8(site.shell(script).output().unwrap().stdout).unwrap();
+    let (refusal, result) = output.split_once('\n').unwrap();
+    assert!(refusal.contains("name the first with --api") && result.contains("paths.door"), "{output}");
 }
