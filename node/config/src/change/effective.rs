@@ -20,7 +20,7 @@ use crate::keys::json::{self, EditFields, Secrets};
 use crate::keys::layers::Layers;
 use crate::keys::place::KeyPlace;
 use crate::keys::shared::{Difference, KeyValues, SharedConfig, is_shared};
-use crate::keys::{self, Key, Kind, compatibility};
+use crate::keys::{self, Key, Kind, compatibility, stored_keys};
 use crate::load::LoadedConfig;
 use crate::records::{Contents, Records};
 use crate::settings::auth::{AccessRule, Action, StoredSecret, UserConfig};
@@ -155,6 +155,9 @@ impl EffectiveConfig {
     pub fn followed_by(&self, revision: u64, document: Document, changed: Option<BTreeSet<String>>) -> Self {
         let file = &self.local.shared;
         let is_same_kind = document.whole.is_some() == self.document.whole.is_some();
+        // Edits are few, however many paths the file has.
+        let edited = || stored_keys::differing(&self.document.edits.paths, &document.edits.paths).map(str::to_owned);
+        let changed = changed.or_else(|| document.whole.is_none().then(|| edited().collect()));
         let (contents, changed) = match changed.filter(|_| is_same_kind) {
             Some(changed) => (document.over_earlier(file, &self.shared, &changed), changed),
             None => {

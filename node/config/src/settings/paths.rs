@@ -43,6 +43,8 @@ pub struct Paths {
     rendition_paths: PathMap<Vec<PathName>>,
     /// The entries that have `transcode`.
     transcoding: PathMap<()>,
+    /// The entries that have a second storage.
+    uploading: PathMap<()>,
     devices: DeviceIndex,
     /// On an edge, no other path has an entry.
     scope: Option<PathScope>,
@@ -122,6 +124,7 @@ impl Paths {
         let others: Vec<PathName> = renditions.filter_map(RenditionEntry::fixed_path).collect();
         stored_keys::set(&mut self.rendition_paths, name, Some(others).filter(|others| !others.is_empty()));
         stored_keys::set(&mut self.transcoding, name, config.and_then(|config| config.transcoded.as_ref()).map(drop));
+        stored_keys::set(&mut self.uploading, name, config.and_then(|config| config.record.upload()).map(drop));
         let Some(name) = plain_name(name) else { return };
         self.devices.set(&name, config.filter(|config| !config.is_disabled).and_then(PathConfig::pulled));
         let is_placed = config.is_some_and(PathConfig::is_always_placed);
@@ -281,9 +284,9 @@ impl Paths {
 
     /// The same for the entries that concern a scope.
     pub fn storages_in<'a>(&'a self, scope: &'a PathScope) -> impl Iterator<Item = &'a UploadTarget> {
-        let entries = self.records().filter(|(entry, record)| record.upload().is_some() && may_concern(scope, entry));
+        let entries = self.uploading.keys().filter(|entry| may_concern(scope, entry));
         let defaults = self.defaults.iter().map(|defaults| &*defaults.record);
-        defaults.chain(entries.map(|(_, record)| record)).filter_map(RecordConfig::upload)
+        defaults.chain(entries.filter_map(|entry| self.record_of_entry(entry))).filter_map(RecordConfig::upload)
     }
 
     /// The named paths that always have an owner.
