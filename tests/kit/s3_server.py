@@ -40,6 +40,8 @@ def serve(port):
 
     @Request.application
     def route(request):
+        # moto would sign a plus sign in a query as it is, and S3 signs the space that it stands for.
+        request.environ["QUERY_STRING"] = request.environ["QUERY_STRING"].replace("+", "%20")
         match request.path.split("/", 3):
             case ["", "_keys", bucket]:
                 return Response("\n".join(list(s3.get_bucket(bucket).keys)))

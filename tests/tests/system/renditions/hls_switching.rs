@@ -83,7 +83,7 @@ fn follow_link_with_simulcast(player: Option<&'static str>, variant: &str) {
     HlsViewer::open(player, &cluster.nodes[1], FAST_LINK).go_down_and_return();
 }
 
-/// The short case for the gate.
+/// The short case.
 #[test]
 fn built_in_player_goes_down() {
     let _limit = Deadline::seconds(200);
