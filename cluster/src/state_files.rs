@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 pub struct StateEntry {
     /// Its name in the data folder.
     pub name: &'static str,
-    /// What happens if it exists but cannot be read.
+    /// The consequence if it exists but cannot be read.
     pub importance: Importance,
     /// Whether a write waits for the disk.
     pub durability: Durability,
@@ -18,7 +18,7 @@ pub struct StateEntry {
     pub backup: Backup,
 }
 
-/// What a node does about an entry that exists but cannot be read.
+/// How a node treats an entry that exists but cannot be read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Importance {
     /// It holds settings, identity or credentials. The node refuses to start.

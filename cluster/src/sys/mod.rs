@@ -35,7 +35,7 @@ pub use self::windows::*;
 /// The size of a file system.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct DiskSpace {
-    /// What an unprivileged user may still write.
+    /// The bytes that an unprivileged user may still write.
     pub free_bytes: u64,
     /// The capacity.
     pub total_bytes: u64,

@@ -17,7 +17,7 @@ pub fn explain(verb: &str, path: &Path, error: &io::Error) -> String {
     format!("cannot {verb} {} as the user {}: {error}; {}", path.display(), account::current(), remedy(&path, error))
 }
 
-/// What to do about an error with an absolute path.
+/// Returns advice for an error. The path must be absolute.
 pub fn remedy(path: &Path, error: &io::Error) -> String {
     match error.kind() {
         ErrorKind::PermissionDenied => {

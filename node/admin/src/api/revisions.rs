@@ -257,7 +257,7 @@ async fn import_file(State(source): ConfigState, caller: Caller, head: ChangeHea
         imported.warnings.append(&mut imported.overridden);
     }
     let response = apply_change(source, Edit::Import(name, imported.shared), write, dry_run || head.is_dry_run).await?;
-    // Those about the file have their lines.
+    // The warnings about the file have line numbers.
     let is_new = |warning: &String| !imported.warnings.iter().any(|known| known.contains(warning));
     let warnings = imported.warnings.iter().cloned().chain(response.warnings.into_iter().filter(is_new)).collect();
     Ok(ChangeResponse { own: imported.own, warnings, ..response }.into_response())

@@ -25,7 +25,7 @@ struct Shared {
     faults: Mutex<BTreeMap<&'static str, StateFault>>,
 }
 
-/// What becomes of writes in a folder that could not be written when the node started.
+/// The treatment of writes in a folder that could not be written when the node started.
 #[derive(Clone, Copy, Debug)]
 enum Unwritable {
     /// It has state, and a change would be undone by the next start.
@@ -39,9 +39,9 @@ enum Unwritable {
 pub struct StateFault {
     /// The file or folder.
     pub path: PathBuf,
-    /// What has failed.
+    /// The operation and its error.
     pub cause: String,
-    /// What to do about it.
+    /// The advice for the operator.
     pub remedy: String,
     /// Whether it has content that this process has not seen, and therefore must not replace.
     is_unread: bool,

@@ -66,11 +66,11 @@ pub struct RevisionInfo {
     pub formed: Option<Formation>,
 }
 
-/// Whose files a new cluster could choose from.
+/// Whether a new cluster could choose among the files of all its nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Formation {
-    /// Those of all nodes.
+    /// All nodes were present.
     Complete,
     /// A node was absent.
     #[serde(other)]

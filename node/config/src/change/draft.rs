@@ -65,7 +65,8 @@ impl Draft {
     /// Works out the result of an edit. The draft does not change.
     pub fn prepare(&self, edit: &Edit) -> Result<DraftEdit, EditError> {
         let EffectiveConfig { document, local, .. } = &*self.base;
-        let (before, mut wanted) = (&self.contents, self.contents.clone());
+        let before = &self.contents;
+        let mut wanted = before.clone();
         edit.apply(&mut wanted, document.whole.is_none().then_some(&local.shared))?;
         let mut touched: BTreeSet<String> = match edit.paths() {
             Some(names) => names.into_iter().map(str::to_owned).collect(),

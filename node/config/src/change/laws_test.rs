@@ -128,7 +128,7 @@ impl ApiCall {
     }
 }
 
-/// What users can tell of the settings.
+/// The settings as users see them.
 fn visible(config: &EffectiveConfig) -> (String, Vec<(Uuid, Json)>, Vec<PathRename>) {
     (config.export(Secrets::Shown), users::shown(config), config.records.renames(&config.shared))
 }

@@ -11,14 +11,14 @@ use crate::keys::shared::{Difference, KeyValues, SharedConfig};
 pub struct OverriddenKey {
     /// The setting.
     pub place: KeyPlace,
-    /// What the file, the variables and the flags say.
+    /// The value from the file, the variables and the flags.
     pub in_file: Option<Json>,
-    /// What the edit says.
+    /// The value from the edit.
     pub in_effect: Option<Json>,
 }
 
 impl LocalConfig {
-    /// What changes if the edits of node keys end.
+    /// The changes that would result from ending the edits of node keys.
     pub fn own_differences(&self) -> Vec<Difference> {
         let side = |value: fn(OverriddenKey) -> Option<Json>| {
             let global = self.overridden().filter_map(|key| Some((key.place.to_string(), value(key)?)));

@@ -27,7 +27,7 @@ pub struct SuppliedSetting {
     origin: String,
 }
 
-/// Whose variables they are.
+/// The node that has the variables.
 #[derive(Clone, Copy)]
 pub(super) enum Supplier {
     /// The node whose own file is imported. They override it, as at a start.
@@ -50,7 +50,7 @@ impl Supplier {
 }
 
 impl SuppliedSetting {
-    /// Those among a node's settings. A path comes before its keys.
+    /// Lists a node's supplied settings. A path comes before its keys.
     pub(super) fn all(layers: &Layers) -> Vec<Self> {
         let is_supplied = |origin: &Origin| match origin {
             Origin::File(file, _) => layers.file.as_ref().is_none_or(|own| own.name != file.name),

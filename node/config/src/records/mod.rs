@@ -1,4 +1,4 @@
-//! What Weft keeps beside the settings. Only its own routes make a record, so no file, import or PATCH can revive or
+//! The records beside the settings. Only its own routes make a record, so no file, import or PATCH can revive or
 //! erase one.
 //!
 //! `stored` puts the records under the keys where every release looks for them.

@@ -24,7 +24,7 @@ const FILE_SECTION: Backup = Backup::Section("weft file 1");
 /// The number of sections that a backup can have.
 const SECTIONS_MAX: usize = 3;
 
-/// What a restore has done to the configuration.
+/// The effects of a restore on the configuration.
 pub(crate) struct RestoredContents {
     /// Whether the file in the backup had settings that this node's lacks.
     pub(crate) has_added_settings: bool,

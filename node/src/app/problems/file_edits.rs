@@ -11,7 +11,7 @@ use uuid::Uuid;
 use weft_config::OverriddenKey;
 use weft_config::users::id_of;
 
-/// What the node has seen of its file, as fingerprints.
+/// Fingerprints of the file as the node has last seen it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct SeenOverrides {

@@ -21,7 +21,7 @@ use weft_recording::footage_folders;
 use crate::app::FREE_BYTES_MIN;
 use crate::cli::say;
 
-/// What a node has left in the working directory, and where it goes.
+/// The data and footage that a node has left in the working directory.
 pub(super) struct Adoption {
     /// The data folder, if it has state.
     data: Option<Tree>,
@@ -29,7 +29,7 @@ pub(super) struct Adoption {
     is_member: bool,
     /// The folders of footage that the service will look for in its own working directory.
     footage: Vec<Tree>,
-    /// Those that the configuration names by an absolute path.
+    /// The folders of footage that the configuration names by an absolute path.
     footage_in_place: Vec<PathBuf>,
 }
 

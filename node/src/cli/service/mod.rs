@@ -117,7 +117,7 @@ fn install(source: &LoadSource) -> io::Result<Exit> {
     Ok(Exit::Ok)
 }
 
-/// What the service gets from the command line and the working directory.
+/// The file and the state that the service gets from the command line and the working directory.
 struct Inheritance {
     /// Its new configuration file.
     file: Option<PathBuf>,

@@ -27,7 +27,7 @@ fn start_server(address: SocketAddr) -> Process {
     server
 }
 
-/// What the proxy does with a request.
+/// How the proxy handles a request.
 #[derive(Clone, Copy)]
 pub(super) enum Treatment {
     Forward,

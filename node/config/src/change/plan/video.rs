@@ -23,7 +23,7 @@ enum VideoViewer<'a> {
     Link(&'a PathName),
 }
 
-/// Who may read which path, before or after a change.
+/// The read access to all paths, before or after a change.
 struct VideoAccess<'a> {
     side: PlanSide<'a>,
     rules: BTreeMap<VideoViewer<'a>, Vec<&'a AccessRule>>,
@@ -39,7 +39,7 @@ pub(super) fn rendition_effects(sides: [PlanSide<'_>; 2], edit: Option<&Edit>) -
     let all = || sides.iter().flat_map(|side| side.config.paths.rendition_paths().keys()).map(String::as_str);
     let mut found = BTreeMap::<_, BTreeSet<&PathName>>::new();
     for &viewer in before.rules.keys().chain(after.rules.keys()).collect::<BTreeSet<_>>() {
-        // Whoever makes a link shares the camera with its renditions.
+        // A link to a camera is meant to include its renditions.
         let has_same_rules =
             before.rules.get(&viewer) == after.rules.get(&viewer) || matches!(viewer, VideoViewer::Link(_));
         let entries: BTreeSet<&str> = match &affected {
