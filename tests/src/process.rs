@@ -78,6 +78,12 @@ impl Process {
         self.log.lock().expect("no listener panics").clone()
     }
 
+    /// All output of a child that has ended without leaving a process behind.
+    pub fn final_log(&self) -> String {
+        wait::until("the end of the output", 20, || self.listeners.iter().all(JoinHandle::is_finished).then_some(()));
+        self.log()
+    }
+
     /// How it ended, if it has.
     pub fn ended(&mut self) -> Option<ExitStatus> {
         self.child.try_wait().expect("a child can be waited for")

@@ -73,7 +73,7 @@ impl Site {
         });
         match status {
             None => Ok(node),
-            Some(status) => Err(Refusal { code: status.code().unwrap(), log: node.log() }),
+            Some(status) => Err(Refusal { code: status.code().unwrap(), log: node.final_log() }),
         }
     }
 
