@@ -277,6 +277,11 @@ impl Paths {
         self.named.iter().map(|(name, entry)| (name.as_str(), entry.record()))
     }
 
+    /// Like [`Self::records`], for the entries that have a second storage.
+    pub fn uploading(&self) -> impl Iterator<Item = (&str, &RecordConfig)> {
+        self.uploading.keys().filter_map(|entry| Some((entry.as_str(), self.record_of_entry(entry)?)))
+    }
+
     /// The second storages of `pathDefaults` and of all entries, with repeats.
     pub fn storages(&self) -> impl Iterator<Item = &UploadTarget> {
         self.storages_in(PathScope::all())
@@ -284,9 +289,9 @@ impl Paths {
 
     /// The same for the entries that concern a scope.
     pub fn storages_in<'a>(&'a self, scope: &'a PathScope) -> impl Iterator<Item = &'a UploadTarget> {
-        let entries = self.uploading.keys().filter(|entry| may_concern(scope, entry));
+        let entries = self.uploading().filter(|(entry, _)| may_concern(scope, entry));
         let defaults = self.defaults.iter().map(|defaults| &*defaults.record);
-        defaults.chain(entries.filter_map(|entry| self.record_of_entry(entry))).filter_map(RecordConfig::upload)
+        defaults.chain(entries.map(|(_, record)| record)).filter_map(RecordConfig::upload)
     }
 
     /// The named paths that always have an owner.

@@ -47,7 +47,7 @@ impl StorageRegistry {
     pub(crate) fn follow(&mut self, config: &Config) {
         let mut by_target: BTreeMap<_, _> =
             configured_targets(config).into_iter().map(|target| (target, Vec::new())).collect();
-        for (entry, record) in config.paths.records() {
+        for (entry, record) in config.paths.uploading() {
             if let Some(entries) = record.upload().and_then(|target| by_target.get_mut(target))
                 && entries.len() < ENTRIES_MAX
             {
