@@ -56,6 +56,14 @@ fn long_pool_outlives_its_core_nodes() {
 }
 
 #[test]
+fn round_trip_and_undo_change_nothing() {
+    replay(
+        r#"{"step": "round-trip"}
+           {"step": "undo", "path": "lobby"}"#,
+    );
+}
+
+#[test]
 fn ca_key_outlives_the_only_voter() {
     replay(
         r#"{"step": "grow", "node": "b", "used": false}
