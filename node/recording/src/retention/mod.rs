@@ -6,7 +6,7 @@
 //! |---|---|
 //! | `rules` | The fate of a segment, by its settings, the clock and its confirmation |
 //! | `memory`, `clock` | The retention that footage had; its age under a doubtful clock |
-//! | `notes`, `timekeeper` | Store those two |
+//! | `notes`, `note_files`, `timekeeper` | Store those two |
 //! | `survey`, `disk` | Judge the files of this node; delete them |
 //! | `shortlist` | Limits a search for space to the oldest files |
 //! | `storage` | Does both in a second storage |
@@ -22,6 +22,7 @@ mod handover;
 mod memory;
 #[cfg(test)]
 mod model_test;
+mod note_files;
 mod notes;
 mod redating;
 mod rules;
@@ -52,10 +53,10 @@ use self::disk::SpareCandidates;
 use self::findings::Leftovers;
 pub(crate) use self::handover::SegmentTerms;
 use self::memory::Tier;
+use self::note_files::SurveyState;
 use self::notes::RetentionNotes;
 pub(crate) use self::rules::may_replace;
 use self::rules::{EvictionRank, SeriesRules};
-use self::survey::SurveyState;
 use self::timekeeper::Timekeeper;
 use crate::bucket::Buckets;
 use crate::local::{LocalFiles, LocalSegment, Series};
