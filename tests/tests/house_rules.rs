@@ -12,7 +12,7 @@ const LAYERS: &[&str] = &[
     "proto",
     "cluster",
     "base",
-    "config",
+    "config problems",
     "media",
     "serve",
     "web onvif",

@@ -37,12 +37,6 @@ pub(crate) const EDGE_SERIES_MAX: usize = 1000;
 /// Size of a label that an edge reports. A series with a longer one is left out.
 pub(crate) const EDGE_LABEL_BYTES_MAX: usize = 1024;
 
-/// Entries of one code in the list of problems. The last one stands for all further causes.
-pub(crate) const PROBLEMS_PER_CODE_MAX: usize = 10;
-
-/// Subjects, and nodes, that one entry of that list names. Further subjects are counted.
-pub(crate) const PROBLEM_NAMES_MAX: usize = 100;
-
 /// Size of a node's report of its problems. It leaves out the least urgent, and a longer one counts as no response.
 pub(crate) const PROBLEM_REPORT_BYTES_MAX: usize = 256 << 10;
 

@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use tracing::warn;
 use utoipa::ToSchema;
 use weft_base::clock::rfc3339_millis;
+use weft_problems::ProblemSeverity;
 
 use crate::limits::{RECORDING_PROBLEM_CHANGES_MAX, RECORDING_PROBLEMS_PER_KIND_MAX};
 
@@ -48,19 +49,6 @@ pub enum ProblemKind {
     Backlog,
     /// A folder of recordings is no longer on its disk.
     DiskMissing,
-}
-
-/// How urgent a problem is.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ToSchema)]
-#[serde(rename_all = "camelCase")]
-pub enum ProblemSeverity {
-    /// Streams or footage are being lost, or the cluster does not work.
-    Error,
-    /// Somebody should act.
-    #[default]
-    Warning,
-    /// It may be intended.
-    Note,
 }
 
 /// A problem with recordings.
@@ -106,17 +94,6 @@ struct ProblemState {
     current: BTreeMap<ProblemKind, BTreeMap<String, RecordingProblem>>,
     /// Oldest first.
     changes: VecDeque<ProblemChange>,
-}
-
-impl ProblemSeverity {
-    /// Its name in the API.
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::Error => "error",
-            Self::Warning => "warning",
-            Self::Note => "note",
-        }
-    }
 }
 
 impl ProblemKind {

@@ -12,8 +12,8 @@ use serde_json::Value;
 use utoipa::ToSchema;
 use weft_base::text::without_url_paths;
 use weft_config::EffectiveConfig;
+use weft_problems::ProblemSeverity;
 use weft_proto::id::PathName;
-use weft_recording::problems::ProblemSeverity;
 use weft_serve::audit::AuditAct;
 use weft_serve::auth::{Action, AuthError, Rights};
 

@@ -12,14 +12,13 @@ use futures_util::future::ready;
 use parking_lot::Mutex;
 use weft_cluster::membership::Cluster;
 use weft_cluster::ownership::{MemberInfo, NodeId};
+use weft_problems::{
+    ProblemChanges, ProblemCode, ProblemEntry, ProblemFinding, ProblemList, ProblemTracker, SubjectKind, summarize,
+};
 use weft_proto::id::PathName;
 use weft_serve::server::PeerResponder;
 
-use super::code::ProblemCode;
-use super::problem::{ProblemEntry, ProblemFinding, ProblemList, SubjectKind};
 use super::report::{ProblemQuery, ProblemReport};
-use super::summary::summarize;
-use super::tracker::{ProblemChanges, ProblemTracker};
 
 /// How long a node has to respond, besides a few round trips.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);

@@ -1,28 +1,12 @@
-//! The list of problems. The API, the console, the commands, the metrics, the log and the webhooks all show this list,
-//! and judge nothing themselves.
-//!
-//! A problem is state. About once a second the node's checks, which are in `weft-node`, return every [`ProblemFinding`] that
-//! holds at that moment. A problem therefore ends as soon as its cause or its subject does. Nothing passes through Raft.
-//!
-//! | File | Job |
-//! |---|---|
-//! | `code` | The table of codes |
-//! | `problem` | A finding, and an entry of the list |
-//! | `summary` | Combines entries with the same cause, and keeps the list short |
-//! | `tracker` | Decides when findings start and end to be problems |
-//! | `report` | What a node tells the others |
-//! | `board` | Holds this node's problems, and fetches those of the others |
+//! Combines the [lists of problems](weft_problems) of all nodes. `report` is what a node sends to the others, and `board`
+//! fetches those reports.
 
 mod board;
-mod code;
-mod problem;
 mod report;
-mod summary;
-mod tracker;
 
-pub use weft_recording::problems::ProblemSeverity;
+pub use weft_problems::{
+    ProblemChanges, ProblemCode, ProblemEntry, ProblemFinding, ProblemList, ProblemSeverity, ProblemSubject,
+    ProblemTracker, SubjectKind,
+};
 
 pub use self::board::ProblemBoard;
-pub use self::code::ProblemCode;
-pub use self::problem::{ProblemEntry, ProblemFinding, ProblemList, ProblemSubject, SubjectKind};
-pub use self::tracker::{ProblemChanges, ProblemTracker};

@@ -4,10 +4,9 @@
 
 use serde::{Deserialize, Serialize};
 use weft_cluster::ownership::PathScope;
+use weft_problems::{PROBLEM_NAMES_MAX, ProblemCode, ProblemEntry, SubjectKind};
 
-use super::code::ProblemCode;
-use super::problem::{ProblemEntry, SubjectKind};
-use crate::limits::{PROBLEM_NAMES_MAX, PROBLEM_REPORT_BYTES_MAX, PROBLEM_TEXT_BYTES_MAX, PROBLEMS_PER_REPORT_MAX};
+use crate::limits::{PROBLEM_REPORT_BYTES_MAX, PROBLEM_TEXT_BYTES_MAX, PROBLEMS_PER_REPORT_MAX};
 
 /// The request for a [`ProblemReport`].
 #[derive(Serialize, Deserialize)]
@@ -65,7 +64,8 @@ impl ProblemReport {
 mod tests {
     use std::time::SystemTime;
 
-    use super::super::problem::ProblemFinding;
+    use weft_problems::ProblemFinding;
+
     use super::*;
 
     fn problem(code: ProblemCode, kind: SubjectKind, subject: &str, cause: &str) -> ProblemEntry {

@@ -8,7 +8,8 @@ use std::time::SystemTime;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use weft_config::EffectiveConfig;
-use weft_recording::problems::{ProblemSeverity, RecordingProblem};
+use weft_problems::ProblemSeverity;
+use weft_recording::problems::RecordingProblem;
 
 use super::LiveState;
 use super::assets::PlayerPort;

@@ -8,7 +8,8 @@ use serde::Serialize;
 use utoipa::ToSchema;
 use weft_base::clock::from_unix_micros;
 use weft_config::EffectiveConfig;
-use weft_recording::problems::{ProblemChange, ProblemSeverity};
+use weft_problems::ProblemSeverity;
+use weft_recording::problems::ProblemChange;
 
 use self::EventLevel::{Error, Info, Notice, Warning};
 use super::{ConsoleSource, PathOwners};

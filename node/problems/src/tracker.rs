@@ -33,7 +33,7 @@ pub struct ProblemChanges {
 
 impl ProblemChanges {
     /// Adds the differences between two reports of another node.
-    pub(super) fn add_differences(&mut self, before: &[ProblemEntry], after: &[ProblemEntry]) {
+    pub fn add_differences(&mut self, before: &[ProblemEntry], after: &[ProblemEntry]) {
         self.started.extend(without(after, before));
         self.ended.extend(without(before, after));
     }
@@ -81,12 +81,12 @@ impl ProblemTracker {
     }
 
     /// The current problems whose code matches.
-    pub(super) fn problems(&self, is_wanted: impl Fn(ProblemCode) -> bool) -> Vec<ProblemEntry> {
+    pub fn problems(&self, is_wanted: impl Fn(ProblemCode) -> bool) -> Vec<ProblemEntry> {
         summarize(self.started().filter(|it| is_wanted(it.finding.code)).map(|it| self.to_problem(it)))
     }
 
     /// The number of subjects of each code that has any.
-    pub(super) fn counts(&self) -> BTreeMap<ProblemCode, usize> {
+    pub fn counts(&self) -> BTreeMap<ProblemCode, usize> {
         let mut counts = BTreeMap::new();
         for tracked in self.started() {
             *counts.entry(tracked.finding.code).or_default() += 1;

@@ -3,7 +3,32 @@
 
 use std::time::Duration;
 
-use weft_recording::problems::ProblemSeverity;
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+/// How urgent a problem is.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub enum ProblemSeverity {
+    /// Streams or footage are being lost, or the cluster does not work.
+    Error,
+    /// Somebody should act.
+    #[default]
+    Warning,
+    /// It may be intended.
+    Note,
+}
+
+impl ProblemSeverity {
+    /// Its name in the API.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Error => "error",
+            Self::Warning => "warning",
+            Self::Note => "note",
+        }
+    }
+}
 
 /// Which nodes can see a problem.
 #[derive(Clone, Copy, PartialEq, Eq)]

@@ -5,13 +5,18 @@ use std::collections::btree_map::Entry;
 
 use super::code::ProblemCode;
 use super::problem::ProblemEntry;
-use crate::limits::{PROBLEM_NAMES_MAX, PROBLEMS_PER_CODE_MAX};
+
+/// Entries of one code in the list of problems. The last one stands for all further causes.
+const PROBLEMS_PER_CODE_MAX: usize = 10;
+
+/// Subjects, and nodes, that one entry of that list names. Further subjects are counted.
+pub const PROBLEM_NAMES_MAX: usize = 100;
 
 /// Precedes the cause of the entry that stands for the rest of its code.
 const VARIOUS_CAUSES: &str = "various causes, such as: ";
 
 /// Returns one entry for each cause, the most urgent first. Of one code, the newest causes share the last entry.
-pub(super) fn summarize(problems: impl IntoIterator<Item = ProblemEntry>) -> Vec<ProblemEntry> {
+pub fn summarize(problems: impl IntoIterator<Item = ProblemEntry>) -> Vec<ProblemEntry> {
     let mut by_cause = BTreeMap::<_, ProblemEntry>::new();
     for problem in problems {
         match by_cause.entry((

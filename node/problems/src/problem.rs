@@ -6,9 +6,8 @@ use std::time::{Duration, SystemTime};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use weft_base::clock::rfc3339_millis;
-use weft_recording::problems::ProblemSeverity;
 
-use super::code::ProblemCode;
+use super::code::{ProblemCode, ProblemSeverity};
 
 /// The most subjects or nodes that a sentence names.
 const SPOKEN_NAMES_MAX: usize = 5;
