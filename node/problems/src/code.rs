@@ -124,6 +124,9 @@ codes! {
     StorageVersioned = "storageVersioned", Note, Local, 0, "Second storage keeps deleted footage";
     UploadFailing = "uploadFailing", Warning, Local, 2, "Uploads failing";
     UploadBacklog = "uploadBacklog", Warning, Local, 0, "Upload backlog does not shrink";
+    RecordingWillStop = "recordingWillStop", Warning, Local, 0, "Recording will stop";
+    RetentionShort = "retentionShort", Warning, Local, 0, "Less footage than the retention";
+    SpaceNotFreed = "spaceNotFreed", Warning, Local, 0, "Deleting frees no space";
     DiskMissing = "diskMissing", Warning, Local, 0, "Disk of recordings is missing";
     FolderUnreadable = "folderUnreadable", Warning, Local, 0, "Recordings cannot be read";
     FootageUndeletable = "footageUndeletable", Warning, Local, 0, "Recordings cannot be deleted";

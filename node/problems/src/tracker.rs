@@ -9,7 +9,7 @@ use super::summary::summarize;
 
 /// The findings of one node, and since when each has held.
 #[derive(Debug)]
-pub struct ProblemTracker {
+pub(super) struct ProblemTracker {
     node: String,
     known: BTreeMap<(ProblemCode, String), TrackedFinding>,
 }
@@ -53,12 +53,12 @@ fn without(problems: &[ProblemEntry], others: &[ProblemEntry]) -> Vec<ProblemEnt
 
 impl ProblemTracker {
     /// `node` is this node's label.
-    pub const fn new(node: String) -> Self {
+    pub(super) const fn new(node: String) -> Self {
         Self { node, known: BTreeMap::new() }
     }
 
     /// Takes all findings that hold now. Of several with the same code and subject, the first counts.
-    pub fn update(&mut self, findings: Vec<ProblemFinding>, now: Instant, wall: SystemTime) -> ProblemChanges {
+    pub(super) fn update(&mut self, findings: Vec<ProblemFinding>, now: Instant, wall: SystemTime) -> ProblemChanges {
         let mut before = std::mem::take(&mut self.known);
         let mut started = Vec::new();
         for finding in findings {
@@ -81,12 +81,12 @@ impl ProblemTracker {
     }
 
     /// The current problems whose code matches.
-    pub fn problems(&self, is_wanted: impl Fn(ProblemCode) -> bool) -> Vec<ProblemEntry> {
+    pub(super) fn problems(&self, is_wanted: impl Fn(ProblemCode) -> bool) -> Vec<ProblemEntry> {
         summarize(self.started().filter(|it| is_wanted(it.finding.code)).map(|it| self.to_problem(it)))
     }
 
     /// The number of subjects of each code that has any.
-    pub fn counts(&self) -> BTreeMap<ProblemCode, usize> {
+    pub(super) fn counts(&self) -> BTreeMap<ProblemCode, usize> {
         let mut counts = BTreeMap::new();
         for tracked in self.started() {
             *counts.entry(tracked.finding.code).or_default() += 1;

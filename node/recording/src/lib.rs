@@ -7,7 +7,7 @@
 //!
 //! | Module | Job |
 //! |---|---|
-//! | [`problems`] | The conditions that users should know about |
+//! | [`problems`] | Recording's part of the node's problems, as its status shows it |
 //! | `peers` | Queries in JSON to other nodes |
 //! | `holder` | The interface of a place that has segments |
 //! | `files` | Reads and checks one file |

@@ -55,9 +55,6 @@ pub(crate) const RECORDING_LISTING_ENTRIES_MAX: usize = 1_000_000;
 /// Problems of one kind that a node shows. Further ones are left out.
 pub(crate) const RECORDING_PROBLEMS_PER_KIND_MAX: usize = 1000;
 
-/// The beginnings and ends of problems that a node remembers for the console.
-pub(crate) const RECORDING_PROBLEM_CHANGES_MAX: usize = 50;
-
 /// Damaged files that playback remembers. Beyond that, it forgets all of them.
 pub(crate) const RECORDING_DAMAGED_FILES_MAX: usize = 10_000;
 

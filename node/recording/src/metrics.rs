@@ -3,8 +3,9 @@
 use prometheus::core::Collector as _;
 use prometheus::proto::MetricFamily;
 use prometheus::{IntCounter, IntGauge, IntGaugeVec, Opts};
+use weft_problems::{ProblemCode, Problems};
 
-use crate::problems::{ProblemKind, Problems};
+use crate::problems::kind_of;
 
 /// The help texts in [`Self::new`] describe the fields.
 pub(crate) struct RecordMetrics {
@@ -29,8 +30,9 @@ pub(crate) struct RecordMetrics {
 impl RecordMetrics {
     /// Returns the current values.
     pub(crate) fn gather(&self, problems: &Problems) -> Vec<MetricFamily> {
-        for kind in ProblemKind::ALL {
-            self.problems.with_label_values(&[kind.name()]).set(problems.count(kind) as i64);
+        for code in ProblemCode::ALL {
+            let Some(kind) = kind_of(*code) else { continue };
+            self.problems.with_label_values(&[kind]).set(problems.count_raised(*code) as i64);
         }
         let Self { open_segments, copies, copies_missing, uploads_pending, held_bytes, undeletable, .. } = self;
         let Self { segments, bytes, errors, skipped, late, expired, evicted, uploads, upload_errors, .. } = self;

@@ -1,62 +1,25 @@
-//! The problems with this node's recordings. The node's list of problems takes them over, and the status and the metrics
-//! of recordings show them.
+//! Shows the findings that recording has raised in the node's [list](weft_problems), in the older form that the status of
+//! recordings, its metric and the console's reports have.
 
-use std::collections::{BTreeMap, VecDeque};
-use std::time::SystemTime;
-
-use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
-use tracing::warn;
 use utoipa::ToSchema;
-use weft_base::clock::rfc3339_millis;
-use weft_problems::ProblemSeverity;
+use weft_base::clock::{rfc3339_millis, unix_micros};
+use weft_problems::{
+    FindingChange, ProblemCode, ProblemFinding, ProblemSeverity, Problems, RaisedFinding, SubjectKind,
+};
 
-use crate::limits::{RECORDING_PROBLEM_CHANGES_MAX, RECORDING_PROBLEMS_PER_KIND_MAX};
+use crate::limits::RECORDING_PROBLEMS_PER_KIND_MAX;
 
-/// The subject of problems with all of a node's disks. That of a storage is its identity.
+/// The name of all of a node's disks as a place of footage. That of a storage is its identity.
 pub const DISKS: &str = "disks";
-
-/// The kind of a problem. Each has its own kind of subject.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum ProblemKind {
-    /// A path's publisher is not being recorded.
-    Stopped,
-    /// A path has no copy.
-    CopyMissing,
-    /// A second storage does not respond, or is not mounted.
-    StorageDown,
-    /// A second storage refuses uploads.
-    UploadFails,
-    /// A second storage belongs to another installation.
-    ForeignStorage,
-    /// A bucket keeps deleted objects.
-    Versioned,
-    /// A folder cannot be listed.
-    Unreadable,
-    /// Expired segments in a place cannot be deleted.
-    Undeletable,
-    /// A place has held footage.
-    Held,
-    /// The node's clock differs from that of others.
-    Clock,
-    /// Expired segments stay until a key is set.
-    Kept,
-    /// Segments lie where the configuration does not record.
-    Unconfigured,
-    /// A file about recordings cannot be read or written.
-    Bookkeeping,
-    /// The segments that await their upload do not become fewer.
-    Backlog,
-    /// A folder of recordings is no longer on its disk.
-    DiskMissing,
-}
 
 /// A problem with recordings.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(default)]
 pub struct RecordingProblem {
     /// `stopped`, `copyMissing`, `storageDown`, `uploadFails`, `foreignStorage`, `versioned`, `unreadable`,
-    /// `undeletable`, `held`, `clock`, `kept`, `unconfigured`, `bookkeeping`, `backlog` or `diskMissing`. Later releases may add others.
+    /// `undeletable`, `held`, `clock`, `kept`, `unconfigured`, `bookkeeping`, `backlog` or `diskMissing`.
+    /// Newer kinds have the name of their code in the list of problems.
     pub kind: String,
     /// How urgent it is.
     pub severity: ProblemSeverity,
@@ -83,186 +46,66 @@ pub struct ProblemChange {
     pub problem: RecordingProblem,
 }
 
-/// The problems of one node.
-pub(crate) struct Problems {
-    node: String,
-    state: Mutex<ProblemState>,
+/// The `kind` of a code, if recording raises it.
+pub(crate) fn kind_of(code: ProblemCode) -> Option<&'static str> {
+    Some(match code {
+        ProblemCode::NotRecorded => "stopped",
+        ProblemCode::UploadFailing => "uploadFails",
+        ProblemCode::StorageForeign => "foreignStorage",
+        ProblemCode::StorageVersioned => "versioned",
+        ProblemCode::FolderUnreadable => "unreadable",
+        ProblemCode::FootageUndeletable => "undeletable",
+        ProblemCode::FootageHeld => "held",
+        ProblemCode::ClockWrong => "clock",
+        ProblemCode::FootageKept => "kept",
+        ProblemCode::FootageUnconfigured => "unconfigured",
+        ProblemCode::BookkeepingFailing => "bookkeeping",
+        ProblemCode::UploadBacklog => "backlog",
+        _ if code.is_about_recordings() => code.name(),
+        _ => return None,
+    })
 }
 
-#[derive(Default)]
-struct ProblemState {
-    current: BTreeMap<ProblemKind, BTreeMap<String, RecordingProblem>>,
-    /// Oldest first.
-    changes: VecDeque<ProblemChange>,
+/// The most urgent come first.
+pub(crate) fn current(problems: &Problems) -> Vec<RecordingProblem> {
+    let mut all = Vec::new();
+    for of_code in problems.raised().chunk_by(|a, b| a.finding.code == b.finding.code) {
+        let shown = of_code.iter().take(RECORDING_PROBLEMS_PER_KIND_MAX);
+        all.extend(shown.filter_map(|raised| describe(raised, problems.node())));
+    }
+    all.sort_by_key(|problem| problem.severity);
+    all
 }
 
-impl ProblemKind {
-    pub(crate) const ALL: [Self; 15] = [
-        Self::Stopped,
-        Self::CopyMissing,
-        Self::StorageDown,
-        Self::UploadFails,
-        Self::ForeignStorage,
-        Self::Versioned,
-        Self::Unreadable,
-        Self::Undeletable,
-        Self::Held,
-        Self::Clock,
-        Self::Kept,
-        Self::Unconfigured,
-        Self::Bookkeeping,
-        Self::Backlog,
-        Self::DiskMissing,
-    ];
-
-    pub(crate) const fn name(self) -> &'static str {
-        match self {
-            Self::Stopped => "stopped",
-            Self::CopyMissing => "copyMissing",
-            Self::StorageDown => "storageDown",
-            Self::UploadFails => "uploadFails",
-            Self::ForeignStorage => "foreignStorage",
-            Self::Versioned => "versioned",
-            Self::Unreadable => "unreadable",
-            Self::Undeletable => "undeletable",
-            Self::Held => "held",
-            Self::Clock => "clock",
-            Self::Kept => "kept",
-            Self::Unconfigured => "unconfigured",
-            Self::Bookkeeping => "bookkeeping",
-            Self::Backlog => "backlog",
-            Self::DiskMissing => "diskMissing",
-        }
-    }
-
-    const fn severity(self) -> ProblemSeverity {
-        match self {
-            Self::Stopped => ProblemSeverity::Error,
-            Self::Versioned | Self::Kept | Self::Unconfigured => ProblemSeverity::Note,
-            _ => ProblemSeverity::Warning,
-        }
-    }
+/// The latest changes, oldest first.
+pub(crate) fn changes(problems: &Problems) -> Vec<ProblemChange> {
+    let convert = |FindingChange { at, is_end, raised }| {
+        let problem = describe(&raised, problems.node())?;
+        Some(ProblemChange { at_micros: unix_micros(at).max(0).cast_unsigned(), is_end, problem })
+    };
+    problems.changes().into_iter().filter_map(convert).collect()
 }
 
-impl Problems {
-    /// `node` is this node's label.
-    pub(crate) fn new(node: &str) -> Self {
-        Self { node: node.to_owned(), state: Mutex::default() }
-    }
-
-    /// Adds a problem, or updates its message. Returns whether it is new.
-    pub(crate) fn report(&self, kind: ProblemKind, subject: &str, message: String) -> bool {
-        let mut state = self.state.lock();
-        let of_kind = state.current.entry(kind).or_default();
-        if let Some(known) = of_kind.get_mut(subject) {
-            known.message = message;
-            return false;
-        }
-        // There is at most one stop for each publisher, and a path's state depends on it.
-        if of_kind.len() >= RECORDING_PROBLEMS_PER_KIND_MAX && kind != ProblemKind::Stopped {
-            return false;
-        }
-        let problem = RecordingProblem {
-            kind: kind.name().to_owned(),
-            severity: kind.severity(),
-            subject: subject.to_owned(),
-            message,
-            since: rfc3339_millis(SystemTime::now()),
-            node: self.node.clone(),
-        };
-        of_kind.insert(subject.to_owned(), problem.clone());
-        state.add_change(problem, false);
-        true
-    }
-
-    /// Like [`Self::report`], and logs a new problem.
-    pub(crate) fn warn(&self, kind: ProblemKind, subject: &str, message: &str) {
-        if self.report(kind, subject, message.to_owned()) {
-            warn!("{message}");
-        }
-    }
-
-    /// Warns if there is a message, and otherwise ends the problem.
-    pub(crate) fn update(&self, kind: ProblemKind, subject: &str, message: Option<String>) {
-        match message {
-            Some(message) => self.warn(kind, subject, &message),
-            None => self.resolve(kind, subject),
-        }
-    }
-
-    pub(crate) fn resolve(&self, kind: ProblemKind, subject: &str) {
-        let mut state = self.state.lock();
-        if let Some(problem) = state.current.get_mut(&kind).and_then(|problems| problems.remove(subject)) {
-            state.add_change(problem, true);
-        }
-    }
-
-    /// Ends the problems of a kind whose subject matches.
-    pub(crate) fn resolve_if(&self, kind: ProblemKind, is_over: impl Fn(&str) -> bool) {
-        let mut state = self.state.lock();
-        let problems = state.current.entry(kind).or_default();
-        let ended: Vec<_> = problems.extract_if(.., |subject, _| is_over(subject)).collect();
-        ended.into_iter().for_each(|(_, problem)| state.add_change(problem, true));
-    }
-
-    /// The most urgent come first.
-    pub(crate) fn current(&self) -> Vec<RecordingProblem> {
-        let state = self.state.lock();
-        let shown = state.current.values().flat_map(|of_kind| of_kind.values().take(RECORDING_PROBLEMS_PER_KIND_MAX));
-        let mut all: Vec<_> = shown.cloned().collect();
-        all.sort_by_key(|problem| problem.severity);
-        all
-    }
-
-    /// The kind, subject and message of every problem.
-    pub(crate) fn all(&self) -> Vec<(ProblemKind, String, String)> {
-        let state = self.state.lock();
-        let mut all = Vec::new();
-        for (kind, of_kind) in &state.current {
-            all.extend(of_kind.values().map(|problem| (*kind, problem.subject.clone(), problem.message.clone())));
-        }
-        all
-    }
-
-    pub(crate) fn get(&self, kind: ProblemKind, subject: &str) -> Option<RecordingProblem> {
-        self.state.lock().current.get(&kind)?.get(subject).cloned()
-    }
-
-    pub(crate) fn count(&self, kind: ProblemKind) -> usize {
-        self.state.lock().current.get(&kind).map_or(0, BTreeMap::len)
-    }
-
-    /// The latest changes, oldest first.
-    pub(crate) fn changes(&self) -> Vec<ProblemChange> {
-        self.state.lock().changes.iter().cloned().collect()
-    }
-}
-
-impl ProblemState {
-    fn add_change(&mut self, problem: RecordingProblem, is_end: bool) {
-        let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_micros() as u64;
-        let at_micros = self.changes.back().map_or(now, |last| now.max(last.at_micros + 1));
-        if self.changes.len() >= RECORDING_PROBLEM_CHANGES_MAX {
-            self.changes.pop_front();
-        }
-        self.changes.push_back(ProblemChange { at_micros, is_end, problem });
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn problem_begins_and_ends_once() {
-        let problems = Problems::new("a");
-        let reports =
-            ["full", "still full"].map(|message| problems.report(ProblemKind::Stopped, "cam", message.into()));
-        assert_eq!(reports, [true, false]);
-        assert_eq!(problems.current()[0].message, "still full");
-        problems.resolve_if(ProblemKind::Stopped, |subject| subject == "cam");
-        problems.resolve(ProblemKind::Stopped, "cam");
-        assert!(problems.changes().iter().map(|change| change.is_end).eq([false, true]));
-        assert_eq!(problems.count(ProblemKind::Stopped), 0);
-    }
+fn describe(raised: &RaisedFinding, node: &str) -> Option<RecordingProblem> {
+    use ProblemCode::{ClockWrong, CopyMissing, NotRecorded, RecordingWillStop, RetentionShort, SpaceNotFreed};
+    let ProblemFinding { code, kind, subject, cause, remedy, .. } = &raised.finding;
+    let message = match code {
+        NotRecorded => format!("{subject} is not being recorded: {cause}"),
+        CopyMissing => format!("{subject} is recorded without its copy: {cause}"),
+        RecordingWillStop | RetentionShort | SpaceNotFreed => format!("{}: {subject}: {cause}; {remedy}", code.title()),
+        _ => cause.clone(),
+    };
+    let subject = match (code, kind) {
+        (ClockWrong, _) => "clock",
+        (_, SubjectKind::Node) => DISKS,
+        _ => subject,
+    };
+    Some(RecordingProblem {
+        kind: kind_of(*code)?.to_owned(),
+        severity: code.severity(),
+        subject: subject.to_owned(),
+        message,
+        since: rfc3339_millis(raised.since),
+        node: node.to_owned(),
+    })
 }

@@ -10,6 +10,7 @@ use weft_base::state::DataFolder;
 use weft_base::sys::time_zone::offset_seconds;
 use weft_config::upload::UploadTarget;
 use weft_media::testing::cam;
+use weft_problems::Problems;
 use weft_proto::media::{Codec, OpusConfig, Payload, Track, TrackId, Tracks, Unit};
 use weft_proto::recording::{RecordingEvent, RecordingSegmenter, SegmentSummary};
 use weft_proto::time::{ClockRate, WallClock};
@@ -19,7 +20,6 @@ use crate::bucket::{Installation, StorageMarker};
 use crate::holder::{Holder, OverlapQuery};
 use crate::local::{LocalFiles, LocalHolder, template_of};
 use crate::metrics::RecordMetrics;
-use crate::problems::Problems;
 use crate::write::{SegmentWriter, WriteContext, WriteError};
 
 pub(crate) const START: i64 = 1_800_000_000_000_000;

@@ -9,7 +9,7 @@ use tokio::sync::watch;
 use tracing::info;
 use weft_admin::acme::AcmeService;
 use weft_admin::metrics::{MetricSources, MetricsServer, ScrapeHandler};
-use weft_admin::problems::ProblemBoard;
+use weft_admin::problems::{ProblemBoard, Problems};
 use weft_base::state::DataFolder;
 use weft_base::sys::machine;
 use weft_cluster::membership::{BootstrapProgress, Cluster, OwnershipHistory};
@@ -115,7 +115,11 @@ impl Node {
         access::report_change(&loaded.config, config);
         access::warn_of_compatibility(config);
         access::warn_if_exposed(config);
-        let recording = Recording::start(&services, &cluster, effective.revision);
+        let own_problems = Arc::new(Problems::new(fabric.node()));
+        // Pool nodes come and go, and would only repeat what the core nodes report about a storage.
+        let recording_problems =
+            if cluster.is_pool() { Arc::new(Problems::new(fabric.node())) } else { own_problems.clone() };
+        let recording = Recording::start(&services, &cluster, recording_problems, effective.revision);
         let playback = PlaybackHandler::new(services.clone(), recording.archive().clone());
         let playback = PlaybackServer::start(config, playback, playback_sockets);
         cameras::start(&services.cameras, &cluster, recording.archive().clone());
@@ -193,7 +197,7 @@ impl Node {
             configuration: configuration.clone(),
             sources: registry,
             forwards,
-            recording: recording.clone(),
+            problems: own_problems,
             reload: reload_failure.clone(),
             bootstrap: progress,
         });

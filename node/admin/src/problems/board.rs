@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 use weft_cluster::membership::Cluster;
 use weft_cluster::ownership::{MemberInfo, NodeId};
 use weft_problems::{
-    ProblemChanges, ProblemCode, ProblemEntry, ProblemFinding, ProblemList, ProblemTracker, SubjectKind, summarize,
+    ProblemChanges, ProblemCode, ProblemEntry, ProblemFinding, ProblemList, Problems, SubjectKind, summarize,
 };
 use weft_proto::id::PathName;
 use weft_serve::server::PeerResponder;
@@ -91,13 +91,13 @@ impl ProblemBoard {
     }
 
     /// Takes the result of this node's checks.
-    pub fn publish(&self, tracker: &ProblemTracker) {
+    pub fn publish(&self, problems: &Problems) {
         *self.own.lock() = OwnProblems {
             checked_at: Instant::now(),
-            local: tracker.problems(|code| !code.is_shared()),
+            local: problems.entries(|code| !code.is_shared()),
             // The list takes silent nodes from the latest requests, without the tracker's delay.
-            shared: tracker.problems(|code| code.is_shared() && code != ProblemCode::NodeSilent),
-            counts: tracker.counts(),
+            shared: problems.entries(|code| code.is_shared() && code != ProblemCode::NodeSilent),
+            counts: problems.counts(),
         };
     }
 

@@ -5,8 +5,8 @@ mod board;
 mod report;
 
 pub use weft_problems::{
-    ProblemChanges, ProblemCode, ProblemEntry, ProblemFinding, ProblemList, ProblemSeverity, ProblemSubject,
-    ProblemTracker, SubjectKind,
+    ProblemChanges, ProblemCode, ProblemEntry, ProblemFinding, ProblemList, ProblemSeverity, ProblemSubject, Problems,
+    SubjectKind,
 };
 
 pub use self::board::ProblemBoard;

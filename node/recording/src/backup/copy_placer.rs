@@ -11,12 +11,12 @@ use tokio::time::{Instant, sleep, timeout_at};
 use tracing::{info, warn};
 use weft_cluster::ownership::NodeId;
 use weft_cluster::placement::{CopyCandidate, place_copy};
+use weft_problems::{ProblemCode, ProblemFinding, SubjectKind};
 use weft_proto::id::PathName;
 use weft_proto::wire::SCALE_LEVEL;
 use weft_proto::wire::recording::CopyLease;
 
 use crate::archive::Archive;
-use crate::problems::ProblemKind;
 use crate::remote::RemoteNode;
 
 const RENEW_EVERY: Duration = Duration::from_secs(1);
@@ -129,18 +129,17 @@ impl CopyPlacer {
         let is_missing = |path: &str| {
             PathName::new(path).is_ok_and(|path| self.copies.get(&path).is_some_and(|copy| copy.node.is_none()))
         };
-        problems.resolve_if(ProblemKind::CopyMissing, |path| !is_missing(path));
+        problems.resolve_if(ProblemCode::CopyMissing, |path| !is_missing(path));
         let mut missing = 0;
         for (path, copy) in self.copies.iter_mut().filter(|(_, copy)| copy.node.is_none()) {
             missing += 1;
             if copy.confirmed_at.elapsed() >= WARN_AFTER && !std::mem::replace(&mut copy.has_warned, true) {
                 let advice = "`recordCopies: 2` needs another node that is up and can write to `recordPath`";
                 warn!(%path, "no copy is being recorded: {advice}");
-                problems.report(
-                    ProblemKind::CopyMissing,
-                    path.as_str(),
-                    format!("{path} is recorded without its copy: {advice}"),
-                );
+                let remedy = "start or add such a node, or set `recordCopies: 1`";
+                let finding =
+                    ProblemFinding::new(ProblemCode::CopyMissing, SubjectKind::Path, path.as_str(), advice, remedy);
+                problems.raise(finding);
             }
         }
         self.archive.recorders.context.metrics.copies_missing.set(missing);

@@ -16,6 +16,7 @@ use tracing::warn;
 use weft_base::text::count;
 use weft_cluster::task::{spawn_blocking, spawn_local};
 use weft_config::upload::UploadTarget;
+use weft_problems::{ProblemCode, ProblemFinding, SubjectKind};
 
 use super::backlog::BacklogWatch;
 use super::upload::{UploadJob, UploadWorker};
@@ -23,7 +24,6 @@ use crate::archive::Archive;
 use crate::bucket::Bucket;
 use crate::limits::{RECORDING_UPLOADS_MAX, RECORDING_UPLOADS_PER_STORAGE_MAX};
 use crate::local::{Reach, UploadLedger};
-use crate::problems::ProblemKind;
 use crate::retention::Retention;
 
 /// Surveys follow changes of the configuration, within these bounds.
@@ -148,19 +148,29 @@ impl Uploader {
                 }
                 // An outage is a problem of its own.
                 if self.worker.archive.buckets.of(&target).check_up().is_ok() {
-                    context.files.problems.report(ProblemKind::UploadFails, &target.identity(), message);
+                    let remedy = "check the storage's permissions and its space";
+                    let finding = ProblemFinding::new(
+                        ProblemCode::UploadFailing,
+                        SubjectKind::Storage,
+                        target.identity(),
+                        message,
+                        remedy,
+                    );
+                    context.files.problems.raise(finding);
                 }
                 Some((pause, (pause * 2).min(RETRY_MAX)))
             }
         };
         if queue.failing.is_empty() {
-            context.files.problems.resolve(ProblemKind::UploadFails, &target.identity());
+            context.files.problems.resolve(ProblemCode::UploadFailing, &target.identity());
         }
         match retry {
             Some((wait, pause)) => drop(queue.waiting.insert((Instant::now() + wait, job.file.clone()), (job, pause))),
             None => drop(queue.pending.remove(&job.file)),
         }
-        context.files.problems.update(ProblemKind::Backlog, &target.identity(), queue.describe_backlog(segment));
+        let cause = queue.describe_backlog(segment);
+        let remedy = "lower the bitrates, or use a faster line";
+        context.files.problems.set(ProblemCode::UploadBacklog, SubjectKind::Storage, &target.identity(), cause, remedy);
         if queue.pending.is_empty() {
             self.queues.remove(&target);
         }

@@ -10,13 +10,13 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures_util::{StreamExt as _, stream};
+use weft_problems::ProblemCode;
 use weft_proto::id::PathName;
 use weft_proto::recording::StoredSegment;
 
 use super::Bucket;
 use super::cache::{CatalogEntry, FolderListing, Freshness};
 use crate::holder::{PAGE_TIME, Paged};
-use crate::problems::ProblemKind;
 
 const LISTINGS_AT_ONCE: usize = 32;
 
@@ -64,7 +64,7 @@ impl Bucket {
         }
         let root = self.describe_folder("");
         let is_gone = |folder: &str| folder.starts_with(&root) && !seen.contains(folder);
-        self.shared.problems.resolve_if(ProblemKind::Unreadable, is_gone);
+        self.shared.problems.resolve_if(ProblemCode::FolderUnreadable, is_gone);
         Ok(paths)
     }
 

@@ -16,6 +16,7 @@ use tokio::time::{sleep, timeout};
 use tracing::{error, info};
 use weft_cluster::task::spawn_blocking;
 use weft_config::upload::UploadTarget;
+use weft_problems::{ProblemCode, ProblemFinding, SubjectKind};
 use weft_proto::wire::storage::RawListing;
 
 use super::BucketContext;
@@ -27,7 +28,6 @@ use super::registry::configured_targets;
 use super::relayed::RelayedStore;
 use super::responses::ServiceFacts;
 use super::store::Store;
-use crate::problems::ProblemKind;
 
 /// The timeout of requests that carry no media.
 pub(super) const SHORT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -117,11 +117,18 @@ impl Bucket {
         let listed = self.list_unchecked(start).await;
         let folder = self.describe_folder(start);
         match &listed {
-            Ok(_) => self.shared.problems.resolve(ProblemKind::Unreadable, &folder),
+            Ok(_) => self.shared.problems.resolve(ProblemCode::FolderUnreadable, &folder),
             Err(error) => {
                 self.current_claim().await?;
                 let message = format!("cannot list the folder {folder}, so it is skipped: {error}");
-                self.shared.problems.warn(ProblemKind::Unreadable, &folder, &message);
+                let remedy = "check its permissions and its disk";
+                self.shared.problems.set(
+                    ProblemCode::FolderUnreadable,
+                    SubjectKind::File,
+                    &folder,
+                    Some(message),
+                    remedy,
+                );
             }
         }
         listed
@@ -158,12 +165,20 @@ impl Bucket {
             error!("{message}");
             thread.spawn(probe(Arc::downgrade(self)));
         }
-        self.shared.problems.report(ProblemKind::StorageDown, &self.target.identity(), message);
+        let remedy = "check the storage, its credentials or its mount";
+        let finding = ProblemFinding::new(
+            ProblemCode::StorageDown,
+            SubjectKind::Storage,
+            self.target.identity(),
+            message,
+            remedy,
+        );
+        self.shared.problems.raise(finding);
     }
 
     pub(super) fn end_outage(&self) {
         if self.outage.lock().take().is_some() {
-            self.shared.problems.resolve(ProblemKind::StorageDown, &self.target.identity());
+            self.shared.problems.resolve(ProblemCode::StorageDown, &self.target.identity());
             info!(storage = %self.target, "the second storage works again");
         }
     }
@@ -209,9 +224,9 @@ impl Drop for Bucket {
     fn drop(&mut self) {
         let identity = self.target.identity();
         let root = self.describe_folder("");
-        for kind in ProblemKind::ALL.into_iter().filter(|kind| *kind != ProblemKind::Versioned) {
-            let is_below = |subject: &str| kind == ProblemKind::Unreadable && subject.starts_with(&root);
-            self.shared.problems.resolve_if(kind, |subject| subject == identity || is_below(subject));
+        for code in ProblemCode::ALL.iter().copied().filter(|code| *code != ProblemCode::StorageVersioned) {
+            let is_below = |subject: &str| code == ProblemCode::FolderUnreadable && subject.starts_with(&root);
+            self.shared.problems.resolve_if(code, |subject| subject == identity || is_below(subject));
         }
     }
 }

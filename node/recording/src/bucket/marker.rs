@@ -14,9 +14,9 @@ use weft_base::json;
 use weft_base::text::sanitize;
 use weft_cluster::task::spawn_blocking;
 use weft_config::upload::UploadTarget;
+use weft_problems::{ProblemCode, SubjectKind};
 
 use super::{Bucket, BucketContext, Claim, CoreAccess};
-use crate::problems::ProblemKind;
 
 pub(super) const MARKER_KEY: &str = "weft-storage.json";
 
@@ -168,7 +168,9 @@ impl Bucket {
                 if marker.labels.is_empty() { "unknown".to_owned() } else { sanitize(&marker.labels.join(", ")) }
             )
         });
-        self.shared.problems.update(ProblemKind::ForeignStorage, &self.target.identity(), warning);
+        let storage = self.target.identity();
+        let remedy = "uploads continue meanwhile";
+        self.shared.problems.set(ProblemCode::StorageForeign, SubjectKind::Storage, &storage, warning, remedy);
         *self.claim.last.lock() = Some((claim, begun));
         Ok(claim)
     }

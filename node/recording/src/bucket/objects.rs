@@ -9,6 +9,7 @@ use bytes::Bytes;
 use tokio::time::timeout;
 use weft_base::clock::unix_micros;
 use weft_cluster::task::spawn_blocking;
+use weft_problems::{ProblemCode, SubjectKind};
 use weft_proto::recording::{RecordingFormat, StoredSegment, is_copy};
 
 use super::cache::{CatalogEntry, Freshness, misdated_key};
@@ -17,7 +18,6 @@ use super::outline::{self, outline_key};
 use super::store::ObjectContent;
 use crate::files::{SegmentReader, mark_of};
 use crate::local::LocalSegment;
-use crate::problems::ProblemKind;
 
 /// After a start, the files of a day are looked up in one listing of this age.
 const RECHECK_FRESHNESS: Freshness = Freshness::Within(Duration::from_secs(30));
@@ -164,7 +164,15 @@ impl Bucket {
                  that removes them",
                 self.target
             );
-            self.shared.problems.warn(ProblemKind::Versioned, &self.target.identity(), &message);
+            let storage = self.target.identity();
+            let remedy = "this note stays as long as the bucket keeps versions";
+            self.shared.problems.set(
+                ProblemCode::StorageVersioned,
+                SubjectKind::Storage,
+                &storage,
+                Some(message),
+                remedy,
+            );
         }
     }
 }

@@ -12,6 +12,7 @@ use weft_base::state::files::STORAGES;
 use weft_base::state::{DataFolder, StateFile};
 use weft_config::Config;
 use weft_config::upload::UploadTarget;
+use weft_problems::{ProblemCode, Problems};
 
 use super::client::StorageThread;
 use super::intake::UploadIntake;
@@ -19,7 +20,6 @@ use super::outline::OutlineCache;
 use super::registry::configured_targets;
 use super::{Bucket, Claim, Installation, StorageRegistry};
 use crate::local::LocalFiles;
-use crate::problems::{ProblemKind, Problems};
 
 pub(crate) struct Buckets {
     open: Mutex<OpenBuckets>,
@@ -202,7 +202,7 @@ impl OpenBuckets {
             .retain(|target, _| configured.contains(target) || earlier.contains(target) || is_awaited(target));
         self.configured = configured.into_iter().map(|target| self.get(target, shared)).collect();
         self.earlier = earlier.into_iter().map(|target| self.get(target, shared)).collect();
-        shared.problems.resolve_if(ProblemKind::Versioned, |identity| registry.get(identity).is_none());
+        shared.problems.resolve_if(ProblemCode::StorageVersioned, |identity| registry.get(identity).is_none());
         if registry != *before {
             shared.registry.store(Arc::new(registry));
         }

@@ -4,13 +4,13 @@ use std::fs;
 
 use serde::{Deserialize, Serialize};
 use weft_base::clock::unix_micros;
+use weft_problems::ProblemCode;
 use weft_proto::recording::is_copy;
 
 use super::{Evacuations, path_name};
 use crate::bucket::Lookup;
 use crate::holder::HolderResult;
 use crate::local::{LocalSegment, Safety};
-use crate::problems::ProblemKind;
 use crate::retention::SegmentTerms;
 
 #[derive(Serialize, Deserialize)]
@@ -105,7 +105,7 @@ impl Evacuations {
             let is_redundant = files.ledger.safety(&storage, file) == Some(Safety::Redundant);
             return (is_redundant && !local.is_protected).then_some(SegmentOffer::Stored);
         }
-        (!is_confirmed && files.problems.get(ProblemKind::UploadFails, &storage).is_none()).then(|| {
+        (!is_confirmed && files.problems.get(ProblemCode::UploadFailing, &storage).is_none()).then(|| {
             files.ledger.offer(&local.path, file);
             SegmentOffer::Uploading
         })

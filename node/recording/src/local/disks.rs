@@ -7,10 +7,10 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use weft_base::sys;
+use weft_problems::{ProblemCode, SubjectKind};
 
 use super::LocalFiles;
 use super::places::{Place, PlaceUsers};
-use crate::problems::ProblemKind;
 
 impl LocalFiles {
     /// Remembers the disk of each folder that has had recordings, and reports those that are gone.
@@ -30,8 +30,11 @@ impl LocalFiles {
             mounts.extend(lost.or_else(|| mount_point(&folder)).map(|mount| (folder, mount)));
         }
         self.memory.change(|known| known.mounts = mounts);
-        self.problems.resolve_if(ProblemKind::DiskMissing, |folder| !missing.contains_key(folder));
-        missing.iter().for_each(|(folder, message)| self.problems.warn(ProblemKind::DiskMissing, folder, message));
+        self.problems.resolve_if(ProblemCode::DiskMissing, |folder| !missing.contains_key(folder));
+        for (folder, message) in missing {
+            let remedy = "move new recordings aside and mount it, or run `weft recordings forget` with this folder";
+            self.problems.set(ProblemCode::DiskMissing, SubjectKind::File, &folder, Some(message), remedy);
+        }
     }
 
     /// The mount point that a place was below, if it no longer is.

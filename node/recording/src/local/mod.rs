@@ -42,6 +42,7 @@ use arc_swap::ArcSwap;
 use parking_lot::Mutex;
 use weft_base::state::DataFolder;
 use weft_config::Config;
+use weft_problems::Problems;
 use weft_proto::id::PathName;
 use weft_proto::recording::FileTemplate;
 
@@ -57,7 +58,6 @@ pub(crate) use self::placing::{free_name, segment_names};
 pub(crate) use self::protection::is_protected;
 pub(crate) use self::search::Reach;
 pub(crate) use self::segment::LocalSegment;
-use crate::problems::Problems;
 
 /// The index and state of this node's own files. Its methods block.
 pub(crate) struct LocalFiles {

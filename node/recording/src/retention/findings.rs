@@ -3,13 +3,14 @@
 use std::collections::BTreeMap;
 
 use tracing::{info, warn};
+use weft_problems::{ProblemCode, SubjectKind};
 use weft_proto::id::PathName;
 
 use super::Retention;
 use super::memory::Tier;
 use super::rules::{HoldCause, SegmentFate, WHEN_OFF};
 use crate::amount::{Amount, PathAmounts};
-use crate::problems::{DISKS, ProblemKind};
+use crate::problems::DISKS;
 
 /// The segments that are older than their retention.
 #[derive(Default)]
@@ -62,6 +63,7 @@ impl Retention {
         let problems = &self.files.problems;
         let key = tier.key();
         let location = location(place, tier);
+        let (kind, subject) = self.subject(place, tier);
         if !findings.announced.is_empty() {
             warn!("{} {location} are older than the new `{key}`, and will be deleted", findings.announced);
         }
@@ -78,19 +80,21 @@ impl Retention {
         let advice = "`weft recordings release` deletes them now";
         let warning = (!causes.is_empty())
             .then(|| format!("recordings {location} are held: {}; {advice}", causes.join(", and ")));
-        problems.update(ProblemKind::Held, place, warning);
+        let remedy = "to keep them, restore the key or correct the clock";
+        problems.set(ProblemCode::FootageHeld, kind, subject, warning, remedy);
         let mut held = PathAmounts::default();
         findings.held.values().flat_map(|amounts| &amounts.0).for_each(|(path, amount)| held.add(path, *amount));
         self.update_leftovers(place, |leftovers| leftovers.held = held);
         if tier == Tier::Disk {
-            problems.resolve_if(ProblemKind::Kept, |key| !findings.kept.contains_key(key));
+            problems.resolve_if(ProblemCode::FootageKept, |key| !findings.kept.contains_key(key));
             let stranded = &findings.stranded;
             let warning = (!stranded.is_empty()).then(|| {
                 format!(
                     "{stranded} are not uploaded, because their storage is forgotten or their path has left this node's scope"
                 )
             });
-            problems.update(ProblemKind::Backlog, place, warning);
+            let remedy = "restore the `recordUploadPath` or the scope until they are uploaded";
+            problems.set(ProblemCode::UploadBacklog, kind, subject, warning, remedy);
         }
         for (key, amounts) in &findings.kept {
             let cause = if *key == WHEN_OFF { "their path has `record: no`" } else { "their folder is a link" };
@@ -98,13 +102,15 @@ impl Retention {
                 "recordings older than `recordDeleteAfter` are kept because {cause}: set `{key}: yes` to delete them, or \
                  `recordDeleteAfter: 0s` to keep them; they are {amounts}"
             );
-            problems.warn(ProblemKind::Kept, key, &message);
+            let remedy = "they use space until then";
+            problems.set(ProblemCode::FootageKept, SubjectKind::Setting, key, Some(message), remedy);
         }
     }
 
     pub(super) fn report_deletions(&self, place: &str, tier: Tier, deletions: &Deletions, is_released: bool) {
         let Deletions { done, failed, first_error } = deletions;
         let location = location(place, tier);
+        let (kind, subject) = self.subject(place, tier);
         if !done.is_empty() {
             let Amount { segments, bytes } = done.total();
             self.metrics.expired.inc_by(segments);
@@ -114,7 +120,8 @@ impl Retention {
         self.metrics.errors.inc_by(failed.total().segments);
         let warning =
             first_error.as_ref().map(|error| format!("cannot delete expired recordings {location}, {failed}: {error}"));
-        self.files.problems.update(ProblemKind::Undeletable, place, warning);
+        let remedy = "check the permissions; deleting is retried";
+        self.files.problems.set(ProblemCode::FootageUndeletable, kind, subject, warning, remedy);
         self.update_leftovers(place, |leftovers| leftovers.undeletable = failed.total().segments);
     }
 
@@ -123,8 +130,9 @@ impl Retention {
         let is_over = |place: &str| place != DISKS && !is_cleaned(place);
         self.leftovers.lock().retain(|place, _| !is_over(place));
         self.update_leftovers(DISKS, |_| {});
-        for kind in [ProblemKind::Held, ProblemKind::Undeletable] {
-            self.files.problems.resolve_if(kind, is_over);
+        let problems = &self.files.problems;
+        for code in [ProblemCode::FootageHeld, ProblemCode::FootageUndeletable] {
+            problems.resolve_if(code, |subject| subject != problems.node() && is_over(subject));
         }
     }
 
@@ -135,6 +143,11 @@ impl Retention {
             leftovers.held.0.iter().for_each(|(path, amount)| held[usize::from(place != DISKS)].add(path, *amount));
         }
         held
+    }
+
+    /// The subject of a problem with a whole place.
+    fn subject<'a>(&'a self, place: &'a str, tier: Tier) -> (SubjectKind, &'a str) {
+        if tier == Tier::Disk { (SubjectKind::Node, self.files.problems.node()) } else { (SubjectKind::Storage, place) }
     }
 
     fn update_leftovers(&self, place: &str, update: impl FnOnce(&mut Leftovers)) {

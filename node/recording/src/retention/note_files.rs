@@ -9,6 +9,7 @@ use std::sync::Arc;
 use weft_base::json;
 use weft_base::sys::ReadAccess;
 use weft_config::Config;
+use weft_problems::{ProblemCode, SubjectKind};
 use weft_proto::id::PathName;
 use weft_proto::recording::RecordingFormat;
 
@@ -17,7 +18,7 @@ use super::notes::RetentionNotes;
 use super::rules::SeriesRules;
 use crate::files::NOTES_FILE;
 use crate::local::{PlaceUsers, Places, Series};
-use crate::problems::{DISKS, ProblemKind};
+use crate::problems::DISKS;
 
 /// What one survey hands to the next.
 pub(super) struct SurveyState {
@@ -82,7 +83,14 @@ impl Retention {
                     let name = file.display().to_string();
                     let message =
                         format!("cannot read {name}: {error}: recordings whose retention is unknown are held");
-                    self.files.problems.warn(ProblemKind::Bookkeeping, &name, &message);
+                    let remedy = "check the file's permissions and its disk";
+                    self.files.problems.set(
+                        ProblemCode::BookkeepingFailing,
+                        SubjectKind::File,
+                        &name,
+                        Some(message),
+                        remedy,
+                    );
                 }
             }
             state.roots.insert(root.clone(), (notes, true));
@@ -131,7 +139,9 @@ impl Retention {
         let name = file.display().to_string();
         let describe =
             |error: &io::Error| format!("cannot write {name}: {error}: recordings forget their retention at a restart");
-        self.files.problems.update(ProblemKind::Bookkeeping, &name, saved.as_ref().err().map(describe));
+        let cause = saved.as_ref().err().map(describe);
+        let remedy = "check the file's permissions and its disk";
+        self.files.problems.set(ProblemCode::BookkeepingFailing, SubjectKind::File, &name, cause, remedy);
         saved.is_ok()
     }
 
@@ -200,10 +210,17 @@ impl Retention {
         let subject = |folder: &str| format!("{DISKS}: {folder}");
         let is_over =
             |known: &str| known.strip_prefix(&subject("")).is_some_and(|folder| !unreadable.contains_key(folder));
-        self.files.problems.resolve_if(ProblemKind::Unreadable, is_over);
+        self.files.problems.resolve_if(ProblemCode::FolderUnreadable, is_over);
         for (folder, error) in &unreadable {
             let message = format!("cannot list the folder {folder}, so it is skipped: {error}");
-            self.files.problems.warn(ProblemKind::Unreadable, &subject(folder), &message);
+            let remedy = "check its permissions and its disk";
+            self.files.problems.set(
+                ProblemCode::FolderUnreadable,
+                SubjectKind::File,
+                &subject(folder),
+                Some(message),
+                remedy,
+            );
         }
         unreadable.is_empty()
     }

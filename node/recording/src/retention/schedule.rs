@@ -13,6 +13,7 @@ use weft_cluster::ownership::MemberState;
 use weft_cluster::task::{BlockingTask, spawn_blocking};
 use weft_config::Config;
 use weft_config::record::RecordConfig;
+use weft_problems::{ProblemCode, SubjectKind};
 
 use super::Retention;
 use super::forecast::has_same_retention;
@@ -21,7 +22,6 @@ use super::redating::UnconfirmedFiles;
 use super::storage::{StorageRound, StorageState};
 use crate::amount::name_paths;
 use crate::local::Reach;
-use crate::problems::{DISKS, ProblemKind};
 
 /// Rounds are half the shortest retention apart, within these bounds.
 const ROUND_MIN: Duration = Duration::from_secs(1);
@@ -214,7 +214,9 @@ impl Retention {
                 name_paths(paths.iter())
             )
         });
-        self.files.problems.update(ProblemKind::Unconfigured, DISKS, warning);
+        let problems = &self.files.problems;
+        let remedy = "`weft recordings status` lists the footage";
+        problems.set(ProblemCode::FootageUnconfigured, SubjectKind::Node, problems.node(), warning, remedy);
     }
 }
 

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use weft_base::json;
 use weft_config::Config;
 use weft_config::record::KeySource;
+use weft_problems::{ProblemCode, SubjectKind};
 use weft_proto::id::PathName;
 
 use super::clock::ClockView;
@@ -19,7 +20,6 @@ use crate::amount::{Amount, name_paths};
 use crate::bucket::{Bucket, CatalogEntry, Claim, Freshness, found};
 use crate::files::NOTES_FILE;
 use crate::limits::RECORDING_PAGE_SEGMENTS_MAX;
-use crate::problems::ProblemKind;
 
 /// A storage has one layout, so each path has one series there.
 const PATTERN: &str = "";
@@ -124,7 +124,7 @@ impl StorageRound<'_> {
             all.push((path, applied));
         }
         self.report_strays(&strays);
-        if self.retention.files.problems.count(ProblemKind::Unreadable) == 0 {
+        if self.retention.files.problems.count_raised(ProblemCode::FolderUnreadable) == 0 {
             notes.forget(|noted, _| all.binary_search_by(|(path, _)| path.as_str().cmp(noted)).is_err());
         }
         self.release.inspect(|release| release.apply(&mut notes));
@@ -175,7 +175,10 @@ impl StorageRound<'_> {
                 name_paths(paths.iter())
             )
         });
-        self.retention.files.problems.update(ProblemKind::Unconfigured, &self.bucket.target.identity(), warning);
+        let storage = self.bucket.target.identity();
+        let problems = &self.retention.files.problems;
+        let remedy = "`weft recordings status` lists the footage";
+        problems.set(ProblemCode::FootageUnconfigured, SubjectKind::Storage, &storage, warning, remedy);
     }
 
     async fn save(&self, notes: &RetentionNotes) -> bool {
@@ -183,11 +186,10 @@ impl StorageRound<'_> {
         let describe = |error| {
             format!("cannot write {NOTES_FILE}: {error}: stored recordings forget their retention at a restart")
         };
-        self.retention.files.problems.update(
-            ProblemKind::Bookkeeping,
-            &self.bucket.target.identity(),
-            saved.as_ref().err().map(describe),
-        );
+        let cause = saved.as_ref().err().map(describe);
+        let storage = self.bucket.target.identity();
+        let remedy = "check the file's permissions and its disk";
+        self.retention.files.problems.set(ProblemCode::BookkeepingFailing, SubjectKind::File, &storage, cause, remedy);
         saved.is_ok()
     }
 

@@ -6,6 +6,7 @@ use std::time::{Duration, SystemTime};
 
 use weft_base::sys::fs::symlink;
 use weft_media::testing::cam;
+use weft_problems::ProblemCode;
 
 use super::clock::{ClockLog, ClockView, Opinion};
 use super::rules::EvictionRank;
@@ -13,7 +14,7 @@ use super::survey::SurveyGoal;
 use super::*;
 use crate::files::NOTES_FILE;
 use crate::holder::{Deletion, OverlapQuery};
-use crate::problems::ProblemKind;
+use crate::problems;
 use crate::testing::{Alone, Disk, START};
 use crate::write::WriteError;
 
@@ -39,8 +40,9 @@ impl Disk {
         self.retention().clean(clock(seconds)).await;
     }
 
-    fn problem(&self, kind: ProblemKind, subject: &str) -> Option<String> {
-        self.context.files.problems.get(kind, subject).map(|problem| problem.message)
+    fn problem(&self, code: ProblemCode, subject: &str) -> Option<String> {
+        let mut all = problems::current(&self.context.files.problems).into_iter();
+        all.find(|it| Some(&*it.kind) == problems::kind_of(code) && it.subject == subject).map(|it| it.message)
     }
 
     /// The files that would be given up for space, in that order.
@@ -136,7 +138,7 @@ async fn default_retention_needs_opt_in() {
     names.into_iter().for_each(|name| disk.touch(name));
     disk.clean(60).await;
     assert_eq!(names.map(|name| disk.has(name)), [true, false, true]);
-    assert!(disk.problem(ProblemKind::Kept, "recordDeleteWhenOff").unwrap().ends_with("1 segment (1 B) of cam"));
+    assert!(disk.problem(ProblemCode::FootageKept, "recordDeleteWhenOff").unwrap().ends_with("1 segment (1 B) of cam"));
 }
 
 #[actix::test]
@@ -149,7 +151,7 @@ async fn linked_folder_is_listed_and_cleaned_on_request() {
         }
         assert_eq!(disk.holder.paths().await.unwrap(), [cam()]);
         disk.clean(0).await;
-        let is_reported = disk.problem(ProblemKind::Kept, "recordDeleteThroughLinks").is_some();
+        let is_reported = disk.problem(ProblemCode::FootageKept, "recordDeleteThroughLinks").is_some();
         assert_eq!((disk.has("second/1700000000.mp4"), is_reported, disk.has("r/cam")), (!opt_in, !opt_in, true));
     }
 }
@@ -230,13 +232,13 @@ async fn footage_keeps_its_retention_across_a_restart() {
         disk.configure(&format!("{DEFAULTS}{paths}"));
         disk.clean(0).await;
         disk.touch(AGES[2]);
-        assert!(disk.problem(ProblemKind::Held, "disks").unwrap().contains("2 segments (2 B) of cam"));
+        assert!(disk.problem(ProblemCode::FootageHeld, "disks").unwrap().contains("2 segments (2 B) of cam"));
         assert_eq!(disk.evictable(60), [0, 1].map(|index| (AGES[index].to_owned(), EvictionRank::Held)));
         for (days, kept) in [(2, [true, true, false]), (11, [false, true, false]), (21, [false; 3])] {
             disk.clean(days * DAY_SECONDS).await;
             assert_eq!(AGES.map(|name| disk.has(name)), kept, "{paths} after {days} days");
         }
-        assert_eq!(disk.problem(ProblemKind::Held, "disks"), None);
+        assert_eq!(disk.problem(ProblemCode::FootageHeld, "disks"), None);
     }
 }
 
@@ -285,7 +287,7 @@ async fn damaged_notes_hold_all_footage() {
     disk.configure(&format!("{DEFAULTS}paths: {{cam: }}"));
     for _ in 0..2 {
         disk.clean(100 * DAY_SECONDS).await;
-        assert!(disk.has(AGES[0]) && disk.problem(ProblemKind::Held, "disks").is_some());
+        assert!(disk.has(AGES[0]) && disk.problem(ProblemCode::FootageHeld, "disks").is_some());
     }
 }
 

@@ -9,9 +9,9 @@ use weft_base::clock::unix_micros;
 use weft_base::state::files::RECORDING_CLOCK;
 use weft_base::state::{DataFolder, StateFile};
 use weft_base::text::length;
+use weft_problems::{ProblemCode, Problems, SubjectKind};
 
 use super::clock::{ClockLog, ClockView, EARLIEST_MICROS, Opinion, SAVE_EVERY_SECONDS, SlowInterval};
-use crate::problems::{ProblemKind, Problems};
 
 /// A node that is killed loses this much of its log, which is well below the pause that looks like a jump.
 const SAVE_EVERY: Duration = Duration::from_secs(SAVE_EVERY_SECONDS as u64);
@@ -90,7 +90,8 @@ impl Timekeeper {
             )),
             _ => None,
         };
-        self.problems.update(ProblemKind::Clock, "clock", warning);
+        let remedy = "all nodes need the same time";
+        self.problems.set(ProblemCode::ClockWrong, SubjectKind::Node, self.problems.node(), warning, remedy);
         heard != Opinion::None
     }
 

@@ -14,6 +14,7 @@ use tokio::sync::watch;
 use weft_cluster::membership::Cluster;
 use weft_cluster::task::{spawn_blocking, spawn_local};
 use weft_config::{ChangeEffect, Paths};
+use weft_problems::Problems;
 use weft_proto::id::PathName;
 use weft_serve::server::PeerResponder;
 use weft_serve::session::Services;
@@ -26,7 +27,7 @@ use crate::bucket::Buckets;
 use crate::evacuation::Evacuations;
 use crate::local::{LocalFiles, LocalHolder};
 use crate::metrics::RecordMetrics;
-use crate::problems::{ProblemChange, ProblemKind, Problems, RecordingProblem};
+use crate::problems::{self, ProblemChange, RecordingProblem};
 use crate::retention::Retention;
 use crate::status::{RecorderStatus, RecordingStatus, StatusReporter};
 use crate::write::{Recorders, SavedEvents, WriteContext};
@@ -49,11 +50,10 @@ pub struct Recording {
 impl Recording {
     /// Starts all tasks. Call it on the control thread, after the fabric's relays have started. `revision` is that of
     /// the configuration.
-    pub fn start(services: &Services, cluster: &Cluster, revision: u64) -> Arc<Self> {
+    pub fn start(services: &Services, cluster: &Cluster, problems: Arc<Problems>, revision: u64) -> Arc<Self> {
         let Services { config, data_folder, fabric, hooks, .. } = services;
         let thread = Arbiter::new().handle();
         let metrics = Arc::new(RecordMetrics::new());
-        let problems = Arc::new(Problems::new(fabric.node()));
         let files = Arc::new(LocalFiles::load(config.clone(), data_folder, problems));
         let installation = ThisInstallation { files: files.clone(), fabric: fabric.clone(), cluster: cluster.clone() };
         let buckets = Arc::new(Buckets::load(Arc::new(installation), files.clone()));
@@ -181,17 +181,12 @@ impl Recording {
 
     /// This node's problems, the most urgent first.
     pub fn problems(&self) -> Vec<RecordingProblem> {
-        self.retention.files.problems.current()
-    }
-
-    /// The kind, subject and message of each problem, for the node's list of problems.
-    pub fn all_problems(&self) -> Vec<(ProblemKind, String, String)> {
-        self.retention.files.problems.all()
+        problems::current(&self.retention.files.problems)
     }
 
     /// The latest beginnings and ends of this node's problems, oldest first.
     pub fn problem_changes(&self) -> Vec<ProblemChange> {
-        self.retention.files.problems.changes()
+        problems::changes(&self.retention.files.problems)
     }
 
     /// Returns the current values of the metrics.

@@ -9,10 +9,11 @@ use std::time::{Duration, Instant};
 use futures_util::future::{join, join_all};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
-use weft_base::clock::{from_unix_micros, rfc3339};
+use weft_base::clock::{from_unix_micros, rfc3339, rfc3339_millis};
 use weft_cluster::ownership::PathScope;
 use weft_cluster::task::spawn_blocking;
 use weft_config::Config;
+use weft_problems::ProblemCode;
 use weft_proto::id::PathName;
 
 use super::cached::Cached;
@@ -21,7 +22,7 @@ use super::{DiskStatus, PathFootage, RecorderStatus, RecordingStatus, StorageSta
 use crate::amount::{Amount, PathAmounts};
 use crate::archive::{Archive, ArchiveError, ArchiveScope, HolderKind};
 use crate::bucket::{Bucket, Claim};
-use crate::problems::{ProblemKind, RecordingProblem};
+use crate::problems::{self, RecordingProblem};
 use crate::retention::Retention;
 
 /// The disks are counted for at most this fraction of the time.
@@ -87,7 +88,7 @@ impl StatusReporter {
 
     /// The state of a path's recorder, as far as this node knows it.
     pub(crate) fn recorder(&self, config: &Config, path: &PathName) -> RecorderStatus {
-        let stop = self.archive.local.files.problems.get(ProblemKind::Stopped, path.as_str());
+        let stop = self.archive.local.files.problems.get(ProblemCode::NotRecorded, path.as_str());
         let is_enabled = config.paths.record(path).map(|(_, record)| record.enabled);
         let (state, reason) = match (is_enabled, self.archive.recorders.has_event(path)) {
             _ if stop.is_some() => ("stopped", None),
@@ -96,8 +97,7 @@ impl StatusReporter {
             (Some(true), None) => ("waiting", Some("the path has no publisher")),
             (Some(false), _) => ("off", Some("the path has `record: no`")),
         };
-        let (cause, since) = stop.map(|stop| (stop.message, stop.since)).unzip();
-        let cause = cause.map(|message| message.split_once(": ").map_or(&*message, |(_, cause)| cause).to_owned());
+        let (cause, since) = stop.map(|stop| (stop.finding.cause, rfc3339_millis(stop.since))).unzip();
         RecorderStatus { state: state.to_owned(), reason: cause.or(reason.map(str::to_owned)), since }
     }
 
@@ -123,7 +123,7 @@ impl StatusReporter {
             inventory,
             held_on_disks,
             held_in_storages,
-            problems: self.archive.local.files.problems.current(),
+            problems: problems::current(&self.archive.local.files.problems),
         }
     }
 
@@ -254,7 +254,7 @@ impl NodeRecordingReport {
         for (name, held) in self.held_in_storages {
             paths.entry(name).or_default().view.held += held;
         }
-        for problem in self.problems.iter().filter(|problem| problem.kind == ProblemKind::CopyMissing.name()) {
+        for problem in self.problems.iter().filter(|problem| problem.kind == ProblemCode::CopyMissing.name()) {
             paths.entry(problem.subject.clone()).or_default().view.missing_copies = 1;
         }
         status.disks.extend(inventory.disks.iter().map(|disk| DiskStatus { node: node.to_owned(), ..disk.clone() }));

@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
+use weft_problems::{ProblemCode, ProblemFinding, SubjectKind};
 use weft_proto::id::PathName;
 
 use super::WriteContext;
-use crate::problems::ProblemKind;
 
 /// The stop of one publisher's recording, if it has one. The problem ends when this is dropped.
 pub(super) struct StopReport {
@@ -21,11 +21,9 @@ impl StopReport {
 
     pub(super) fn stop(&mut self, reason: &str) {
         let Self { context, path, .. } = &self;
-        if context.files.problems.report(
-            ProblemKind::Stopped,
-            path.as_str(),
-            format!("{path} is not being recorded: {reason}"),
-        ) {
+        let remedy = "recording resumes by itself once the cause is gone";
+        let finding = ProblemFinding::new(ProblemCode::NotRecorded, SubjectKind::Path, path.as_str(), reason, remedy);
+        if context.files.problems.raise(finding) {
             context.hooks.recording_stopped(path, reason);
         }
         self.is_stopped = true;
@@ -40,7 +38,7 @@ impl StopReport {
     /// Returns whether there was a stop.
     fn end(&mut self) -> bool {
         if self.is_stopped {
-            self.context.files.problems.resolve(ProblemKind::Stopped, self.path.as_str());
+            self.context.files.problems.resolve(ProblemCode::NotRecorded, self.path.as_str());
         }
         std::mem::take(&mut self.is_stopped)
     }

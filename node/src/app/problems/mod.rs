@@ -9,7 +9,9 @@
 //! | `settings`, `file_access`, `file_edits` | The configuration and its file; the users of that file; its overridden edits |
 //! | `sources`, `placement` | The sources on this node; those that no node runs |
 //! | `publishers` | The named paths whose publisher is absent |
-//! | `outputs`, `recordings` | Forwards and transcoding; recordings |
+//! | `outputs` | Forwards and transcoding |
+//!
+//! Recording has no check here: it raises its findings itself.
 //!
 //! A cause says only what was observed. Guesses belong in the remedy.
 
@@ -24,7 +26,6 @@ mod outputs;
 mod peers;
 mod placement;
 mod publishers;
-mod recordings;
 pub(super) mod settings;
 mod sources;
 #[cfg(test)]
@@ -33,18 +34,17 @@ mod unconnected;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use tokio::time::sleep;
 use tracing::{error, info, warn};
 use weft_admin::api::ConfigSource as _;
-use weft_admin::problems::{ProblemBoard, ProblemChanges, ProblemFinding, ProblemSeverity, ProblemTracker};
+use weft_admin::problems::{ProblemBoard, ProblemChanges, ProblemFinding, ProblemSeverity, Problems};
 use weft_cluster::Storage;
 use weft_cluster::membership::{BootstrapProgress, Cluster, MemberStatus};
 use weft_cluster::task::{spawn_blocking, spawn_local};
 use weft_config::policy::ConfigPolicy;
-use weft_recording::Recording;
 use weft_serve::forward::ForwardRegistry;
 use weft_serve::pull::SourceRegistry;
 use weft_serve::session::Services;
@@ -90,7 +90,7 @@ pub(super) struct CheckedParts {
     pub(super) configuration: Arc<ConfigManager>,
     pub(super) sources: SourceRegistry,
     pub(super) forwards: ForwardRegistry,
-    pub(super) recording: Arc<Recording>,
+    pub(super) problems: Arc<Problems>,
     pub(super) bootstrap: BootstrapProgress,
     /// Set by each reload.
     pub(super) reload: SharedFindings,
@@ -104,7 +104,6 @@ struct Checker {
     settings: SettingsCheck,
     placement: PlacementCheck,
     publishers: PublisherCheck,
-    tracker: ProblemTracker,
     /// Whether this node speaks for the cluster.
     is_reporter: Arc<AtomicBool>,
     announcer: Announcer,
@@ -115,18 +114,12 @@ pub(super) fn start(parts: CheckedParts) {
     let node = parts.services.fabric.node().to_owned();
     let config = parts.services.config.clone();
     let checker = Checker {
-        machine: machine::start(
-            node.clone(),
-            config.clone(),
-            parts.services.data_folder.clone(),
-            parts.storage.clone(),
-        ),
+        machine: machine::start(node, config.clone(), parts.services.data_folder.clone(), parts.storage.clone()),
         peers: peers::start(&parts.cluster, config),
         symptoms: unconnected::start(&parts.cluster),
         settings: SettingsCheck::new(&parts.cluster, &parts.services.data_folder),
         placement: PlacementCheck::default(),
         publishers: PublisherCheck::default(),
-        tracker: ProblemTracker::new(node),
         is_reporter: Arc::default(),
         announcer: Announcer::default(),
         parts,
@@ -186,9 +179,6 @@ impl Checker {
         findings.extend(self.peers.get());
         findings.extend(self.parts.bootstrap.notice().map(|notice| peers::describe_notice(node, notice)));
         findings.extend(self.parts.reload.get());
-        if !cluster.is_pool() {
-            findings.extend(recordings::check(node, &self.parts.recording));
-        }
         findings.extend(members.clock());
         findings.extend(links::check(&members));
         findings.extend(sources::check(&self.parts, status.quorum));
@@ -210,8 +200,8 @@ impl Checker {
             findings.extend(board.silent_peers());
         }
 
-        let changes = self.tracker.update(findings, Instant::now(), SystemTime::now());
-        board.publish(&self.tracker);
+        let changes = self.parts.problems.finish_round(findings);
+        board.publish(&self.parts.problems);
         log(&changes);
         for (event, problem) in self.announcer.events(&changes, is_reporter) {
             services.hooks.send_event(event, &serde_json::json!(problem));
