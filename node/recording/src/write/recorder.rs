@@ -375,7 +375,7 @@ impl Recorder {
         if written.is_ok() {
             self.stop.iter_mut().for_each(StopReport::resume);
         }
-        if writer.is_oversized() {
+        if writer.is_oversized() || writer.is_displaced() {
             self.segmenter.request_cut();
         }
         self.writer = Some(writer);

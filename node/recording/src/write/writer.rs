@@ -8,7 +8,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use tracing::debug;
+use tracing::{debug, info};
 use weft_base::sys::{self, ReadAccess, file_names};
 use weft_proto::id::PathName;
 use weft_proto::mp4::{self, FragmentIndex};
@@ -74,6 +74,8 @@ struct OpenSegment {
     marker: Option<OpenMarker>,
     /// Whether it is marked as fallback footage.
     is_fallback: bool,
+    /// Whether it had lost its name at the last part.
+    is_displaced: bool,
 }
 
 impl SegmentWriter {
@@ -110,6 +112,12 @@ impl SegmentWriter {
         let Some(open) = &self.open else { return false };
         open.length > self.space.segment_bytes_max()
             || open.is_fallback && open.duration_micros >= Some(FALLBACK_SEGMENT_MICROS)
+    }
+
+    /// Whether the open segment should end early because its name no longer leads to it. It still takes the frames up to
+    /// the next keyframe, which no other file could use.
+    pub(crate) fn is_displaced(&self) -> bool {
+        self.open.as_ref().is_some_and(|open| open.is_displaced)
     }
 
     /// After an error the open segment is complete as far as it was written, and the remaining events are dropped.
@@ -156,6 +164,7 @@ impl SegmentWriter {
             duration_micros: None,
             marker: None,
             is_fallback: false,
+            is_displaced: false,
         };
         self.open.insert(open).append(header, &self.context)
     }
@@ -164,6 +173,11 @@ impl SegmentWriter {
         let Some(open) = &mut self.open else { return Ok(()) };
         if open.is_deleted() {
             return Err(WriteError::Deleted { file: open.name.clone() });
+        }
+        let was_displaced = open.is_displaced;
+        open.is_displaced = open.has_lost_name();
+        if open.is_displaced && !was_displaced {
+            info!(path = %self.path, file = open.name, "the open segment was moved or hidden: a new one begins");
         }
         self.space.admit(&open.name, bytes.len() as u64)?;
         let offset = open.length;
@@ -174,7 +188,7 @@ impl SegmentWriter {
         if open.duration_micros.replace(duration_micros).is_none() {
             open.marker = OpenMarker::create(&self.context.files.data_folder, &self.path, &open.name);
             debug!(path = %self.path, file = open.name, "segment created");
-            if !self.is_copy {
+            if !self.is_copy && !open.is_displaced {
                 self.context.hooks.segment_created(&self.path, &file_names::native(&open.name));
             }
         }
@@ -189,6 +203,7 @@ impl SegmentWriter {
         }
         if let Some(open) =
             self.open.as_mut().filter(|open| open.is_fallback != is_fallback && open.duration_micros.is_some())
+            && !open.is_displaced
         {
             let marked = self.context.files.set_fallback(template, &open.name, is_fallback);
             marked.map_err(|error| WriteError::Io { file: open.name.clone(), error })?;
@@ -201,9 +216,11 @@ impl SegmentWriter {
     fn close(&mut self, duration_micros: Option<i64>) {
         let Some(mut open) = self.open.take() else { return };
         let duration_micros = duration_micros.or(open.duration_micros);
-        let is_deleted = open.is_deleted();
+        let is_gone = open.is_deleted() || open.has_lost_name();
         let closed = match duration_micros {
             Some(micros) => open.complete(micros),
+            // The name may be another file's by now.
+            None if is_gone => Ok(()),
             None => fs::remove_file(&open.name),
         };
         // Readers then measure the file by its parts.
@@ -218,7 +235,7 @@ impl SegmentWriter {
             self.recent_fallbacks.push((name.clone(), Instant::now()));
         }
         self.context.metrics.open_segments.dec();
-        if let Some(micros) = duration_micros.filter(|_| !is_deleted) {
+        if !is_gone && let Some(micros) = duration_micros {
             self.context.metrics.segments.inc();
             self.context.announce_completed(&self.path, &name, micros);
         }
@@ -242,6 +259,12 @@ impl OpenSegment {
 
     fn is_deleted(&self) -> bool {
         sys::fs::is_deleted(&self.file)
+    }
+
+    /// Whether it or a folder above it was renamed, or covered by a mount. A folder that cannot be read proves neither.
+    fn has_lost_name(&self) -> bool {
+        let name = Path::new(&self.name);
+        !sys::fs::is_named(&self.file, name) && name.try_exists().is_ok()
     }
 
     /// Truncates the remains of a failed write, and adds the duration and the index.
