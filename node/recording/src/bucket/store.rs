@@ -18,8 +18,10 @@ use weft_base::sys;
 use weft_cluster::task::spawn_blocking;
 use weft_proto::wire::storage::{Claim, RawListing};
 
+use super::cache::misdated_key;
 use super::client::SHORT_TIMEOUT;
 use super::listing::Lister;
+use crate::files::{MARK_CONTENT, mark_of};
 use crate::limits::RECORDING_NOTES_BYTES_MAX;
 
 /// The smallest part of an upload. An object up to this size takes one request.
@@ -144,7 +146,12 @@ impl Store for DirectStore {
 
     async fn put(&self, key: &str, length: u64, content: ObjectContent) -> io::Result<()> {
         let path = object_path(key)?;
-        self.write_object(&path, length, content).await?;
+        // Marks get their content here, because core nodes accept only empty ones from edges. On a full disk they stay empty.
+        let needs_content = length == 0 && is_mark(key) && matches!(self.lister, Lister::Folder(_));
+        let is_written = needs_content && self.objects.put(&path, MARK_CONTENT.into()).await.is_ok();
+        if !is_written {
+            self.write_object(&path, length, content).await?;
+        }
         let Some(folder) = &self.unsynced else { return Ok(()) };
         let file = folder.path_to_filesystem(&path)?;
         let depth = path.parts().count();
@@ -159,6 +166,10 @@ impl Store for DirectStore {
     async fn delete(&self, key: &str) -> io::Result<()> {
         Ok(self.objects.delete(&object_path(key)?).await?)
     }
+}
+
+fn is_mark(key: &str) -> bool {
+    key.ends_with(&mark_of("")) || key.ends_with(&misdated_key(""))
 }
 
 impl DirectStore {

@@ -59,6 +59,9 @@ impl FoundSegment {
     }
 }
 
+/// The content of a new mark, because cleanup scripts delete empty files. Only a mark's existence counts.
+pub(crate) const MARK_CONTENT: &[u8] = b"Weft uses this file as a mark for the segment of the same name.\n";
+
 /// The name of the mark that protects a segment, on a disk or in a second storage.
 pub(crate) fn mark_of(file: &str) -> String {
     format!("{file}.protected")

@@ -4,14 +4,14 @@
 //! moves with a folder, and is seen by all nodes that share one.
 
 use std::fs;
-use std::io::{self, ErrorKind};
+use std::io::{self, ErrorKind, Write as _};
 use std::path::Path;
 
 use weft_base::sys;
 use weft_proto::recording::FileTemplate;
 
 use super::{FileChange, LocalFiles};
-use crate::files::mark_of;
+use crate::files::{MARK_CONTENT, mark_of};
 
 /// Whether a segment must be kept. In doubt it must.
 pub(crate) fn is_protected(file: &str) -> bool {
@@ -25,11 +25,10 @@ impl LocalFiles {
         self.set_mark(template, &mark_of(file), is_protected)
     }
 
-    /// Creates or removes an empty file beside a segment.
+    /// Creates or removes a mark beside a segment.
     pub(super) fn set_mark(&self, template: &FileTemplate, mark: &str, exists: bool) -> io::Result<()> {
         let (changed, already) = if exists {
-            let create = || sys::fs::private_file().create_new(true).open(mark).map(drop);
-            (self.index.change(template, mark, FileChange::Create, create), ErrorKind::AlreadyExists)
+            (self.index.change(template, mark, FileChange::Create, || create_mark(mark)), ErrorKind::AlreadyExists)
         } else {
             (self.index.change(template, mark, FileChange::Remove, || fs::remove_file(mark)), ErrorKind::NotFound)
         };
@@ -43,4 +42,11 @@ impl LocalFiles {
     pub(crate) fn protect_new(&self, template: &FileTemplate, names: impl Iterator<Item = String>) -> io::Result<()> {
         names.take_while(|name| Path::new(name).exists()).try_for_each(|name| self.set_protected(template, &name, true))
     }
+}
+
+fn create_mark(name: &str) -> io::Result<()> {
+    let mut file = sys::fs::private_file().create_new(true).open(name)?;
+    // A full disk has no block for the content, and an empty mark counts too.
+    let _ = file.write_all(MARK_CONTENT);
+    Ok(())
 }

@@ -18,6 +18,7 @@ pub(crate) mod footage;
 mod full_disk;
 mod index;
 mod killed;
+mod marks;
 mod minio;
 mod outages;
 mod owners;
