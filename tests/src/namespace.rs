@@ -7,7 +7,7 @@ use crate::{sys, tools};
 /// Set for the run inside the namespace.
 const INSIDE: &str = "WEFT_TEST_NAMESPACE";
 
-/// Runs `test`, the body of the calling test, in a new process and network namespace.
+/// Runs `test`, the body of the calling test, in a new process with its own network and mounts.
 ///
 /// Otherwise multicast would leave the machine by its default route. The inner run's output is forwarded, and its
 /// failure fails the test.
@@ -23,7 +23,7 @@ pub fn alone(test: impl FnOnce()) {
     let thread = std::thread::current();
     let name = thread.name().expect("a test's thread has the test's name");
     let mut inner = sys::unshare();
-    inner.args(["--net", "--"]).arg(itself).args(["--exact", name, "--nocapture"]);
+    inner.args(["--net", "--mount", "--"]).arg(itself).args(["--exact", name, "--nocapture"]);
     let output = inner.env(INSIDE, "1").output().unwrap_or_else(|error| panic!("unshare (util-linux): {error}"));
     let (stdout, stderr) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
     if !output.status.success() {

@@ -128,6 +128,7 @@ codes! {
     RetentionShort = "retentionShort", Warning, Local, 0, "Less footage than the retention";
     SpaceNotFreed = "spaceNotFreed", Warning, Local, 0, "Deleting frees no space";
     DiskMissing = "diskMissing", Warning, Local, 0, "Disk of recordings is missing";
+    FootageHidden = "footageHidden", Warning, Local, 0, "Recordings hidden by a mount";
     FolderUnreadable = "folderUnreadable", Warning, Local, 0, "Recordings cannot be read";
     FootageUndeletable = "footageUndeletable", Warning, Local, 0, "Recordings cannot be deleted";
     FootageHeld = "footageHeld", Warning, Local, 0, "Footage is held";

@@ -27,6 +27,19 @@ pub(crate) struct KnownPlaces {
     pub(crate) markers: BTreeMap<String, String>,
     /// The mount point above each folder of recordings.
     pub(crate) mounts: BTreeMap<String, PathBuf>,
+    /// One segment of each folder on each disk, which shows whether a mount [hides](super::hidden) footage.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(super) samples: Vec<SampleSegment>,
+}
+
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct SampleSegment {
+    /// The fixed beginning of its `recordPath`.
+    pub(super) folder: String,
+    /// The mount point above it when it was written.
+    pub(super) mount: PathBuf,
+    /// Its absolute name, without links.
+    pub(super) file: PathBuf,
 }
 
 impl NodeMemory {

@@ -3,7 +3,7 @@
 //! | File | Job |
 //! |---|---|
 //! | `places` | The present and earlier values of `recordPath` |
-//! | `disks` | Notices that one has lost its disk |
+//! | `disks`, `hidden` | Notice that one has lost its disk; that a disk was mounted over it |
 //! | `index`, `search` | Find segments by their names, in one place and in all |
 //! | `lists` | Lists them in pages |
 //! | `placing` | Gives an existing file its name as a segment |
@@ -17,6 +17,7 @@
 mod disks;
 mod event_log;
 mod fallback;
+mod hidden;
 mod holder;
 mod index;
 mod ledger;
@@ -146,6 +147,7 @@ impl LocalFiles {
         self.open.lock().insert(file.to_owned());
         self.begun.lock().push(BegunFile { path: path.clone(), name: file.to_owned(), start_micros });
         self.note_place(template, path);
+        self.add_sample(template, file);
     }
 
     fn note_place(&self, template: &FileTemplate, path: &PathName) {

@@ -88,7 +88,7 @@ pub(super) enum RecordingsCommand {
         #[command(flatten)]
         ask: ApiArgs,
     },
-    /// Stop listing an earlier second storage, or waiting for a missing disk
+    /// Stop listing an earlier second storage, or reporting a missing disk or hidden footage
     Forget {
         #[command(flatten)]
         args: decisions::ForgetArgs,

@@ -9,6 +9,7 @@ mod copies;
 mod damage;
 mod dates;
 mod disk_reserves;
+mod displaced;
 mod earlier_storages;
 mod edge_uploads;
 mod evacuation;
