@@ -113,7 +113,7 @@ codes! {
     SourceFailing = "sourceFailing", Warning, Local, 3, "Source failing";
     SourceNotStarted = "sourceNotStarted", Error, Local, 3, "Source not started";
     SourceUnassigned = "sourceUnassigned", Error, Shared, 7, "Source without a node";
-    PublisherMissing = "publisherMissing", Warning, Shared, 15, "No publisher to record";
+    PublisherMissing = "publisherMissing", Warning, Local, 15, "No publisher to record";
     CameraEventsFailing = "cameraEventsFailing", Warning, Local, 2, "No camera events";
     ForwardFailing = "forwardFailing", Warning, Local, 3, "Forward failing";
     TranscodeFailing = "transcodeFailing", Warning, Local, 5, "Transcoding failing";

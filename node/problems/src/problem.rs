@@ -51,6 +51,8 @@ pub struct ProblemFinding {
     pub remedy: String,
     /// How long it must last.
     pub delay: Duration,
+    /// Whether every core node sees it by itself, so that no node reports it to another.
+    pub is_shared: bool,
 }
 
 /// An entry of the list of problems.
@@ -100,7 +102,7 @@ pub struct ProblemList {
 }
 
 impl ProblemFinding {
-    /// Creates a finding with the delay of its code.
+    /// Creates a finding with the delay and visibility of its code.
     pub fn new(
         code: ProblemCode,
         kind: SubjectKind,
@@ -108,7 +110,15 @@ impl ProblemFinding {
         cause: impl Into<String>,
         remedy: impl Into<String>,
     ) -> Self {
-        Self { code, kind, subject: subject.into(), cause: cause.into(), remedy: remedy.into(), delay: code.delay() }
+        Self {
+            code,
+            kind,
+            subject: subject.into(),
+            cause: cause.into(),
+            remedy: remedy.into(),
+            delay: code.delay(),
+            is_shared: code.is_shared(),
+        }
     }
 
     /// Makes it an entry. `node` is the label of the node that has found it.
@@ -118,7 +128,7 @@ impl ProblemFinding {
             severity: self.code.severity(),
             title: self.code.title().to_owned(),
             subject: ProblemSubject { kind: self.kind, names: vec![self.subject.clone()], omitted: 0 },
-            nodes: if self.code.is_shared() { Vec::new() } else { vec![node.to_owned()] },
+            nodes: if self.is_shared { Vec::new() } else { vec![node.to_owned()] },
             since: rfc3339_millis(since),
             cause: self.cause.clone(),
             remedy: self.remedy.clone(),

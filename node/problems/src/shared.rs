@@ -63,8 +63,8 @@ impl Problems {
         self.tracker.lock().update(findings, Instant::now(), SystemTime::now())
     }
 
-    /// The current problems whose code matches.
-    pub fn entries(&self, is_wanted: impl Fn(ProblemCode) -> bool) -> Vec<ProblemEntry> {
+    /// The current problems whose finding matches.
+    pub fn entries(&self, is_wanted: impl Fn(&ProblemFinding) -> bool) -> Vec<ProblemEntry> {
         self.tracker.lock().problems(is_wanted)
     }
 

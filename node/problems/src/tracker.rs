@@ -80,9 +80,9 @@ impl ProblemTracker {
         ProblemChanges { started: summarize(started), ended: summarize(ended) }
     }
 
-    /// The current problems whose code matches.
-    pub(super) fn problems(&self, is_wanted: impl Fn(ProblemCode) -> bool) -> Vec<ProblemEntry> {
-        summarize(self.started().filter(|it| is_wanted(it.finding.code)).map(|it| self.to_problem(it)))
+    /// The current problems whose finding matches.
+    pub(super) fn problems(&self, is_wanted: impl Fn(&ProblemFinding) -> bool) -> Vec<ProblemEntry> {
+        summarize(self.started().filter(|it| is_wanted(&it.finding)).map(|it| self.to_problem(it)))
     }
 
     /// The number of subjects of each code that has any.

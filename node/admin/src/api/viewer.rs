@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeSet, HashSet};
 use std::sync::Arc;
+use std::time::SystemTime;
 
 use axum::extract::{Query, State};
 use axum::response::{IntoResponse, Response};
@@ -10,10 +11,12 @@ use axum::{Extension, Json};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use utoipa::ToSchema;
+use weft_base::clock::from_unix_micros;
 use weft_base::text::without_url_paths;
 use weft_config::EffectiveConfig;
-use weft_problems::ProblemSeverity;
+use weft_problems::{ProblemCode, ProblemSeverity};
 use weft_proto::id::PathName;
+use weft_proto::time::parse_iso8601;
 use weft_serve::audit::AuditAct;
 use weft_serve::auth::{Action, AuthError, Rights};
 
@@ -176,7 +179,8 @@ async fn list(
         let mut item = describe(path, kind, state, &rights, &in_force).await?;
         item.former_names = renames.iter().filter(|it| it.to == item.name).map(|it| it.from.clone()).collect();
         item.problems = problems_of(&item.name, state, &problems, rights.is_administrator);
-        item.offline_since = catalog.console.publisher_absent_since(path).map(Timestamp);
+        let absent_since = catalog.console.publisher_absent_since(path);
+        item.offline_since = absent_since.or_else(|| reported_absence(&item.problems)).map(Timestamp);
         items.push(item);
     }
     Ok(Json(ViewerView {
@@ -189,6 +193,12 @@ async fn list(
         item_count: paths.len(),
         items,
     }))
+}
+
+/// Only its owner sees that a path with a filler lacks its publisher. Other nodes learn it from the problem.
+fn reported_absence(problems: &[PathProblemView]) -> Option<SystemTime> {
+    let problem = problems.iter().find(|it| it.code == ProblemCode::PublisherMissing.name())?;
+    Some(from_unix_micros(parse_iso8601(&problem.since)?.unix_micros()))
 }
 
 fn problems_of(path: &str, state: &Value, problems: &[ProblemEntry], shows_cause: bool) -> Vec<PathProblemView> {

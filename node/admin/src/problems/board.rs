@@ -94,9 +94,9 @@ impl ProblemBoard {
     pub fn publish(&self, problems: &Problems) {
         *self.own.lock() = OwnProblems {
             checked_at: Instant::now(),
-            local: problems.entries(|code| !code.is_shared()),
+            local: problems.entries(|it| !it.is_shared),
             // The list takes silent nodes from the latest requests, without the tracker's delay.
-            shared: problems.entries(|code| code.is_shared() && code != ProblemCode::NodeSilent),
+            shared: problems.entries(|it| it.is_shared && it.code != ProblemCode::NodeSilent),
             counts: problems.counts(),
         };
     }

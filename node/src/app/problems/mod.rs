@@ -182,6 +182,7 @@ impl Checker {
         findings.extend(members.clock());
         findings.extend(links::check(&members));
         findings.extend(sources::check(&self.parts, status.quorum));
+        findings.extend(self.publishers.check(&self.parts));
         findings.extend(outputs::check(&self.parts, &members));
         if !cluster.is_pool() {
             findings.extend(self.settings.check(&self.parts.configuration.in_force()).iter().cloned());
@@ -191,7 +192,6 @@ impl Checker {
             let placement = self.placement.check(cluster, &self.parts.policy);
             findings.extend(placement.findings(status.quorum));
             findings.extend(members.absent(&placement.stranded, &self.symptoms.lock()));
-            findings.extend(self.publishers.check(&self.parts));
             findings.extend(members.draining());
             findings.extend(members.single_voter());
             findings

@@ -1,4 +1,7 @@
 //! Checks the paths that have an entry of their own and wait for a publisher, such as a camera that pushes.
+//!
+//! Every core node sees that a path has no owner. A path with a filler or a command is hosted: it has an owner even
+//! without a publisher, so only that node can report it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::SystemTime;
@@ -18,6 +21,8 @@ pub(super) struct PublisherCheck {
     published: BTreeSet<PathName>,
     /// Since when each path lacks a publisher that it has had, or that it should record.
     absent: BTreeMap<PathName, SystemTime>,
+    /// The recorded paths that this node hosts, and since when each lacks its publisher.
+    hosted: BTreeMap<PathName, Option<SystemTime>>,
 }
 
 impl PublisherCheck {
@@ -26,14 +31,39 @@ impl PublisherCheck {
         CheckedParts { board, cluster, services, .. }: &CheckedParts,
     ) -> Vec<ProblemFinding> {
         let config = services.config.load_full();
-        if self.inputs.update(cluster, &config) {
+        let now = SystemTime::now();
+        let mut has_changed = self.inputs.update(cluster, &config);
+        if has_changed {
             let state = cluster.state().read();
             let owners = state.paths().iter().filter_map(|(path, it)| Some((path.clone(), it.owner?.kind))).collect();
+            let mut hosted: Vec<_> = state.paths().owned_by(cluster.id()).map(|(path, _)| path.clone()).collect();
             drop(state);
-            self.update(&config, owners, SystemTime::now());
-            board.set_absent_publishers(self.absent.clone());
+            // An edge does not know all owners.
+            if !cluster.is_edge() {
+                self.update(&config, owners, now);
+            }
+            hosted.retain(|path| config.record(path).enabled && expects_publisher(&config, path));
+            hosted.retain(|path| services.fabric.permitted_source(path).is_some());
+            let mut before = std::mem::take(&mut self.hosted);
+            for path in hosted {
+                let since = before.remove(&path).flatten();
+                self.hosted.insert(path, since);
+            }
         }
-        self.absent.keys().filter(|path| config.record(path).enabled).map(missing).collect()
+        for (path, since) in &mut self.hosted {
+            let is_absent = !services.fabric.is_online_here(path);
+            if is_absent != since.is_some() {
+                *since = is_absent.then_some(now);
+                has_changed = true;
+            }
+        }
+        let absent_here = || self.hosted.iter().filter_map(|(path, since)| Some((path.clone(), (*since)?)));
+        if has_changed {
+            board.set_absent_publishers(absent_here().chain(self.absent.clone()).collect());
+        }
+        let ownerless = self.absent.keys().filter(|path| config.record(path).enabled);
+        let shared = ownerless.map(|path| ProblemFinding { is_shared: true, ..missing(path) });
+        shared.chain(absent_here().map(|(path, _)| missing(&path))).collect()
     }
 
     fn update(&mut self, config: &Config, mut owners: BTreeMap<PathName, PublisherKind>, now: SystemTime) {

@@ -218,3 +218,21 @@ fn pushing_camera_that_stops_has_a_time() {
     change(api, "DELETE", "paths/delete/talk", &Value::Null);
     wait_offline(&[]);
 }
+
+#[test]
+fn filler_is_no_publisher() {
+    let _limit = Deadline::seconds(150);
+    let keys = "record: yes, alwaysAvailable: yes, alwaysAvailableTracks: [{codec: H264}]";
+    let cluster = Cluster::with(&["a", "b"].map(|name| Setup::new(name).with_path("slate", keys)));
+    let wait_missing = || {
+        for node in &cluster.nodes {
+            wait_start(node.api_address(), "publisherMissing", &[r#""names":["slate"]"#]);
+            cluster.wait("the time", |_| node.ask("/v3/viewer/paths")["items"][0]["offlineSince"].is_string());
+        }
+    };
+    wait_missing();
+    let publisher = cluster.publish_numbered(1, "slate", 1);
+    cluster.nodes.iter().for_each(|node| wait_end(node.api_address(), "publisherMissing"));
+    drop(publisher);
+    wait_missing();
+}
