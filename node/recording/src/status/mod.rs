@@ -37,8 +37,8 @@ pub struct RecordingStatus {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(default)]
 pub struct RecorderStatus {
-    /// `recording`; `stopped` although it has a publisher; `waiting` for a publisher; `unknown` while its node does not
-    /// answer; `off`; or `unconfigured`.
+    /// `recording`; `armed` for the next event; `stopped` although it has a publisher; `waiting` for a publisher; `unknown`
+    /// while its node does not answer; `off`; or `unconfigured`.
     pub state: String,
     /// Why it is not being recorded.
     pub reason: Option<String>,

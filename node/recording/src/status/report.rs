@@ -13,6 +13,7 @@ use weft_base::clock::{from_unix_micros, rfc3339, rfc3339_millis};
 use weft_cluster::ownership::PathScope;
 use weft_cluster::task::spawn_blocking;
 use weft_config::Config;
+use weft_config::record::RecordConfig;
 use weft_problems::ProblemCode;
 use weft_proto::id::PathName;
 
@@ -89,13 +90,14 @@ impl StatusReporter {
     /// The state of a path's recorder, as far as this node knows it.
     pub(crate) fn recorder(&self, config: &Config, path: &PathName) -> RecorderStatus {
         let stop = self.archive.local.files.problems.get(ProblemCode::NotRecorded, path.as_str());
-        let is_enabled = config.paths.record(path).map(|(_, record)| record.enabled);
-        let (state, reason) = match (is_enabled, self.archive.recorders.has_event(path)) {
+        let record = config.paths.record(path).map(|(_, record)| record);
+        let (state, reason) = match (record, self.archive.recorders.has_event(path)) {
             _ if stop.is_some() => ("stopped", None),
             (None, _) => ("unconfigured", Some("the path is not configured")),
-            (Some(true), Some(_)) | (_, Some(true)) => ("recording", None),
-            (Some(true), None) => ("waiting", Some("the path has no publisher")),
-            (Some(false), _) => ("off", Some("the path has `record: no`")),
+            (Some(record), Some(has_event)) if record.enabled || has_event => ("recording", None),
+            (Some(record), _) if !expects_footage(record) => ("off", Some("the path has `record: no`")),
+            (Some(_), Some(_)) => ("armed", Some("the path is recorded only during events")),
+            (Some(_), None) => ("waiting", Some("the path has no publisher")),
         };
         let (cause, since) = stop.map(|stop| (stop.finding.cause, rfc3339_millis(stop.since))).unzip();
         RecorderStatus { state: state.to_owned(), reason: cause.or(reason.map(str::to_owned)), since }
@@ -143,7 +145,7 @@ impl StatusReporter {
         let mut reports = reports?;
         let mut status = RecordingStatus::default();
         let mut paths = BTreeMap::<String, MergedFootage>::new();
-        for path in config.paths.names().filter(|path| config.record(path).enabled) {
+        for path in config.paths.names().filter(|path| expects_footage(config.record(path))) {
             paths.entry(path.to_string()).or_default();
         }
         let silent = reports.missing.clone();
@@ -260,4 +262,9 @@ impl NodeRecordingReport {
         status.disks.extend(inventory.disks.iter().map(|disk| DiskStatus { node: node.to_owned(), ..disk.clone() }));
         status.problems.extend(self.problems);
     }
+}
+
+/// Whether a path is set up to be recorded, all the time or during events.
+const fn expects_footage(record: &RecordConfig) -> bool {
+    record.enabled || !record.pre_roll.is_zero()
 }

@@ -1,6 +1,7 @@
 //! A stop of recording shows wherever the owner looks.
 
 use serde_json::{Value, json};
+use weft_tests::numbered::NumberedPublisher;
 use weft_tests::problems::{wait_end, wait_start};
 use weft_tests::server::Server;
 use weft_tests::{http, ports, wait};
@@ -50,4 +51,15 @@ fn stop_is_shown_everywhere() {
     assert_eq!(events[0]["data"]["path"], "cam");
     wait_footage(api, "cam", |cam| cam["state"] == "recording");
     wait_end(api, "notRecorded");
+}
+
+#[test]
+fn event_camera_is_armed_or_waiting() {
+    let server = Server::with_paths("", "  cam: {recordPreRoll: 2s}\n");
+    let api = server.api_address();
+    let publisher = NumberedPublisher::start(server.rtsp_address(), "cam", 1).unwrap();
+    wait_footage(api, "cam", |cam| cam["state"] == "armed");
+    assert_eq!(server.path("cam").unwrap()["recording"], false);
+    drop(publisher);
+    wait_footage(api, "cam", |cam| cam["state"] == "waiting");
 }

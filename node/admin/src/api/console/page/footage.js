@@ -48,9 +48,13 @@ function staffTable(/** @type {Camera[]} */ cameras) {
   if (!playable.length) return nothing('There are no recordings that you may play.');
   return table(playable, ({ name }) => name, [
     { title: 'Camera', kind: 'wide', cell: ({ name, title }) => pathLink(name, title || name) },
-    { title: 'State', kind: 'wide', cell: (camera) => (camera.kind === 'footage' ? fateOf(camera.name, cameras) : recordingMark(camera) || 'Recording is off') },
+    { title: 'State', kind: 'wide', cell: (camera) => (camera.kind === 'footage' ? fateOf(camera.name, cameras) : stateOf(camera)) },
     { title: 'Kept for', kind: 'number', cell: ({ kind, recording, retentionSeconds = 0 }) => (kind === 'camera' && RECORDED.includes(recording) ? keptFor(retentionSeconds) : '–') },
   ]);
+}
+
+function stateOf(/** @type {Camera} */ camera) {
+  return recordingMark(camera) || (camera.recording === 'armed' ? 'Records events' : 'Recording is off');
 }
 
 /** Explains a name that has only footage. @type {(name: string, cameras: Camera[]) => string} */

@@ -8,7 +8,7 @@ import { alert, h } from './dom.js';
 import { Loaded } from './loaded.js';
 
 /** The states of a camera that is meant to be recorded. */
-export const RECORDED = ['recording', 'stopped', 'waiting'];
+export const RECORDED = ['recording', 'armed', 'stopped', 'waiting'];
 
 /** @type {Step} */
 export const START_PLAYBACK = { method: 'PATCH', path: 'v3/config/global/patch', body: { playback: true } };
