@@ -7,10 +7,14 @@ use weft_problems::{ProblemCode, SubjectKind};
 use weft_proto::id::PathName;
 
 use super::Retention;
+use super::clock::Opinion;
 use super::memory::Tier;
 use super::rules::{HoldCause, SegmentFate, WHEN_OFF};
 use crate::amount::{Amount, PathAmounts};
 use crate::problems::DISKS;
+
+/// A lone node does not count the time for which it was off. Footage that expires this much later for that is no problem.
+const TOLERATED_DELAY_MICROS: i64 = 24 * 3600 * 1_000_000;
 
 /// The segments that are older than their retention.
 #[derive(Default)]
@@ -36,6 +40,8 @@ pub(super) struct Deletions {
 #[derive(Clone, Default)]
 pub(super) struct Leftovers {
     pub(super) held: PathAmounts,
+    /// The part of it that is reported as a problem.
+    reported_bytes: u64,
     undeletable: u64,
 }
 
@@ -76,7 +82,10 @@ impl Retention {
             }
             HoldCause::EarlierRetention => format!("{amounts} keep the longer `{key}` that they had"),
         };
-        let causes: Vec<_> = findings.held.iter().map(describe).collect();
+        let mut reported: Vec<_> = findings.held.iter().collect();
+        reported.retain(|(cause, amounts)| **cause != HoldCause::Clock || !self.is_briefly_delayed(amounts, tier));
+        let reported_bytes = reported.iter().map(|(_, amounts)| amounts.total().bytes).sum();
+        let causes: Vec<_> = reported.into_iter().map(describe).collect();
         let advice = "`weft recordings release` deletes them now";
         let warning = (!causes.is_empty())
             .then(|| format!("recordings {location} are held: {}; {advice}", causes.join(", and ")));
@@ -84,7 +93,10 @@ impl Retention {
         problems.set(ProblemCode::FootageHeld, kind, subject, warning, remedy);
         let mut held = PathAmounts::default();
         findings.held.values().flat_map(|amounts| &amounts.0).for_each(|(path, amount)| held.add(path, *amount));
-        self.update_leftovers(place, |leftovers| leftovers.held = held);
+        self.update_leftovers(place, |leftovers| {
+            leftovers.held = held;
+            leftovers.reported_bytes = reported_bytes;
+        });
         if tier == Tier::Disk {
             problems.resolve_if(ProblemCode::FootageKept, |key| !findings.kept.contains_key(key));
             let stranded = &findings.stranded;
@@ -145,6 +157,23 @@ impl Retention {
         held
     }
 
+    /// Whether nothing shows a wrong clock, and the footage of these paths expires within [`TOLERATED_DELAY_MICROS`] of
+    /// its retention.
+    fn is_briefly_delayed(&self, held: &PathAmounts, tier: Tier) -> bool {
+        let clock = self.timekeeper.read();
+        if matches!(clock.opinion, Opinion::Differs(_)) || clock.log.slow_intervals().next().is_some() {
+            return false;
+        }
+        let config = self.files.config.load();
+        held.0.keys().all(|path| {
+            let record = config.record(path);
+            let retention = if tier == Tier::Disk { record.delete_after } else { record.upload_delete_after };
+            let retention_micros = retention.unwrap_or_default().as_micros() as i64;
+            let overdue_date = clock.now().saturating_sub(retention_micros).saturating_sub(TOLERATED_DELAY_MICROS);
+            retention.is_some() && clock.age(overdue_date) >= retention_micros
+        })
+    }
+
     /// The subject of a problem with a whole place.
     fn subject<'a>(&'a self, place: &'a str, tier: Tier) -> (SubjectKind, &'a str) {
         if tier == Tier::Disk { (SubjectKind::Node, self.files.problems.node()) } else { (SubjectKind::Storage, place) }
@@ -153,7 +182,7 @@ impl Retention {
     fn update_leftovers(&self, place: &str, update: impl FnOnce(&mut Leftovers)) {
         let mut all = self.leftovers.lock();
         update(all.entry(place.to_owned()).or_default());
-        self.metrics.held_bytes.set(all.values().map(|it| it.held.total().bytes).sum::<u64>().cast_signed());
+        self.metrics.held_bytes.set(all.values().map(|it| it.reported_bytes).sum::<u64>().cast_signed());
         self.metrics.undeletable.set(all.values().map(|it| it.undeletable).sum::<u64>().cast_signed());
     }
 }

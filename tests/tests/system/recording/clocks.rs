@@ -57,6 +57,29 @@ fn lone_node_holds_footage_until_it_is_released() {
 }
 
 #[test]
+fn three_hours_off_are_no_problem() {
+    let setup = Setup::new("a").with("pathDefaults: {record: yes, recordPath: 'r/%path/%s'}").with_path("tick", TICK);
+    let mut cluster = Cluster::with(&[setup.with_path("cam", "recordDeleteAfter: 7d")]);
+    let node = &mut cluster.nodes[0];
+    let folder = node.data().with_file_name("r/cam");
+    let file = node.data().join("recording-clock.json");
+    write_days(&folder, [1]);
+    wait::until("the log of the clock", 40, || file.exists().then_some(()));
+    node.kill();
+    let mut log: serde_json::Value = serde_json::from_slice(&fs::read(&file).unwrap()).unwrap();
+    for end in ["start", "end"] {
+        log["present"][end] = (log["present"][end].as_i64().unwrap() - 3 * 3_600_000_000).into();
+    }
+    fs::write(&file, log.to_string()).unwrap();
+    let expired = write_days(&folder, [7]);
+
+    node.start();
+    wait_footage(node.api_address(), "cam", |cam| cam["held"]["segments"] == 1);
+    assert_eq!(node.ask("/v3/recordings/status")["problems"], serde_json::json!([]));
+    assert_eq!(count_existing(&expired), 1);
+}
+
+#[test]
 fn peers_outvote_a_wrong_clock() {
     let home = tempfile::tempdir().unwrap();
     let (mut cluster, files) = with_five_days(home.path(), &["a", "b", "c"]);
