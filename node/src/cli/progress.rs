@@ -34,12 +34,16 @@ impl ProgressBar {
     pub(super) fn set(&mut self, done: u64, total: u64) {
         self.done = done;
         self.total = total;
-        if self.done >= self.total || self.drawn_at.elapsed() >= REDRAW_EVERY {
+        if self.done == self.total || self.drawn_at.elapsed() >= REDRAW_EVERY {
             self.draw(&self.line());
         }
     }
 
     fn line(&self) -> String {
+        // The total is unknown.
+        if self.total == 0 && self.done > 0 {
+            return format!("{} {}", self.verb, (self.amount)(self.done));
+        }
         let share = if self.total == 0 { 1.0 } else { (self.done as f64 / self.total as f64).min(1.0) };
         let (bar, percent) = ("#".repeat((share * BAR_WIDTH as f64) as usize), (share * 100.0) as u32);
         let (done, total) = ((self.amount)(self.done), (self.amount)(self.total));

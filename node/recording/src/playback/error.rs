@@ -34,7 +34,10 @@ pub(super) enum PlaybackError {
     NoSegments,
     #[error("no recording segments found, but they may be on a node that does not answer: {0}")]
     NodesMissing(String),
-    #[error("the interval has more than {PLAYBACK_MP4_SAMPLES_MAX} frames: shorten `duration`, or use `format=fmp4`")]
+    #[error(
+        "the interval has more than {PLAYBACK_MP4_SAMPLES_MAX} frames: shorten `duration`, or use `format=fmp4` \
+         (`--format fmp4` with `weft recordings export`)"
+    )]
     TooLong,
     #[error("the playlist would be too long: shorten `duration`, or choose a later `start`")]
     PlaylistTooLong,

@@ -1,5 +1,6 @@
-//! `weft recordings export`: downloads an interval from the playback server as plain MP4.
+//! `weft recordings export`: downloads an interval from the playback server as one MP4 file.
 
+use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io::Write as _;
 use std::path::PathBuf;
@@ -14,7 +15,7 @@ use weft_base::text::{count, sanitize};
 use weft_proto::id::PathName;
 use weft_recording::limits::RECORDING_LISTING_LIFETIME;
 
-use super::{IntervalArgs, path_name, size};
+use super::{IntervalArgs, path_name, require_all, size};
 use crate::cli::client::{ApiClient, ApiClientError};
 use crate::cli::progress::ProgressBar;
 use crate::cli::{complain, local_node, say};
@@ -40,6 +41,9 @@ pub(in crate::cli) struct ExportArgs {
     /// With aac, convert G.711 and LPCM, which many players lack
     #[arg(long, value_name = "CODEC", value_parser = ["original", "aac"], default_value = "original")]
     audio: String,
+    /// With fmp4, write fragmented MP4, which has no limit on its length
+    #[arg(long, value_name = "FORMAT", value_parser = ["mp4", "fmp4"], default_value = "mp4")]
+    format: String,
     /// Replace the file if it exists
     #[arg(long)]
     force: bool,
@@ -56,16 +60,17 @@ struct RecordedSpan {
 }
 
 pub(super) fn run(args: &ExportArgs, api: &ApiClient) -> Result<(), ApiClientError> {
-    let ExportArgs { path, output, audio, .. } = args;
+    let ExportArgs { path, output, audio, format, .. } = args;
     if !args.force && output.exists() {
         return Err(ApiClientError::Wrong(format!("{} exists: add --force to replace it", output.display())));
     }
     let server = args.playback.clone().map_or_else(|| playback_server(api), Ok)?;
     let (mut spans, mut headers) = list(api, &server, args)?;
     let mut attempts = 1..ATTEMPTS_MAX;
-    let bytes = loop {
+    let (bytes, download_headers) = loop {
         let RecordedSpan { start, duration, .. } = &spans[0];
-        let target = format!("/get?path={path}&start={start}&duration={duration}&format=mp4&gaps=skip&audio={audio}");
+        let target =
+            format!("/get?path={path}&start={start}&duration={duration}&format={format}&gaps=skip&audio={audio}");
         let error = match save(api, &server, &target, args) {
             Err(error) if attempts.next().is_some() => error,
             saved => break saved?,
@@ -83,12 +88,16 @@ pub(super) fn run(args: &ExportArgs, api: &ApiClient) -> Result<(), ApiClientErr
     let RecordedSpan { start, duration, gaps } = &spans[0];
     let skipped: f64 = gaps.iter().map(|gap| gap.duration).sum();
     let duration = duration - skipped;
+    // A node may fail between the two requests.
+    let missing: BTreeSet<String> = [&headers, &download_headers].into_iter().flat_map(missing_nodes).collect();
 
     if api.json {
         let (file, next) = (output.display().to_string(), spans.get(1).map(|span| &span.start));
         let gaps: Vec<_> = gaps.iter().map(|gap| json!({"start": gap.start, "duration": gap.duration})).collect();
-        let summary =
-            json!({"file": file, "bytes": bytes, "start": start, "duration": duration, "gaps": gaps, "next": next});
+        let summary = json!({
+            "file": file, "bytes": bytes, "start": start, "duration": duration, "gaps": gaps, "next": next,
+            "missingNodes": missing,
+        });
         say(&summary.to_string());
     } else {
         say(&sanitize(&format!("Wrote {}: {duration:.1} s from {start}, {}.", output.display(), size(bytes))));
@@ -102,10 +111,12 @@ pub(super) fn run(args: &ExportArgs, api: &ApiClient) -> Result<(), ApiClientErr
             next.start
         )));
     }
-    if let Some(nodes) = headers.get(MISSING_NODES).and_then(|nodes| nodes.to_str().ok()) {
-        complain(&format!("no answer from: {nodes}"));
-    }
-    Ok(())
+    require_all(&missing)
+}
+
+fn missing_nodes(headers: &HeaderMap) -> impl Iterator<Item = String> {
+    let labels = headers.get(MISSING_NODES).and_then(|labels| labels.to_str().ok());
+    labels.unwrap_or_default().split_terminator(',').map(|label| label.trim().to_owned())
 }
 
 /// Returns at least one span, and the headers of the response.
@@ -125,8 +136,9 @@ fn list(api: &ApiClient, server: &Url, args: &ExportArgs) -> Result<(Vec<Recorde
     }
 }
 
-/// Downloads into a temporary file beside the output, so that a failure leaves no truncated MP4. Returns its length.
-fn save(api: &ApiClient, server: &Url, target: &str, args: &ExportArgs) -> Result<u64, ApiClientError> {
+/// Downloads into a temporary file beside the output, so that a failure leaves no truncated MP4. Returns its length,
+/// and the headers of the response.
+fn save(api: &ApiClient, server: &Url, target: &str, args: &ExportArgs) -> Result<(u64, HeaderMap), ApiClientError> {
     let mut partial = args.output.clone().into_os_string();
     partial.push(format!(".{}.part", std::process::id()));
     let unwritable = |error| ApiClientError::Refused(format!("cannot write {}: {error}", args.output.display()));
@@ -139,14 +151,15 @@ fn save(api: &ApiClient, server: &Url, target: &str, args: &ExportArgs) -> Resul
         bar.advance(bytes.len() as u64);
         Ok(())
     });
-    let synced = downloaded.and_then(|_| weft_base::sys::fs::sync_file(&file).map_err(unwritable));
+    let synced =
+        downloaded.and_then(|headers| weft_base::sys::fs::sync_file(&file).map(|()| headers).map_err(unwritable));
     drop(file);
-    let saved = synced.and_then(|()| fs::rename(&partial, &args.output).map_err(unwritable));
+    let saved = synced.and_then(|headers| fs::rename(&partial, &args.output).map(|()| headers).map_err(unwritable));
     if saved.is_err() {
         // The first error is the one to report.
         let _ = fs::remove_file(&partial);
     }
-    saved.map(|()| written)
+    saved.map(|headers| (written, headers))
 }
 
 fn content_length(headers: &HeaderMap) -> Option<u64> {

@@ -55,6 +55,10 @@ fn export_writes_one_mp4() {
     assert_eq!(decode(&clip), 125);
     assert!(!fs::read(&clip).unwrap().windows(4).any(|kind| kind == b"moof"));
 
+    assert_says(run(&server, "export a/cam clip.mp4 --force --format fmp4", None), 0, &["Wrote clip.mp4: 5.0 s"]);
+    assert_eq!(decode(&clip), 125);
+    assert!(fs::read(&clip).unwrap().windows(4).any(|kind| kind == b"moof"));
+
     let second = "export a/cam clip.mp4 --start 2026-01-01T00:01:00Z --duration 1s";
     assert_says(run(&server, second, None), 1, &["--force"]);
     assert_says(run(&server, &format!("{second} --force"), Some("")), 0, &["Exporting [###", "100%", "Wrote"]);

@@ -7,6 +7,7 @@ use weft_tests::cluster::{Cluster, Setup};
 use weft_tests::http;
 use weft_tests::rtsp::Player;
 
+use super::support::{assert_says, recordings};
 use super::{SHORT, assert_unbroken, decode, download, files, playback_address, publish, wait_files, wait_spans};
 use crate::hooks::scripts::Notes;
 
@@ -80,4 +81,7 @@ fn the_owner_records_and_any_node_serves() {
     assert_eq!(delete(&cluster, 1), 503);
     let answer = http::fetch(playback, "GET", "/list?path=cam", "", 20).unwrap();
     assert_eq!((answer.status, answer.header("weft-missing-nodes")), (200, Some("a")));
+    let export = format!("export cam {} --force --json", clip.display());
+    assert_says(recordings(cluster.nodes[2].api_address(), &export), 1, &[r#""missingNodes":["a"]"#, "left out: a"]);
+    assert_eq!(decode(&clip), of_second);
 }

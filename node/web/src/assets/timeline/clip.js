@@ -164,13 +164,15 @@ export class ClipEditor {
     const name = `${this.name}_${localDate(start)}.mp4`.replace(/[/:]/g, '-');
     this.#status.textContent = 'Downloading…';
     const outcome = await this.#file.save(url, name, Number(headers.get('content-length')));
+    const missing = headers.get('weft-missing-nodes');
+    const warning = missing ? ` Footage may be missing from it: no answer from node ${missing}.` : '';
     const rest = this.recordings.footage.find((one) => Math.min(one.end, interval.end) - Math.max(one.start, end) > 5 * SECOND);
     if (rest) {
       this.#set({ start: end + 1, end: interval.end });
-      return `The file ends at ${DATE_FORMATS.second.format(end)}, where the tracks change. Download again for the rest.`;
+      return `The file ends at ${DATE_FORMATS.second.format(end)}, where the tracks change. Download again for the rest.${warning}`;
     }
     const gaps = Number(headers.get('weft-gap-count'));
-    return `${outcome}${gaps ? ` It skips ${gaps === 1 ? 'one gap' : `${gaps} gaps`}.` : ''}`;
+    return `${outcome}${gaps ? ` It skips ${gaps === 1 ? 'one gap' : `${gaps} gaps`}.` : ''}${warning}`;
   }
 
   /** Sets the first format that the server can deliver, and returns its headers. Plain MP4 is limited in length. */
