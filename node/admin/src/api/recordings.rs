@@ -16,7 +16,7 @@ use weft_proto::id::PathName;
 use weft_proto::time::parse_iso8601;
 use weft_proto::wire::recording::SegmentHealth;
 use weft_recording::Recording;
-use weft_recording::archive::{Archive, ArchiveError, ArchiveScope, Deletion, Gathered};
+use weft_recording::archive::{Archive, ArchiveError, ArchiveScope, Deletion, Gathered, is_remuxed};
 use weft_recording::limits::RECORDING_PAGE_SEGMENTS_MAX;
 use weft_serve::audit::AuditAct;
 use weft_serve::http::ErrorCode;
@@ -120,7 +120,7 @@ struct VerificationView {
 #[derive(Serialize, ToSchema)]
 struct SegmentHealthView {
     node: String,
-    /// `intact`, `unfinished`, `damaged`, or `repaired` by this request.
+    /// `intact`, `unfinished`, `remuxed` to plain MP4, `damaged`, or `repaired` by this request.
     state: &'static str,
     /// The damage.
     error: Option<String>,
@@ -307,6 +307,7 @@ impl SegmentHealthView {
         match health {
             SegmentHealth::Intact => Self { node, state: "intact", error: None },
             SegmentHealth::Unfinished => Self { node, state: "unfinished", error: None },
+            other if is_remuxed(&other) => Self { node, state: "remuxed", error: None },
             SegmentHealth::Damaged(why) => Self { node, state: "damaged", error: Some(why) },
         }
     }

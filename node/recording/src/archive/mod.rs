@@ -37,6 +37,7 @@ pub(crate) use self::holders::{HolderKind, LabelledHolder};
 pub use self::lists::SegmentList;
 pub(crate) use self::locate::LocatedSegment;
 use crate::bucket::Buckets;
+pub use crate::files::verify::is_remuxed;
 pub use crate::holder::{ArchiveError, Deletion};
 use crate::local::{EventLog, LocalHolder, template_of};
 use crate::write::{Recorders, SavedEvents};

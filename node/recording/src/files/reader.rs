@@ -163,6 +163,16 @@ impl SegmentReader {
         Ok(head.get(4..8).is_none_or(|kind| kind == b"moof") && self.fragments(offset)?.is_empty())
     }
 
+    /// Whether this is a whole MP4 file without fragments.
+    pub(super) fn is_plain_mp4(&mut self) -> io::Result<bool> {
+        if self.find(b"moof", 0)?.is_some() {
+            return Ok(false);
+        }
+        let Some(moov) = self.find(b"moov", 0)? else { return Ok(false) };
+        // ISO/IEC 14496-12 section 8.8.1: `mvex` announces fragments.
+        Ok(self.find(b"mvex", moov.content.start)?.is_none() && self.find(b"mdat", 0)?.is_some())
+    }
+
     /// Finds a box that is small enough to be read.
     fn find_header(&mut self, kind: &[u8; 4], offset: u64) -> io::Result<Option<StoredBox>> {
         let found = self.find(kind, offset)?;

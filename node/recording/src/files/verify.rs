@@ -17,6 +17,9 @@ use crate::limits::RECORDING_READ_BYTES_MAX;
 const OTHER_BOXES: [&[u8; 4]; 11] =
     [b"ftyp", b"moov", b"styp", b"sidx", b"mfra", b"prft", b"emsg", b"meta", b"uuid", b"free", b"skip"];
 
+/// Nodes send a plain MP4 file as damaged with this fixed text, because older releases cannot decode a new state.
+const REMUXED: &str = "it was remuxed to plain MP4, which Weft does not play";
+
 const PACKET_BYTES: u64 = 188;
 const SYNC_BYTE: u8 = 0x47;
 
@@ -43,6 +46,12 @@ pub(crate) async fn is_damaged(file: &str) -> io::Result<bool> {
     Ok(matches!(health, VerifyProgress::Done(SegmentHealth::Damaged(_))))
 }
 
+/// Whether a file's only fault is that another program has rewritten it as plain MP4.
+pub fn is_remuxed(health: &SegmentHealth) -> bool {
+    // A repair appends its outcome.
+    matches!(health, SegmentHealth::Damaged(why) if why.starts_with(REMUXED))
+}
+
 /// Like [`check`], for a segment in any place.
 pub(crate) fn check_with(open: Opener<'_>, format: RecordingFormat, offset: u64, deadline: Instant) -> VerifyProgress {
     let checked = match format {
@@ -59,6 +68,9 @@ fn check_boxes(open: Opener<'_>, mut offset: u64, deadline: Instant) -> io::Resu
     let mut reader = open()?;
     if reader.length() == 0 {
         return Ok(VerifyProgress::Done(SegmentHealth::Unfinished));
+    }
+    if offset == 0 && reader.is_plain_mp4()? {
+        return Ok(damaged(REMUXED.to_owned()));
     }
     let mut movie = Movie::parse(&reader.header()?).map_err(io::Error::other)?;
     // In this order, a file that has its duration has its final length too.

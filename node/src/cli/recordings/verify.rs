@@ -43,6 +43,7 @@ pub(super) fn run(selection: &RecordingSelection, repairs: bool, api: &ApiClient
     let mut bar = ProgressBar::new("Verifying", segments.iter().map(|(_, segment)| segment.bytes).sum(), size);
     let (mut intact, mut unfinished, mut damaged) = (0, 0, Vec::new());
     let mut repaired = 0;
+    let mut remuxed = 0;
     let (method, action, within) =
         if repairs { (Method::POST, "repair", REPAIR_TIMEOUT) } else { (Method::GET, "verify", DISK_TIMEOUT) };
     for (path, segment) in &segments {
@@ -57,6 +58,7 @@ pub(super) fn run(selection: &RecordingSelection, repairs: bool, api: &ApiClient
                 );
             }
             None if has("repaired") => repaired += 1,
+            None if has("remuxed") => remuxed += 1,
             None if has("unfinished") => unfinished += 1,
             // A segment that no node has was deleted meanwhile.
             None => intact += usize::from(has("intact")),
@@ -65,7 +67,7 @@ pub(super) fn run(selection: &RecordingSelection, repairs: bool, api: &ApiClient
     }
     drop(bar);
     if api.json {
-        let mut summary = json!({"intact": intact, "unfinished": unfinished, "damaged": damaged});
+        let mut summary = json!({"intact": intact, "unfinished": unfinished, "remuxed": remuxed, "damaged": damaged});
         if repairs {
             summary["repaired"] = repaired.into();
         }
@@ -75,12 +77,15 @@ pub(super) fn run(selection: &RecordingSelection, repairs: bool, api: &ApiClient
             let row = |it: &Value| ["path", "start", "node", "error"].map(|field| text(&it[field])).to_vec();
             say(&table(&["PATH", "START", "NODE", "DAMAGE"], damaged.iter().map(row)));
         }
-        let total = count(intact + unfinished + repaired + damaged.len(), "segment");
+        let total = count(intact + unfinished + repaired + remuxed + damaged.len(), "segment");
         let repaired = if repairs { format!(" {repaired} repaired,") } else { String::new() };
         say(&format!(
             "Verified {total}: {intact} intact, {unfinished} unfinished,{repaired} {} damaged.",
             damaged.len()
         ));
+        if remuxed > 0 {
+            say(&format!("Remuxed to plain MP4, which only other players can play: {}.", count(remuxed, "segment")));
+        }
     }
     require_all(&missing)?;
     if damaged.is_empty() {

@@ -2,10 +2,11 @@
 
 use std::fs;
 use std::path::PathBuf;
+use std::process::Command;
 
 use serde_json::{Value, json};
-use weft_tests::http;
 use weft_tests::server::Server;
+use weft_tests::{http, tools};
 
 use super::support::{assert_says, run_weft};
 use super::{decode, files, playback_address, write_plain_segment};
@@ -108,4 +109,22 @@ fn verify_names_damaged_segments() {
     assert_says(run(&server, "verify", None), 1, &["2026-01-01T00:00:02Z", &format!("at byte {part}"), "1 damaged"]);
     assert_eq!(as_json(&server, "verify a/cam")["damaged"][0]["start"], "2026-01-01T00:00:02Z");
     assert_says(run(&server, "verify a/cam --start 2026-01-01T00:00:03Z", None), 0, &["Verified 2 segments"]);
+}
+
+#[test]
+fn remuxed_segments_are_not_damaged() {
+    let (server, all) = recorded("");
+    for (file, flags) in [(&all[1], "-faststart"), (&all[2], "+faststart")] {
+        let mut ffmpeg = Command::new(tools::ffmpeg());
+        ffmpeg.args(["-nostdin", "-y", "-v", "error", "-i"]).arg(&all[0]);
+        tools::run(ffmpeg.args(["-c", "copy", "-movflags", flags]).arg(file));
+    }
+    for command in ["verify", "verify --repair"] {
+        assert_says(run(&server, command, None), 0, &["0 damaged", "plain MP4", "2 segments"]);
+    }
+    for file in &all[1..3] {
+        let bytes = fs::read(file).unwrap();
+        fs::write(file, &bytes[..bytes.len() - 10]).unwrap();
+    }
+    assert_says(run(&server, "verify", None), 1, &["2 damaged"]);
 }
