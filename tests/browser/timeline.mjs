@@ -162,8 +162,18 @@ await page.click('.tl-save');
 await fill('.tl-clip label:nth-child(1) input', start + 191000);
 await fill('.tl-clip label:nth-child(2) input', start + 270000);
 await (await sees('.tl-handle')).press('ArrowLeft');
+// The page learns about the file from a HEAD request. Its response names a missing node here.
+await page.evaluate(() => {
+  const { fetch } = window;
+  window.fetch = async (url, options) => {
+    const response = await fetch(url, options);
+    if (options?.method !== 'HEAD') return response;
+    window.fetch = fetch;
+    return new Response(null, { headers: [...response.headers, ['weft-missing-nodes', 'b']] });
+  };
+});
 await page.click('.tl-clip button');
-await until(() => document.querySelector('.tl-clip').textContent.includes('It skips one gap'));
+await until(() => document.querySelector('.tl-clip').textContent.includes('It skips one gap. Footage may be missing from it: no answer from node b.'));
 await shot('clip');
 await page.click('.tl-live');
 await isLive();
