@@ -14,7 +14,7 @@ pub(super) const SHORT_SECONDS: u32 = 20;
 const SEGMENT_SECONDS_MAX: u32 = 7;
 
 /// Where two recordings overlap, playback joins them by date, which can hide this many frames in a row.
-const SEAM_FRAMES: usize = 2;
+pub(super) const SEAM_FRAMES: usize = 2;
 
 /// Each is a camera and a frame's number.
 pub(super) type Frames = BTreeSet<(u16, u32)>;
@@ -32,16 +32,27 @@ struct PathAccount {
     entries: BTreeMap<u16, u16>,
     /// The last frame that each entry has given the short retention.
     shortened: BTreeMap<u16, u32>,
+    /// For each deleted entry, the later one of this name whose retention its footage follows.
+    heirs: BTreeMap<u16, u16>,
 }
 
 impl FootageLedger {
     /// Reports settings that may have been in force until frame `now`.
     pub(super) fn follow(&mut self, settings: &Settings, now: u32) {
+        let exists = |id: &u16| settings.paths.values().any(|entry| entry.id == *id);
         for (path, entry) in &settings.paths {
             let account = self.account(path);
             account.entries.insert(entry.camera, entry.id);
-            if entry.is_short {
-                account.shortened.insert(entry.id, now + SEGMENT_SECONDS_MAX * FPS);
+            // An entry that is added with the short retention takes over nothing.
+            if !entry.is_short {
+                let deleted = account.entries.values().filter(|id| !exists(id));
+                account.heirs.extend(deleted.map(|id| (*id, entry.id)));
+            }
+        }
+        // Footage follows its entry under all names that the entry has had.
+        for entry in settings.paths.values().filter(|entry| entry.is_short) {
+            for account in self.paths.values_mut() {
+                account.shorten(entry.id, now + SEGMENT_SECONDS_MAX * FPS);
             }
         }
     }
@@ -90,6 +101,15 @@ impl FootageLedger {
 }
 
 impl PathAccount {
+    fn shorten(&mut self, entry: u16, until: u32) {
+        self.shortened.insert(entry, until);
+        for (deleted, heir) in &self.heirs {
+            if *heir == entry {
+                self.shortened.insert(*deleted, until);
+            }
+        }
+    }
+
     fn expire(&mut self, now: u32) {
         self.owed.retain(|frame @ (camera, number)| {
             let is_short = self.entries.get(camera).and_then(|entry| self.shortened.get(entry)) >= Some(number);
@@ -132,6 +152,25 @@ mod tests {
                 ledger.protect("lobby", 10);
             }
             assert_eq!(ledger.settle("lobby", &Frames::new(), now).is_ok(), may_go);
+        }
+    }
+
+    #[test]
+    fn footage_follows_a_renamed_entry() {
+        for (shortened, may_go) in [("yard", true), ("lobby", false)] {
+            let mut ledger = FootageLedger::default();
+            let mut model = Model::new(false);
+            ledger.add("lobby", &(0..10).map(|number| (0, number)).collect());
+            for step in [
+                DrillStep::Wait,
+                DrillStep::RenameCamera { path: "lobby".into(), to: "yard".into() },
+                DrillStep::AddCamera { path: "lobby".into(), camera: 2, storage: None },
+                DrillStep::Retention { path: shortened.into(), short: true },
+            ] {
+                model = model.after(&step);
+                ledger.follow(&model.settings, 10);
+            }
+            assert_eq!(ledger.settle("lobby", &Frames::new(), 999).is_ok(), may_go);
         }
     }
 }
