@@ -15,6 +15,7 @@ use crate::probe::rtsp::CameraSession;
 
 pub(super) const FPS: u32 = 5;
 const BITRATE: u64 = 8_000;
+const BITRATE_MAX: u64 = 1_000_000;
 
 /// They stop when this is dropped.
 pub(super) struct Cameras {
@@ -44,6 +45,11 @@ impl Cameras {
         format!("rtsp://{}/{camera}", self.address)
     }
 
+    /// The URL of a camera with another bit rate than the usual one.
+    pub(super) fn url_with_bitrate(&self, camera: u16, bitrate: u64) -> String {
+        format!("{}-{bitrate}", self.url(camera))
+    }
+
     /// The number of the frame that all cameras take now.
     pub(super) fn now(&self) -> u32 {
         (self.started.elapsed() * FPS).as_secs() as u32
@@ -51,12 +57,15 @@ impl Cameras {
 }
 
 fn serve(cameras: &Weak<Cameras>, socket: TcpStream) -> Option<()> {
-    let generator = |camera| H264Generator::new(camera, BITRATE, FPS, FPS);
-    let sample = generator(0);
+    let generator = |camera, bitrate| H264Generator::new(camera, bitrate, FPS, FPS);
+    let sample = generator(0, BITRATE);
     let (sps, pps) = sample.parameter_sets();
     let mut session = CameraSession::accept(socket, StreamParams { sps, pps, audio: false }).ok()?;
-    let camera = session.path.parse().ok()?;
-    let mut generator = generator(camera);
+    let (camera, bitrate) = match session.path.split_once('-') {
+        Some((camera, bitrate)) => (camera.parse().ok()?, bitrate.parse().ok()?),
+        None => (session.path.parse().ok()?, BITRATE),
+    };
+    let mut generator = generator(camera, bitrate.clamp(BITRATE, BITRATE_MAX));
     let first = cameras.upgrade()?.now() + 1;
     (first..u32::MAX).try_for_each(|frame| {
         let started = cameras.upgrade().filter(|cameras| *cameras.broken.lock() != Some(camera))?.started;

@@ -11,11 +11,11 @@ use clap::Args;
 use serde_json::{Map, Value, json};
 
 use super::cameras::Cameras;
-use super::generate::TurnGenerator;
+use super::full_disk::DiskTurn;
 use super::judge::DrillRule;
-use super::model::Model;
+use super::kind::DrillTurn;
 use super::reduce::reduce;
-use super::run::{DrillOutcome, replay, run};
+use super::run::DrillOutcome;
 use super::site::DrillOptions;
 use super::step::Turn;
 use crate::experiment::Result;
@@ -48,6 +48,9 @@ pub struct DrillArgs {
     /// An earlier release, which nodes run until a step upgrades them.
     #[arg(long, value_name = "PROGRAM")]
     upgrade_from: Option<PathBuf>,
+    /// Administer a standalone node whose disk is full of old footage.
+    #[arg(long, conflicts_with = "upgrade_from")]
+    full_disk: bool,
     /// How long the cluster may take to reach a state.
     #[arg(long, value_name = "TIME", default_value = "60s", value_parser = time)]
     patience: Duration,
@@ -74,20 +77,22 @@ impl DrillArgs {
                 std::thread::park();
             }
         }
+        if self.full_disk { self.run_seeds::<DiskTurn>() } else { self.run_seeds::<Turn>() }
+    }
+
+    fn run_seeds<T: DrillTurn>(&self) -> Result<Vec<Journal>> {
         let DrillOptions { weft, old_weft, .. } = self.options();
         check_program(&weft, "--weft")?;
         old_weft.iter().try_for_each(|old| check_program(old, "--upgrade-from"))?;
         let given = self
             .file
             .as_deref()
-            .map(|file| {
-                load(file, Model::new(old_weft.is_some())).map_err(|error| format!("{}: {error}", file.display()))
-            })
+            .map(|file| load::<T>(file, &self.options()).map_err(|error| format!("{}: {error}", file.display())))
             .transpose()?;
         std::fs::create_dir_all(&self.out).map_err(|error| format!("{}: {error}", self.out.display()))?;
         process::catch_interrupts();
         let first = u64::from(self.seed.unwrap_or_else(|| if given.is_some() { 0 } else { rand::random() }));
-        let mut counts: BTreeMap<_, _> = TurnGenerator::kinds().into_iter().map(|kind| (kind, 0)).collect();
+        let mut counts: BTreeMap<_, _> = T::all_kinds().into_iter().map(|kind| (kind, 0)).collect();
         let mut journals = Vec::new();
         for seed in (first..first + u64::from(self.runs)).take_while(|_| !process::is_interrupted()) {
             let journal = self.run_one(seed, given.as_deref())?;
@@ -105,24 +110,24 @@ impl DrillArgs {
         Ok(journals)
     }
 
-    fn run_one(&self, seed: u64, given: Option<&[Turn]>) -> Result<Journal> {
-        let name = if given.is_some() { "drill-replay".to_owned() } else { format!("drill-{seed}") };
+    fn run_one<T: DrillTurn>(&self, seed: u64, given: Option<&[T]>) -> Result<Journal> {
+        let name = if given.is_some() { format!("{}-replay", T::NAME) } else { format!("{}-{seed}", T::NAME) };
         let stem = self.out.join(&name);
         self.progress()(&name);
         let mut journal = Journal::named(name, seed, "local processes");
-        let mut generator = TurnGenerator::new(seed);
-        let mut left = 0..self.steps;
         let outcome = match given {
-            Some(turns) => replay(&self.options(), self.progress(), turns),
-            None => run(&self.options(), self.progress(), |model| left.next().map(|_| generator.next(model))),
+            Some(turns) => T::replay(&self.options(), self.progress(), turns),
+            None => T::run_seed(&self.options(), self.progress(), seed, self.steps),
         };
-        let outcome = outcome.inspect(|outcome| record(outcome, &mut journal)).unwrap_or_else(|why| {
-            journal.stop(RunStatus::Failed, why);
-            DrillOutcome::default()
-        });
+        match &outcome {
+            Ok(outcome) => record(outcome, &mut journal),
+            Err(why) => journal.stop(RunStatus::Failed, why.clone()),
+        }
+        let taken = outcome.as_ref().map_or(0, |outcome| outcome.turns.len());
         let journal = journal.finish();
         let page = report::save(&journal, &stem)?;
         if journal.has_verdict()
+            && let Ok(outcome) = outcome
             && let Some((rule, _)) = outcome.violation
         {
             let mut file = stem.with_added_extension("steps");
@@ -131,7 +136,7 @@ impl DrillArgs {
             }
             self.save_failure(rule, outcome, &file)?;
         } else if journal.has_verdict()
-            && let Some(skipped @ 1..) = given.map(|turns| turns.len() - outcome.turns.len())
+            && let Some(skipped @ 1..) = given.map(|turns| turns.len() - taken)
         {
             print(&format!("steps that were left out, because they were not possible at their place: {skipped}"));
         }
@@ -141,14 +146,15 @@ impl DrillArgs {
     }
 
     /// Reduces the steps, saves them, and prints their commands.
-    fn save_failure(&self, rule: DrillRule, mut shortest: DrillOutcome, file: &Path) -> Result<()> {
+    fn save_failure<T: DrillTurn>(&self, rule: DrillRule, mut shortest: DrillOutcome<T>, file: &Path) -> Result<()> {
         let begun = Instant::now();
-        let turns_of = |outcome: &DrillOutcome| outcome.turns.iter().map(|(turn, _)| turn.clone()).collect::<Vec<_>>();
+        let turns_of =
+            |outcome: &DrillOutcome<T>| outcome.turns.iter().map(|(turn, _)| turn.clone()).collect::<Vec<_>>();
         let turns = reduce(turns_of(&shortest), |turns| {
             (begun.elapsed() < self.reduce_for && !process::is_interrupted()).then_some(())?;
             self.progress()(&format!("trying {} of the steps", turns.len()));
-            let fails_alike = |it: &DrillOutcome| it.violation.as_ref().is_some_and(|(broken, _)| *broken == rule);
-            shortest = replay(&self.options(), |_| {}, turns)
+            let fails_alike = |it: &DrillOutcome<T>| it.violation.as_ref().is_some_and(|(broken, _)| *broken == rule);
+            shortest = T::replay(&self.options(), |_| {}, turns)
                 .ok()
                 .filter(|it| fails_alike(it) && !process::is_interrupted())?;
             Some(turns_of(&shortest))
@@ -161,8 +167,9 @@ impl DrillArgs {
         }
         let DrillOptions { weft, old_weft, patience } = self.options();
         let old = old_weft.map(|old| format!(" --upgrade-from '{}'", old.display())).unwrap_or_default();
+        let full_disk = if self.full_disk { " --full-disk" } else { "" };
         print(&format!(
-            "\nreplay: weft-chaos drill '{}' --weft '{}'{old} --patience {}s",
+            "\nreplay: weft-chaos drill '{}' --weft '{}'{old}{full_disk} --patience {}s",
             file.display(),
             weft.display(),
             patience.as_secs()
@@ -184,7 +191,7 @@ impl DrillArgs {
     }
 }
 
-fn record(outcome: &DrillOutcome, journal: &mut Journal) {
+fn record<T: DrillTurn>(outcome: &DrillOutcome<T>, journal: &mut Journal) {
     let turns: Vec<_> = outcome.turns.iter().map(|(turn, seconds)| json!({"turn": turn, "seconds": seconds})).collect();
     journal.experiment = json!({"turns": turns, "commands": outcome.transcript});
     journal.logs.clone_from(&outcome.logs);
@@ -194,7 +201,7 @@ fn record(outcome: &DrillOutcome, journal: &mut Journal) {
     if process::is_interrupted() {
         return journal.stop(RunStatus::Interrupted, "by the operator".into());
     }
-    for rule in DrillRule::ALL {
+    for &rule in T::RULES {
         let count = outcome.violation.iter().filter(|(broken, _)| *broken == rule).count();
         journal.weft.rules.push(ProbeResult::count(
             format!("violations of \"{}\"", rule.title()),
@@ -208,7 +215,7 @@ fn record(outcome: &DrillOutcome, journal: &mut Journal) {
 }
 
 /// Reads one JSON object for each turn, in UTF-8 or with a byte order mark.
-fn load(file: &Path, mut model: Model) -> Result<Vec<Turn>> {
+fn load<T: DrillTurn>(file: &Path, options: &DrillOptions) -> Result<Vec<T>> {
     let mut bytes = Vec::new();
     File::open(file)
         .and_then(|file| file.take(FILE_BYTES_MAX as u64 + 1).read_to_end(&mut bytes))
@@ -218,23 +225,18 @@ fn load(file: &Path, mut model: Model) -> Result<Vec<Turn>> {
     }
     let (text, ..) = encoding_rs::UTF_8.decode(&bytes);
     let mut turns = Vec::new();
-    // After a fault, the state depends on whether the step was refused.
-    let mut is_certain = true;
     for (number, value) in (1..).zip(serde_json::Deserializer::from_str(&text).into_iter::<Map<String, Value>>()) {
         let fields = value.map_err(|error| error.to_string())?;
-        let turn: Turn =
+        let turn: T =
             serde_json::from_value(fields.clone().into()).map_err(|error| format!("step {number}: {error}"))?;
         let known = json!(turn);
-        if let Some(key) = fields.keys().find(|key| *key != "during" && known.get(key).is_none()) {
+        if let Some(key) = fields.keys().find(|key| *key != T::OPTIONAL_KEY && known.get(key).is_none()) {
             return Err(format!("step {number}: unknown key {key:?}"));
         }
-        if model.allows(&turn) {
-            model = model.after(&turn.step);
-        } else if is_certain {
-            return Err(format!("step {number} is not possible at its place: {known}"));
-        }
-        is_certain &= turn.during.is_none();
         turns.push(turn);
+    }
+    if let Some(index) = T::first_impossible(options, &turns) {
+        return Err(format!("step {} is not possible at its place: {}", index + 1, json!(turns[index])));
     }
     Ok(turns)
 }

@@ -16,8 +16,8 @@ use crate::probe::ProbeError;
 use crate::probe::protocol::{Transport, Url};
 use crate::probe::reader::SingleReader;
 
-const CLIENT_TIMEOUT: Duration = Duration::from_secs(15);
-const REFETCH_PAUSE: Duration = Duration::from_millis(400);
+pub(super) const CLIENT_TIMEOUT: Duration = Duration::from_secs(15);
+pub(super) const REFETCH_PAUSE: Duration = Duration::from_millis(400);
 
 /// A problem that keeps returning stays in the list for 30 s.
 const PROBLEM_PATIENCE_MIN: Duration = Duration::from_secs(45);
@@ -34,6 +34,9 @@ pub(super) enum DrillRule {
     NoSurprise,
     RightPeople,
     TrueExitCodes,
+    LastMinute,
+    OldestFirst,
+    Undo,
 }
 
 /// A broken rule, and how it showed.
@@ -42,14 +45,15 @@ pub(super) type Violation = (DrillRule, String);
 pub(super) type Judgement<T = ()> = std::result::Result<T, Violation>;
 
 impl DrillRule {
-    pub(super) const ALL: [Self; 4] = [Self::Works, Self::NoSurprise, Self::RightPeople, Self::TrueExitCodes];
-
     pub(super) const fn title(self) -> &'static str {
         match self {
             Self::Works => "It works, or says why not",
             Self::NoSurprise => "No surprise",
             Self::RightPeople => "Right people, right camera",
             Self::TrueExitCodes => "Exit codes are true",
+            Self::LastMinute => "The last minute plays",
+            Self::OldestFirst => "Oldest first",
+            Self::Undo => "Undo",
         }
     }
 

@@ -16,6 +16,7 @@ use crate::experiment::Result;
 use crate::experiment::guardian::{Guardian, Held, Undo};
 use crate::experiment::target::ports::PortBlock;
 use crate::experiment::target::{ApiClient, isolate, retry, temporary_folder};
+use crate::sys::disk::SharedDisk;
 use crate::sys::process::{self, Signal};
 
 /// A change may wait a minute for its commit.
@@ -37,6 +38,7 @@ pub(super) struct Machines {
     pub(super) transcript: Transcript,
     ports: BTreeMap<&'static str, PortBlock>,
     processes: BTreeMap<String, (Child, Held)>,
+    disk: Option<SharedDisk>,
     guardian: Guardian,
 }
 
@@ -56,6 +58,7 @@ impl Machines {
             transcript: Transcript::default(),
             ports,
             processes: BTreeMap::new(),
+            disk: None,
             guardian,
         };
         this.write("login", &this.admin())?;
@@ -91,6 +94,15 @@ impl Machines {
 
     pub(super) fn create_folder(&mut self, name: &str) -> Result<()> {
         self.change_files(format!("mkdir -p {name}"), |root| fs::create_dir_all(root.join(name)))
+    }
+
+    /// Mounts a small disk for all later processes. Returns the path by which this process reaches it.
+    pub(super) fn mount_disk(&mut self, name: &str, bytes: u64) -> Result<PathBuf> {
+        self.create_folder(name)?;
+        self.transcript.push(format!("mount -t tmpfs -o size={bytes} tmpfs {name}"));
+        let disk = SharedDisk::mount(&self.folder.join(name), bytes)
+            .map_err(|error| format!("cannot mount a small disk, which needs root or user namespaces: {error}"))?;
+        Ok(self.disk.insert(disk).root.clone())
     }
 
     pub(super) fn remove_folder(&mut self, name: &str) -> Result<()> {
@@ -186,7 +198,10 @@ impl Machines {
     fn spawn(&self, program: &Path, node: &str, arguments: &str, log: &str) -> Result<(Child, Held)> {
         let log =
             || File::options().create(true).append(true).open(self.folder.join(log)).map_err(|error| error.to_string());
-        let mut command = Command::new(program);
+        let mut command = match &self.disk {
+            Some(disk) => disk.command(program, &self.folder.join(node)),
+            None => Command::new(program),
+        };
         isolate(&mut command);
         command.args(arguments.split_whitespace()).current_dir(self.folder.join(node));
         let child = process::spawn_detached(command.stdin(Stdio::null()).stdout(log()?).stderr(log()?));

@@ -8,14 +8,17 @@
 //! | `members`, `changes`, `faults` | Carry out the steps on nodes; those on the configuration; the faults |
 //! | `judge`, `footage` | Compare the cluster with the model; keep account of recorded frames |
 //! | `run`, `reduce`, `command` | Run the steps; find the few that fail; report them |
+//! | `full_disk`, `kind` | The drill of `--full-disk`; what the command needs of either drill |
 
 mod cameras;
 mod changes;
 pub(super) mod command;
 mod faults;
 mod footage;
+mod full_disk;
 mod generate;
 mod judge;
+mod kind;
 mod laws;
 mod machines;
 mod members;

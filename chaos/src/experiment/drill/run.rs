@@ -4,6 +4,7 @@ use std::ops::Range;
 use std::time::{Duration, Instant};
 
 use super::judge::{DrillRule, Judgement, Violation};
+use super::machines::Machines;
 use super::model::Model;
 use super::site::{Credential, DrillOptions, DrillSite, login, require};
 use super::step::{DrillFault, DrillStep, Turn};
@@ -17,13 +18,26 @@ const AFTERMATH: Duration = Duration::from_secs(10);
 /// A fault lasts at least this long.
 const FAULT_TIME_MIN: Duration = Duration::from_secs(2);
 
-#[derive(Default)]
-pub(super) struct DrillOutcome {
+pub(super) struct DrillOutcome<T> {
     /// The turns that were taken, with their times in seconds.
-    pub(super) turns: Vec<(Turn, Range<f64>)>,
+    pub(super) turns: Vec<(T, Range<f64>)>,
     pub(super) violation: Option<Violation>,
     pub(super) transcript: Vec<String>,
     pub(super) logs: Vec<(String, String)>,
+}
+
+impl<T> DrillOutcome<T> {
+    /// Ends a run. A panic in a log fails it too.
+    pub(super) fn collect(machines: &mut Machines, turns: Vec<(T, Range<f64>)>, verdict: Judgement) -> Self {
+        if let Err((_, why)) = &verdict {
+            machines.transcript.push(format!("# Then: {why}"));
+        }
+        let logs = machines.logs();
+        let panicked = logs.iter().find(|(_, log)| log.contains("panicked"));
+        let violation =
+            verdict.err().or_else(|| panicked.map(|(node, _)| (DrillRule::Works, format!("node {node} has panicked"))));
+        Self { turns, violation, transcript: std::mem::take(&mut machines.transcript.lines), logs }
+    }
 }
 
 /// `next` returns a turn that the model allows. Fails if the first node does not start.
@@ -31,7 +45,7 @@ pub(super) fn run(
     options: &DrillOptions,
     progress: fn(&str),
     mut next: impl FnMut(&Model) -> Option<Turn>,
-) -> Result<DrillOutcome> {
+) -> Result<DrillOutcome<Turn>> {
     let mut site = DrillSite::new(options)?;
     let begun = Instant::now();
     let mut turns = Vec::new();
@@ -51,18 +65,11 @@ pub(super) fn run(
         verdict = site.take(&turn);
         turns.push((turn, from..begun.elapsed().as_secs_f64()));
     }
-    if let Err((_, why)) = &verdict {
-        site.machines.transcript.push(format!("# Then: {why}"));
-    }
-    let logs = site.machines.logs();
-    let panicked = logs.iter().find(|(_, log)| log.contains("panicked"));
-    let violation =
-        verdict.err().or_else(|| panicked.map(|(node, _)| (DrillRule::Works, format!("node {node} has panicked"))));
-    Ok(DrillOutcome { turns, violation, transcript: std::mem::take(&mut site.machines.transcript.lines), logs })
+    Ok(DrillOutcome::collect(&mut site.machines, turns, verdict))
 }
 
 /// Takes those of the turns that the model allows.
-pub(super) fn replay(options: &DrillOptions, progress: fn(&str), turns: &[Turn]) -> Result<DrillOutcome> {
+pub(super) fn replay(options: &DrillOptions, progress: fn(&str), turns: &[Turn]) -> Result<DrillOutcome<Turn>> {
     let mut turns = turns.iter();
     run(options, progress, |model| turns.find(|turn| model.allows(turn)).cloned())
 }

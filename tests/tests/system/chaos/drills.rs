@@ -40,6 +40,30 @@ fn long_drill_upgrades_from_the_last_release() {
 }
 
 #[test]
+fn long_full_disk_drill_passes() {
+    let _limit = Deadline::seconds(580);
+    let tool = ChaosTool::new(&[]);
+    tool.expect(
+        0,
+        &format!("drill --full-disk --seed 1 --steps 20 --reduce-for 0s --weft {}", tools::weft().display()),
+    );
+    assert_eq!(tool.journal("drill-full-disk-1")["experiment"]["turns"].as_array().unwrap().len(), 20);
+}
+
+#[test]
+fn long_full_disk_outlives_rename_and_typo() {
+    let _limit = Deadline::seconds(240);
+    let tool = ChaosTool::new(&[]);
+    let steps = r#"{"step": "rename-camera", "path": "door", "to": "gate"}
+                   {"step": "record-path", "path": "yard", "layout": 1}
+                   {"step": "when-full", "policy": "deleteOldest"}
+                   {"step": "storage", "path": "yard", "storage": "nsa", "undo": true}
+                   {"step": "forget", "storage": "nsa"}"#;
+    fs::write(tool.file("steps"), steps).unwrap();
+    tool.expect(0, &format!("drill steps --full-disk --reduce-for 0s --weft {}", tools::weft().display()));
+}
+
+#[test]
 fn long_pool_outlives_its_core_nodes() {
     replay(
         r#"{"step": "scale-pool", "nodes": 2, "kill": false}
