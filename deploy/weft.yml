@@ -577,7 +577,7 @@ pathDefaults:
   recordMinFree: auto
   # At `recordMinFree`, stop until space is free, or delete the oldest recordings.
   recordWhenFull: stop
-  # With `deleteOldest`, also delete recordings that await their upload, if nothing else frees enough space.
+  # With `deleteOldest`, also delete recordings that await their upload, when they are the oldest ones.
   recordDeleteBeforeUpload: no
 
   ###############################################

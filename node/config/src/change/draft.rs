@@ -10,11 +10,13 @@ use super::document::{Document, RevisionInfo};
 use super::edit::{self, Edit};
 use super::effective::EffectiveConfig;
 use super::plan::{ChangeEffect, PlanSide, plan};
+use super::recording::RecordingChange;
 use super::{names, protected};
 use crate::keys::catch_all::is_catch_all;
 use crate::keys::compatibility;
 use crate::keys::shared::{Difference, KeyValues, SharedConfig};
 use crate::records::Contents;
+use crate::records::renames::PathRename;
 use crate::settings::auth::Action;
 use crate::settings::model::Config;
 use crate::settings::paths::Paths;
@@ -84,6 +86,9 @@ impl Draft {
             names::end_links_to_other_sources(&before.shared, &mut wanted, target);
         }
         names::end_orphaned_links(before, &mut wanted, edit.renamed());
+        if edit.paths().is_none() {
+            wanted.records.reverse_undone_renames(&before.records.renames(&before.shared), &wanted.shared);
+        }
         wanted.records.update_renames(&wanted.shared, edit.renamed());
         Ok(DraftEdit { wanted, touched })
     }
@@ -127,6 +132,7 @@ impl Draft {
         self.contents = edit.wanted;
         self.contents.records.retain_upheld(&rebuilt.config.auth);
         self.config = rebuilt.config;
+        self.config.paths.set_renames(self.contents.records.renames.iter().filter_map(PathRename::names));
         self.touched.extend(edit.touched);
         Ok(rebuilt.warnings)
     }
@@ -159,6 +165,16 @@ impl Draft {
     /// All paths, with the edits.
     pub const fn paths(&self) -> &Paths {
         &self.config.paths
+    }
+
+    /// The configuration with the edits.
+    pub const fn config(&self) -> &Config {
+        &self.config
+    }
+
+    /// The part of the edits that concerns recordings. `only` names the entries that may differ.
+    pub fn recording_change(&self, only: Option<&[&str]>) -> RecordingChange {
+        RecordingChange::between(&self.base.shared, &self.contents.shared, &self.contents.records, only)
     }
 
     /// The paths that may have changed.

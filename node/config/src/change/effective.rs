@@ -22,6 +22,7 @@ use crate::keys::place::KeyPlace;
 use crate::keys::shared::{Difference, KeyValues, SharedConfig, is_shared};
 use crate::keys::{self, Key, Kind, compatibility, stored_keys};
 use crate::load::LoadedConfig;
+use crate::records::renames::PathRename;
 use crate::records::{Contents, Records};
 use crate::settings::auth::{AccessRule, Action, StoredSecret, UserConfig};
 use crate::settings::model::Config;
@@ -189,6 +190,7 @@ impl EffectiveConfig {
         });
         let warnings = problems.chain(warnings).collect();
         records.retain_upheld(&config.auth);
+        config.paths.set_renames(records.renames.iter().filter_map(PathRename::names));
         config.auth.links.clone_from(&records.links);
         config.auth.logins.clone_from(&records.logins);
         Self {

@@ -176,12 +176,19 @@ proptest! {
         let Some(mut node) = scenario.run() else { return Err(TestCaseError::reject("an invalid file")) };
         let (before, revision) = (node.config.clone(), node.history.len() - 1);
         calls.iter().for_each(|call| call.send(&mut node));
-        let Records { links, logins, .. } = node.config.records.clone();
+        let Records { links, logins, renames, .. } = node.config.records.clone();
         if by_import && scenario.supplied.is_empty() {
             node.import(&before.export(Secrets::Shown), false).unwrap();
         } else {
             node.apply(&node.rollback(revision)).unwrap();
-            prop_assert_eq!(visible(&node.config), visible(&before));
+            // Footage has been recorded under the names in between, so they lead back to their paths.
+            let mut expected = visible(&before);
+            let is_reversed = |it: &PathRename| renames.contains(&PathRename { from: it.to.clone(), to: it.from.clone() });
+            let mut restored = visible(&node.config);
+            for reversed in restored.2.extract_if(.., |rename| is_reversed(rename)) {
+                expected.2.retain(|rename| rename.from != reversed.from);
+            }
+            prop_assert_eq!(restored, expected);
         }
         prop_assert_eq!(node.config.export(Secrets::Shown), before.export(Secrets::Shown));
         prop_assert!(node.config.records.links.iter().all(|link| links.iter().any(|it| it.id == link.id)));

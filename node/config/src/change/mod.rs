@@ -20,6 +20,7 @@ pub(crate) mod names;
 pub(crate) mod overrides;
 pub(crate) mod plan;
 pub mod protected;
+pub(crate) mod recording;
 pub(crate) mod supplied;
 #[cfg(test)]
 mod testing;

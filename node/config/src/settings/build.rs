@@ -18,7 +18,7 @@ use super::model::{
     PathSource, StreamConfig,
 };
 use super::paths::Paths;
-use super::record::RecordConfig;
+use super::record::{RecordConfig, is_record_key};
 use super::redirect::RedirectTarget;
 use super::renditions::{self, RenditionEntry};
 use super::sources::{self, OnDemandConfig, SourceConfig};
@@ -193,7 +193,7 @@ impl PathDefaults {
 
 fn path(defaults: &Values, own: &Values, default_record: &Arc<RecordConfig>) -> PathConfig {
     let view = KeySet::of(&keys::PATH, &[own, defaults]);
-    let has_own_record = own.keys().any(|key| key.starts_with("record") || *key == "useAbsoluteTimestamp");
+    let has_own_record = own.keys().any(|key| is_record_key(key));
     let source = match view.text("source") {
         source if source == "publisher" => PathSource::Publisher,
         source if source == "redirect" => PathSource::Redirect,

@@ -46,6 +46,8 @@ pub struct Paths {
     /// The entries that have a second storage.
     uploading: PathMap<()>,
     devices: DeviceIndex,
+    /// The present name for each former one.
+    renames: Arc<BTreeMap<PathName, PathName>>,
     /// On an edge, no other path has an entry.
     scope: Option<PathScope>,
 }
@@ -228,6 +230,20 @@ impl Paths {
     pub fn added_in(&self, name: &PathName) -> Option<u64> {
         let PathEntry::Stored { keys, .. } = self.named.get(name.as_str())? else { return None };
         keys.values().get(ADDED_IN)?.as_u64().filter(|revision| *revision > 0)
+    }
+
+    /// The present name of a path that has been renamed, while no entry has its old name.
+    pub fn renamed_to(&self, name: &PathName) -> Option<&PathName> {
+        self.renames.get(name).filter(|to| self.has_name(to) && !self.has_name(name))
+    }
+
+    /// The former names of a path.
+    pub fn former_names(&self, name: &PathName) -> impl Iterator<Item = &PathName> {
+        self.renames.keys().filter(move |from| self.renamed_to(from) == Some(name))
+    }
+
+    pub(crate) fn set_renames(&mut self, renames: impl Iterator<Item = (PathName, PathName)>) {
+        self.renames = Arc::new(renames.collect());
     }
 
     /// Identifies the source of a named path, without its secrets.

@@ -78,6 +78,11 @@ enum MinFree {
 const AUTO_FREE_BYTES_MIN: u64 = 16 << 20;
 const AUTO_FREE_BYTES_MAX: u64 = 1 << 30;
 
+/// Whether a key of a path is one of its recording settings.
+pub(crate) fn is_record_key(key: &str) -> bool {
+    key.starts_with("record") || key == "useAbsoluteTimestamp"
+}
+
 impl RecordConfig {
     /// Reads the keys of an entry and of `pathDefaults`.
     pub(crate) fn of(own: &Values, defaults: &Values) -> Self {

@@ -63,14 +63,16 @@ impl EdgeProjection<'_> {
         SharedConfig { global: global.collect(), path_defaults: self.defaults(), paths: self.paths(), edge: Some(edge) }
     }
 
-    /// Of the records, an edge gets only the links to its paths, without their makers.
-    pub fn links(&self, all: &Records) -> Records {
+    /// Of the records, an edge gets only the links to its paths, without their makers, and the renames within its scope.
+    pub fn own_records(&self, all: &Records) -> Records {
         let mut layers = Layers::default();
         layers.replace_shared(&self.shared.only([]), &Origin::Default);
         let (auth, _) = auth::read(&layers, &Paths::default());
         let links =
             all.links.iter().filter(|link| self.site.scope.may_overlap(link.path.as_str()) && link.is_upheld(&auth));
-        Records { links: links.cloned().map(AccessLink::anonymous).collect(), ..Records::default() }
+        let mut renames = all.renames(self.shared);
+        renames.retain(|rename| self.site.scope.contains(&rename.from) && self.site.scope.contains(&rename.to));
+        Records { links: links.cloned().map(AccessLink::anonymous).collect(), renames, ..Records::default() }
     }
 
     fn global(&self, key: &str, value: &Json) -> Option<Json> {

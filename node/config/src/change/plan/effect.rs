@@ -83,7 +83,7 @@ pub enum EffectKind {
     DefaultOverridden,
     /// Paths get another retention.
     RetentionChanged,
-    /// Footage is older than the new retention, and will be deleted.
+    /// Footage will be deleted: it is older than the new retention, or must make way for `recordMinFree`.
     FootageExpires,
     /// Footage is older than the new retention, but keeps its earlier one.
     FootageHeld,
@@ -95,6 +95,12 @@ pub enum EffectKind {
     FootageInherited,
     /// Footage can no longer be played.
     FootageUnreachable,
+    /// A new second storage cannot be used.
+    StorageFails,
+    /// A disk will fill up with footage that may not be deleted.
+    RecordingWillStop,
+    /// Paths will keep far less than their retention, because other footage may not be deleted.
+    RetentionShort,
     /// No node may pull a source.
     SourceUnplaced,
     /// Another node pulls a source.
@@ -117,7 +123,9 @@ impl EffectKind {
 
     /// Whether the API repeats it in `warnings`.
     pub const fn is_warning(self) -> bool {
-        self.is_expiry() || matches!(self, Self::FootageOpened | Self::FootageUnreachable | Self::SourceUnplaced)
+        self.is_expiry()
+            || matches!(self, Self::FootageOpened | Self::FootageUnreachable | Self::SourceUnplaced)
+            || matches!(self, Self::StorageFails | Self::RecordingWillStop | Self::RetentionShort)
     }
 }
 

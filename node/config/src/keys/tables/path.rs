@@ -256,7 +256,7 @@ pub(crate) static RECORD: &[Key] = &[
         "recordDeleteBeforeUpload",
         Bool,
         "no",
-        "With `deleteOldest`, also delete recordings that await their upload, if nothing else frees enough space.",
+        "With `deleteOldest`, also delete recordings that await their upload, when they are the oldest ones.",
     )
     .shared()
     .since("0.3.0"),
