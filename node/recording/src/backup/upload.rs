@@ -22,7 +22,7 @@ use crate::retention::{Retention, may_replace};
 /// another node may be writing or uploading it.
 const ADOPT_AFTER: Duration = Duration::from_secs(600);
 
-/// The same for a file that is older than this process, in addition to three parts.
+/// The same for a file that is older than this process, and on a standalone node, in addition to three parts.
 const RESUME_AFTER: Duration = Duration::from_secs(5);
 
 /// How long a copy waits for a node that does not answer, and may have the original.
@@ -89,7 +89,8 @@ impl UploadWorker {
             return Ok(UploadOutcome::Safe(Safety::Stored));
         }
         let part = self.archive.config().record(&job.path).options.part_duration;
-        let quiet = if local.modified < self.started { RESUME_AFTER + 3 * part } else { ADOPT_AFTER };
+        let is_alone = self.archive.cluster.identity().is_none();
+        let quiet = if is_alone || local.modified < self.started { RESUME_AFTER + 3 * part } else { ADOPT_AFTER };
         if let Some(wait) = quiet.checked_sub(local.age()).filter(|_| !job.is_own) {
             return Ok(UploadOutcome::Later(wait));
         }
