@@ -50,4 +50,5 @@ pub use self::amount::Amount;
 pub use self::backup::RepairOutcome;
 pub use self::bucket::restore_registry;
 pub use self::local::{footage_folders, has_footage};
+pub use self::retention::PlannedChange;
 pub use self::service::{Recording, StorageCommandError};

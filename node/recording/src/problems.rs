@@ -92,7 +92,7 @@ fn describe(raised: &RaisedFinding, node: &str) -> Option<RecordingProblem> {
     let message = match code {
         NotRecorded => format!("{subject} is not being recorded: {cause}"),
         CopyMissing => format!("{subject} is recorded without its copy: {cause}"),
-        RecordingWillStop | RetentionShort | SpaceNotFreed => format!("{}: {subject}: {cause}; {remedy}", code.title()),
+        RecordingWillStop | RetentionShort | SpaceNotFreed => format!("{cause}: {remedy}"),
         _ => cause.clone(),
     };
     let subject = match (code, kind) {

@@ -165,7 +165,7 @@ impl Node {
         self.policy.set(effective.config.clone());
         self.fabric.reconfigured();
         self.hooks.reconfigure();
-        self.recording.reconfigure(effective.revision, &effective.removed_paths);
+        self.recording.reconfigure(&effective);
         self.forwarder.reconfigure();
         self.sources.change(&effective.config);
         self.cluster.sources_changed();

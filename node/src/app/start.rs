@@ -119,7 +119,7 @@ impl Node {
         // Pool nodes come and go, and would only repeat what the core nodes report about a storage.
         let recording_problems =
             if cluster.is_pool() { Arc::new(Problems::new(fabric.node())) } else { own_problems.clone() };
-        let recording = Recording::start(&services, &cluster, recording_problems, effective.revision);
+        let recording = Recording::start(&services, &cluster, recording_problems, &effective);
         let playback = PlaybackHandler::new(services.clone(), recording.archive().clone());
         let playback = PlaybackServer::start(config, playback, playback_sockets);
         cameras::start(&services.cameras, &cluster, recording.archive().clone());

@@ -10,7 +10,6 @@ use regex::Regex;
 use weft_cluster::ownership::{PathScope, SourceRule, State};
 use weft_proto::id::{PathKind, PathName};
 
-use super::auth::StoredSecret;
 use super::build::{self, PathDefaults};
 use super::devices::DeviceIndex;
 use super::hooks::HookKind;
@@ -22,7 +21,6 @@ use crate::keys::ADDED_IN;
 use crate::keys::catch_all::{ALL_OTHERS, is_catch_all};
 use crate::keys::shared::KeyValues;
 use crate::keys::stored_keys::{self, PathMap, StoredKeys};
-use crate::syntax::url_secrets;
 
 /// A sorted set of names whose copies share their entries.
 pub type PathSet = rpds::RedBlackTreeSetSync<PathName>;
@@ -244,13 +242,6 @@ impl Paths {
 
     pub(crate) fn set_renames(&mut self, renames: impl Iterator<Item = (PathName, PathName)>) {
         self.renames = Arc::new(renames.collect());
-    }
-
-    /// Identifies the source of a named path, without its secrets.
-    pub fn source_id(&self, name: &PathName) -> Option<String> {
-        let source = self.named.get(name.as_str())?.config().pulled();
-        let hash = StoredSecret::sha256(&url_secrets::redacted(source.map_or("", |source| &source.url)));
-        Some(format!("{:08x}", u32::from_be_bytes(*hash.first_chunk()?)))
     }
 
     fn entry(&self, name: &PathName) -> Option<(&str, &PathEntry)> {

@@ -52,7 +52,7 @@ pub(crate) struct Bucket {
 }
 
 impl StorageThread {
-    fn handle(&self) -> io::Result<&Handle> {
+    pub(super) fn handle(&self) -> io::Result<&Handle> {
         let started = self.0.get_or_init(|| {
             let runtime = Builder::new_current_thread().enable_all().thread_name("upload").build()?;
             let handle = runtime.handle().clone();
@@ -244,7 +244,7 @@ async fn probe(bucket: Weak<Bucket>) {
 }
 
 /// Adds the root cause, such as a refused connection, which the client's own message leaves out.
-fn describe(error: &io::Error) -> String {
+pub(super) fn describe(error: &io::Error) -> String {
     let causes = std::iter::successors(Some(error as &dyn std::error::Error), |error| error.source());
     let (text, cause) = (error.to_string(), causes.last().map(ToString::to_string).unwrap_or_default());
     if text.contains("NoSuchBucket") {

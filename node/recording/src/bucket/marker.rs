@@ -112,7 +112,9 @@ impl Bucket {
     pub(crate) async fn note_upload(self: &Arc<Self>) -> io::Result<()> {
         let files = self.shared.files.clone();
         let identity = self.target.identity();
-        if self.claim().await? != Claim::Unmarked && !files.memory.read(|known| known.uploaded_to.contains(&identity)) {
+        if self.claim().await? == Claim::Unmarked {
+            spawn_blocking(move || files.memory.change(|known| known.uploaded_unmarked.insert(identity))).await?;
+        } else if !files.memory.read(|known| known.uploaded_to.contains(&identity)) {
             spawn_blocking(move || files.memory.change(|known| known.uploaded_to.insert(identity))).await?;
         }
         Ok(())

@@ -11,6 +11,7 @@
 //! | `relayed`, `gateway`, `intake` | The same for an edge, through a core node; that node's checks; its uploads |
 //! | `client` | Runs requests on the storage thread, and notices an outage |
 //! | `marker` | Finds out whether the storage belongs to this installation |
+//! | `trial` | Tries a storage before it is configured |
 //! | `nesting` | Tells apart two storages of which one lies inside the other |
 //! | `cache`, `catalog` | Keep recent listings; find paths and segments in them |
 //! | `objects`, `outline` | Write and delete one segment; find its fragments |
@@ -35,6 +36,7 @@ mod relayed;
 mod responses;
 mod set;
 mod store;
+mod trial;
 
 pub(crate) use weft_proto::wire::storage::Claim;
 

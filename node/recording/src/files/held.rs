@@ -5,6 +5,7 @@
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{self, ErrorKind};
+use std::path::Path;
 use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant};
@@ -55,6 +56,15 @@ impl HeldFiles {
         drop(held);
         drop((replaced, evicted));
         Ok(file)
+    }
+
+    /// Gives up the files that have been deleted, which frees their space. Blocks.
+    pub(crate) fn close_deleted(&self) {
+        let names: Vec<_> = self.0.lock().files.keys().cloned().collect();
+        for name in names.iter().filter(|name| !Path::new(name).exists()) {
+            // It is closed outside the lock.
+            let _file = self.0.lock().files.remove(name);
+        }
     }
 
     /// Closes unused files until none is left.

@@ -1,10 +1,9 @@
 //! Marks fallback footage: segments that were recorded only because their camera's events were down. Blocks.
 //!
-//! The mark is an empty file with the segment's name plus `.fallback`. On a full disk, such segments go first.
+//! The mark is a file with the segment's name plus `.fallback`. On a full disk, such segments may go even under `stop`.
 
 use std::io;
 use std::path::Path;
-use std::sync::atomic::Ordering;
 
 use weft_proto::recording::FileTemplate;
 
@@ -23,10 +22,5 @@ impl LocalFiles {
             return Ok(());
         }
         self.set_mark(template, &format!("{file}{FALLBACK_SUFFIX}"), is_marked)
-    }
-
-    /// Notes that a marked segment is complete, so that it can be given up.
-    pub(crate) fn count_fallback(&self) {
-        self.fallbacks_completed.fetch_add(1, Ordering::Relaxed);
     }
 }

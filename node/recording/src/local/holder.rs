@@ -17,7 +17,7 @@ use weft_proto::wire::recording::{
 use super::index::SegmentSelection;
 use super::lists::PageBounds;
 use super::{LocalFiles, Places, is_protected};
-use crate::files::{FoundSegment, HeldFiles, SegmentReader, verify};
+use crate::files::{FoundSegment, SegmentReader, verify};
 use crate::holder::{ArchiveError, Deletion, Holder, HolderResult, OverlapQuery, PAGE_TIME, Paged, PathStarts};
 use crate::limits::{RECORDING_READ_BYTES_MAX, RECORDING_READS_MAX};
 
@@ -25,13 +25,12 @@ use crate::limits::{RECORDING_READ_BYTES_MAX, RECORDING_READS_MAX};
 #[derive(Clone)]
 pub(crate) struct LocalHolder {
     pub(crate) files: Arc<LocalFiles>,
-    held: HeldFiles,
     readers: Arc<Semaphore>,
 }
 
 impl LocalHolder {
     pub(crate) fn new(files: Arc<LocalFiles>) -> Self {
-        Self { files, held: HeldFiles::default(), readers: Arc::new(Semaphore::new(RECORDING_READS_MAX)) }
+        Self { files, readers: Arc::new(Semaphore::new(RECORDING_READS_MAX)) }
     }
 
     /// Runs a job on the blocking pool.
@@ -54,7 +53,7 @@ impl LocalHolder {
         SegmentFile { path, name }: SegmentFile,
         read: impl FnOnce(SegmentReader) -> io::Result<T> + Send + 'static,
     ) -> HolderResult<T> {
-        let held = self.held.clone();
+        let held = self.files.held.clone();
         self.on_disk(move |_, places| {
             let named = places.template_of_file(&path, &name);
             named.ok_or_else(|| io::Error::new(ErrorKind::NotFound, "not a recording of this path"))?;

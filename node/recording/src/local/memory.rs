@@ -23,6 +23,9 @@ pub(crate) struct KnownPlaces {
     pub(crate) record_paths: BTreeSet<String>,
     /// The second storages to which it has uploaded while they had a marker.
     pub(crate) uploaded_to: BTreeSet<String>,
+    /// The second storages that have accepted its files, but no marker.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) uploaded_unmarked: BTreeSet<String>,
     /// The id in the marker of each storage that belongs to this installation.
     pub(crate) markers: BTreeMap<String, String>,
     /// The mount point above each folder of recordings.

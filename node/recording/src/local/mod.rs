@@ -7,7 +7,7 @@
 //! | `index`, `search` | Find segments by their names, in one place and in all |
 //! | `lists` | Lists them in pages |
 //! | `placing` | Gives an existing file its name as a segment |
-//! | `protection`, `fallback` | Marks that keep segments from being deleted; that have them deleted first |
+//! | `protection`, `fallback` | Marks that keep segments from being deleted; that let them go under `stop` |
 //! | `event_log` | The times of past events |
 //! | `ledger` | The files that are finished, being uploaded, or safe in the second storage |
 //! | `memory` | What the data folder remembers about the places of recordings |
@@ -31,12 +31,12 @@ mod protection;
 mod search;
 mod segment;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::fs;
 use std::io;
 use std::path::{Component, Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Instant;
 
 use arc_swap::ArcSwap;
@@ -54,11 +54,12 @@ pub(crate) use self::index::FileChange;
 use self::index::SegmentIndex;
 pub(crate) use self::ledger::{Safety, UploadLedger};
 use self::memory::NodeMemory;
-pub(crate) use self::places::{PlaceUsers, Places, Series, template_of};
+pub(crate) use self::places::{PlaceUsers, Places, Series, SeriesKey, template_of};
 pub(crate) use self::placing::{free_name, segment_names};
 pub(crate) use self::protection::is_protected;
 pub(crate) use self::search::Reach;
 pub(crate) use self::segment::LocalSegment;
+use crate::files::HeldFiles;
 
 /// The index and state of this node's own files. Its methods block.
 pub(crate) struct LocalFiles {
@@ -72,12 +73,11 @@ pub(crate) struct LocalFiles {
     pub(crate) open: Mutex<BTreeSet<String>>,
     /// The files that have been begun since the retention last looked.
     pub(crate) begun: Mutex<Vec<BegunFile>>,
-    /// The paths in each place whose retention is remembered.
-    pub(crate) noted: Mutex<BTreeMap<FileTemplate, BTreeSet<PathName>>>,
+    pub(crate) noted: places::NotedPaths,
     /// Set when the retention has something new to note, such as the first file of a path.
     pub(crate) needs_survey: AtomicBool,
-    /// How many segments of fallback footage this process has completed.
-    pub(crate) fallbacks_completed: AtomicU64,
+    /// The files of running downloads.
+    pub(crate) held: HeldFiles,
     /// When another node last read media from here.
     pub(crate) served_at: Arc<Mutex<Option<Instant>>>,
     /// The last places, and when they were made.
@@ -134,9 +134,9 @@ impl LocalFiles {
             problems,
             open: Mutex::default(),
             begun: Mutex::default(),
-            noted: Mutex::default(),
+            noted: Arc::default(),
             needs_survey: AtomicBool::new(false),
-            fallbacks_completed: AtomicU64::new(0),
+            held: HeldFiles::default(),
             served_at: Arc::default(),
             places: Mutex::default(),
         }

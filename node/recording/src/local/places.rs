@@ -1,14 +1,16 @@
 //! The places in which segments may lie: each `recordPath` of the configuration, and those that this node used earlier.
 //! Blocks.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use parking_lot::Mutex;
 use weft_base::sys::file_names;
 use weft_config::Config;
+use weft_config::record::RecordConfig;
 use weft_proto::id::PathName;
 use weft_proto::recording::{FileTemplate, RecordingFormat};
 use weft_proto::time::WallClock;
@@ -44,7 +46,11 @@ pub(crate) struct Places {
     pub(crate) config: Arc<Config>,
     /// Places that an entry of `paths` uses come first.
     pub(crate) all: Vec<Arc<Place>>,
+    noted: NotedPaths,
 }
+
+/// The paths in each place whose retention is remembered.
+pub(crate) type NotedPaths = Arc<Mutex<BTreeMap<FileTemplate, BTreeSet<PathName>>>>;
 
 /// The files of one path in one place and format.
 #[derive(Clone, Debug)]
@@ -56,8 +62,11 @@ pub(crate) struct Series {
     pub(crate) is_current: bool,
 }
 
+/// Identifies a series among those of one search.
+pub(crate) type SeriesKey = (usize, PathName, &'static str);
+
 impl Places {
-    pub(super) fn new(config: Arc<Config>, earlier: impl Iterator<Item = FileTemplate>) -> Self {
+    pub(super) fn new(config: Arc<Config>, earlier: impl Iterator<Item = FileTemplate>, noted: NotedPaths) -> Self {
         let mut used = BTreeMap::<FileTemplate, PlaceUsers>::new();
         for (entry, record) in config.paths.records() {
             let Ok(template) = &record.template else { continue };
@@ -72,7 +81,22 @@ impl Places {
                 all.push(Arc::new(place));
             }
         }
-        Self { config, all }
+        Self { config, all, noted }
+    }
+
+    /// The places after a change of the configuration.
+    pub(crate) fn under(&self, config: Arc<Config>) -> Self {
+        Self::new(config, self.all.iter().map(|place| place.template.clone()), self.noted.clone())
+    }
+
+    /// The roots to which a configuration records, each with the settings that are used there.
+    pub(crate) fn recorded_roots<'a>(&'a self, config: &'a Config) -> Vec<(&'a Path, &'a RecordConfig)> {
+        let mut records: Vec<_> =
+            config.paths.records().map(|(_, it)| it).filter(|it| it.needs_recorder(false)).collect();
+        records.dedup();
+        let roots: BTreeMap<_, _> = self.all.iter().map(|place| (&place.template, &*place.root)).collect();
+        let root_of = |record: &RecordConfig| roots.get(&record.template.as_ref().ok()?.for_search()).copied();
+        records.into_iter().filter_map(|record| Some((root_of(record)?, record))).collect()
     }
 
     /// Whether a path's `recordPath` is this place.
@@ -89,9 +113,16 @@ impl Places {
             return true;
         }
         let example = place.real.format(path, EXAMPLE_DATE, 0);
+        // Without this, a pattern would take the folder `cam/2027` of an earlier `recordPath` for a path.
+        let is_folder_of = |inner: &PathName, place: &Place, outer: &PathName| {
+            inner.as_str().strip_prefix(outer.as_str()).is_some_and(|rest| rest.starts_with('/'))
+                && !is_named(inner)
+                && self.noted.lock().get(&place.template).is_some_and(|paths| paths.contains(outer))
+        };
         let is_taken = |other: &Arc<Place>| {
-            let rival = other.real.parse(&example, None, |_| 0).map(|named| named.path);
-            rival.is_some_and(|rival| self.is_assigned(other, &rival) && (!is_assigned || is_named(&rival)))
+            let Some(rival) = other.real.parse(&example, None, |_| 0).map(|named| named.path) else { return false };
+            let goes_first = self.is_assigned(other, &rival) && (!is_assigned || is_named(&rival));
+            is_folder_of(path, other, &rival) || goes_first && !is_folder_of(&rival, place, path)
         };
         let first_spelling = || self.all.iter().find(|other| other.real == place.real);
         (is_assigned || first_spelling().is_some_and(|first| first.template == place.template))
@@ -132,6 +163,10 @@ impl Place {
 }
 
 impl Series {
+    pub(crate) fn key(&self) -> SeriesKey {
+        (Arc::as_ptr(&self.place).addr(), self.path.clone(), self.format.extension())
+    }
+
     /// Whether a configuration records the path into this series.
     pub(crate) fn is_current_in(&self, config: &Config) -> bool {
         template_of(config, &self.path).is_some_and(|template| template.for_search() == self.place.template)

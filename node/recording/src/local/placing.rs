@@ -47,7 +47,6 @@ impl LocalFiles {
         fs::rename(file, name)?;
         if is_fallback {
             self.set_fallback(template, file, false)?;
-            self.count_fallback();
         }
         self.note_place(template, &series.path);
         self.ledger.offer(&series.path, name);

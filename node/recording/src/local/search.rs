@@ -41,7 +41,7 @@ impl LocalFiles {
     pub(crate) fn current_places(&self, config: &Arc<Config>) -> Arc<Places> {
         let earlier = self.memory.read(|known| known.record_paths.clone());
         let earlier = earlier.iter().filter_map(|text| file_names::template(text, "mp4").ok());
-        let places = Arc::new(Places::new(config.clone(), earlier));
+        let places = Arc::new(Places::new(config.clone(), earlier, self.noted.clone()));
         *self.places.lock() = Some((places.clone(), Instant::now()));
         places
     }
@@ -88,6 +88,16 @@ impl LocalFiles {
                 })
             });
         }
+    }
+
+    /// Whether a path has segments. This looks at no other path.
+    pub(crate) fn has_segments(&self, places: &Places, path: &PathName) -> bool {
+        let mut found = BTreeSet::new();
+        for place in &places.all {
+            // Surveys report the folders that cannot be read.
+            let _ = self.index.find_paths(&place.template, WalkScope::Path(path), &mut found);
+        }
+        found.contains(path)
     }
 
     /// The paths that have segments.

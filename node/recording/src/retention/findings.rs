@@ -89,7 +89,7 @@ impl Retention {
         let advice = "`weft recordings release` deletes them now";
         let warning = (!causes.is_empty())
             .then(|| format!("recordings {location} are held: {}; {advice}", causes.join(", and ")));
-        let remedy = "to keep them, restore the key or correct the clock";
+        let remedy = "release them, or set the longer retention again, or correct the clock";
         problems.set(ProblemCode::FootageHeld, kind, subject, warning, remedy);
         let mut held = PathAmounts::default();
         findings.held.values().flat_map(|amounts| &amounts.0).for_each(|(path, amount)| held.add(path, *amount));

@@ -1,6 +1,5 @@
 //! Lets a segment keep its retention and its storage when it gets another date or moves to another node.
 
-use std::collections::BTreeSet;
 use std::io;
 use std::sync::atomic::Ordering;
 
@@ -37,10 +36,10 @@ impl SegmentTerms {
         let date = self.date.saturating_add(shift);
         // The other node may doubt its age. Whole days let many segments share a promise.
         let extra = clock.age(date).saturating_sub(self.age).saturating_add(DAY - HOUR).max(0) / DAY * DAY;
-        rules.retention.take_over(self.rules.as_ref().map(|rules| &rules.retention), self.date, date, extra);
-        if let Some(owed) =
-            self.rules.as_ref().and_then(|rules| rules.upload.as_ref()).filter(|it| it.covers(self.date))
-        {
+        let rules = rules.at_mut(date);
+        let earlier = self.rules.as_ref().map(|rules| rules.at(self.date));
+        rules.retention.take_over(earlier.map(|rules| &rules.retention), self.date, date, extra);
+        if let Some(owed) = earlier.and_then(|rules| rules.upload.as_ref()).filter(|it| it.covers(self.date)) {
             let bounded = || UploadRules { since_micros: Some(date), until_micros: Some(date), ..owed.clone() };
             let upload = rules.upload.get_or_insert_with(bounded);
             upload.since_micros = upload.since_micros.map(|since| since.min(date));
@@ -55,8 +54,8 @@ impl Retention {
     pub(crate) fn storage_suffices(&self, path: &PathName) -> bool {
         let fresh = SeriesRules::fresh(&self.files.config.load(), path);
         let stored_micros = |rules: &SeriesRules| Some(rules.upload.as_ref()?.retention.setting.effective_micros());
-        self.remembered(path).iter().chain(&fresh).all(|rules| {
-            let local = rules.retention.setting.effective_micros().max(rules.retention.promised_micros(i64::MIN));
+        self.remembered(path).iter().flat_map(SeriesRules::all).chain(&fresh).all(|rules| {
+            let local = rules.retention.kept_micros(i64::MIN);
             // The rules follow a change of the configuration only at the next survey.
             let stored = fresh.as_ref().and_then(stored_micros).or_else(|| stored_micros(rules));
             stored.is_none_or(|stored| stored >= local)
@@ -86,7 +85,7 @@ impl Retention {
         }
         let config = &**self.files.config.load();
         let revision = self.revision.load(Ordering::Relaxed);
-        let history = ConfigHistory { previous: config, config, revision, removed: &BTreeSet::new() };
+        let history = ConfigHistory { previous: config, config, revision, removed: &[] };
         let pattern = series.pattern();
         self.change_notes(&mut state, &series.place.root, |notes| {
             let noted = notes.paths.get(series.path.as_str()).and_then(|all| all.get(&pattern)).cloned();

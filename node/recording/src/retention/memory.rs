@@ -1,7 +1,7 @@
 //! The retention that footage remembers. Sans-IO; times are microseconds.
 //!
-//! A value that somebody states applies to all footage. If another merely takes over, because a key was dropped
-//! or a path was deleted, the existing footage is promised what it had. So is that of an earlier camera of the same name.
+//! A shorter value applies only to footage that had the value which it replaces, and only if somebody has set it. All other
+//! footage is promised what it had.
 
 use std::time::Duration;
 
@@ -42,6 +42,8 @@ pub(super) struct ChangeContext<'a> {
     /// The new paths and their revision.
     pub(super) paths: &'a Paths,
     pub(super) revision: u64,
+    /// Whether the footage has followed the path until now. Otherwise nobody knows which value the new one replaces.
+    pub(super) is_in_step: bool,
 }
 
 /// The present setting of some footage, and what earlier ones have promised.
@@ -53,12 +55,12 @@ pub(super) struct RetentionMemory {
     pub(super) revision: u64,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     promises: Vec<Promise>,
-    /// The path has lost its own entry, so the next one belongs to another camera.
+    /// The value before the setting. Going back to it undoes a change, and ends no promise.
+    #[serde(default, rename = "replacedMicros", skip_serializing_if = "Option::is_none")]
+    replaced_micros: Option<i64>,
+    /// The path has lost its own entry, so the value of the next one replaces nothing.
     #[serde(default, rename = "isVacated", skip_serializing_if = "std::ops::Not::not")]
     is_vacated: bool,
-    /// See [`Paths::source_id`]. It shows a new camera that a file has brought.
-    #[serde(default, rename = "sourceId", skip_serializing_if = "Option::is_none")]
-    source_id: Option<String>,
     /// See [`Paths::added_in`].
     #[serde(default, rename = "addedIn", skip_serializing_if = "Option::is_none")]
     added_in: Option<u64>,
@@ -71,9 +73,9 @@ struct Promise {
     before_micros: i64,
     /// The setting that has lapsed.
     setting: RetentionSetting,
-    /// No setting of the present camera ends it.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    is_of_earlier_camera: bool,
+    /// The footage is within a retention that nobody has given up, so a full disk does not end the promise.
+    #[serde(default, rename = "isOfEarlierCamera", skip_serializing_if = "std::ops::Not::not")]
+    is_firm: bool,
 }
 
 impl Tier {
@@ -105,31 +107,25 @@ impl RetentionSetting {
         if self.is_enforced { self.after_micros } else { FOREVER }
     }
 
-    /// Whether the path's own entry states it.
-    pub(super) fn is_own(&self, path: &PathName) -> bool {
-        self.source == KeySource::Entry && self.entry == path.as_str()
-    }
-
-    /// Whether somebody has asked for `new`, as opposed to it taking over.
-    pub(super) fn is_replaced_on_purpose(&self, new: &Self, change: ChangeContext<'_>) -> bool {
-        match new.source {
-            _ if new.entry == self.entry => new.source >= self.source,
-            KeySource::Entry => new.is_own(change.path) || change.paths.has_entry(&self.entry),
-            _ => new.source == self.source && self.is_enforced,
+    /// Whether somebody has set `new`, as opposed to it taking over from a key or an entry that is gone.
+    pub(super) fn is_replaced_on_purpose(&self, new: &Self, path: &PathName, paths: &Paths) -> bool {
+        if new.entry == self.entry {
+            return new.source >= self.source;
         }
+        new.source == KeySource::Entry && (new.entry == path.as_str() || paths.has_entry(&self.entry))
     }
 
-    pub(super) fn has_same_key(&self, other: &Self) -> bool {
-        self.source == other.source && (self.source != KeySource::Entry || self.entry == other.entry)
+    const fn has_value_of(&self, other: &Self) -> bool {
+        self.after_micros == other.after_micros && self.is_enforced == other.is_enforced
     }
 }
 
 impl RetentionMemory {
     pub(super) const fn new(setting: RetentionSetting, revision: u64) -> Self {
-        Self { setting, revision, promises: Vec::new(), is_vacated: false, source_id: None, added_in: None }
+        Self { setting, revision, promises: Vec::new(), replaced_micros: None, is_vacated: false, added_in: None }
     }
 
-    /// For footage whose memory is lost. It is held until somebody releases it or states a retention.
+    /// For footage whose memory is lost. It is held until somebody releases it.
     pub(super) fn lost(setting: RetentionSetting, revision: u64) -> Self {
         let unknown = RetentionSetting { after_micros: FOREVER, ..setting.clone() };
         let mut memory = Self::new(setting, revision);
@@ -147,48 +143,70 @@ impl RetentionMemory {
         self.is_vacated |= self.setting.entry == path.as_str();
     }
 
+    pub(super) const fn is_vacated(&self) -> bool {
+        self.is_vacated
+    }
+
+    /// Whether it has followed the path's own entry until now.
+    pub(super) fn follows_entry(&self, path: &PathName) -> bool {
+        self.setting.entry == path.as_str() && !self.is_vacated
+    }
+
+    /// Follows an entry to its new name. A rename marks an entry that had no mark.
+    pub(super) fn rename(&mut self, to: &PathName, paths: &Paths) {
+        self.setting.entry = to.to_string();
+        self.added_in = self.added_in.or(paths.added_in(to));
+    }
+
     /// Applies a setting. A new promise covers all dates until it is [settled](Self::settle).
     pub(super) fn update(&mut self, new: RetentionSetting, change: ChangeContext<'_>) {
-        self.notice_new_camera(&new, change);
+        let replaces_nothing = self.notice_new_entry(change) || !change.is_in_step;
         // The data folder has been lost or restored, or this node lags behind another that shares the files.
         let has_gone_back = change.revision < self.revision;
         if new == self.setting {
             self.revision = self.revision.min(change.revision);
             return;
         }
+        let is_restored = change.is_in_step
+            && new.entry == change.path.as_str()
+            && new.entry != self.setting.entry
+            && self.promises.last().is_some_and(|last| last.setting == new);
+        let is_set = !replaces_nothing && self.setting.is_replaced_on_purpose(&new, change.path, change.paths);
         let old = std::mem::replace(&mut self.setting, new);
-        let new = &self.setting;
         self.revision = change.revision;
-        if has_gone_back || !old.is_replaced_on_purpose(new, change) {
-            self.promise(old);
-        } else if new.is_own(change.path) && (new.after_micros != old.after_micros || !new.has_same_key(&old)) {
-            self.promises.retain(|promise| promise.is_of_earlier_camera);
-        } else if new.source != KeySource::BuiltIn && !new.has_same_key(&old) {
-            self.promises.retain(|promise| promise.is_of_earlier_camera || !promise.setting.has_same_key(new));
+        let is_undone = self.replaced_micros.replace(old.effective_micros()) == Some(self.setting.effective_micros());
+        match has_gone_back {
+            // An entry is back as it was, so the pattern that stood in for it leaves no trace.
+            false if is_restored => self.replaced_micros = None,
+            false if is_set && is_undone => {}
+            false if is_set => self.promises.retain(|promise| !promise.setting.has_value_of(&old)),
+            _ => {
+                self.promise(old);
+                self.promises.iter_mut().for_each(|promise| promise.is_firm |= replaces_nothing);
+            }
         }
     }
 
-    fn notice_new_camera(&mut self, new: &RetentionSetting, ChangeContext { path, paths, .. }: ChangeContext<'_>) {
+    /// Returns whether the path's entry has been added since an earlier one was deleted.
+    fn notice_new_entry(&mut self, ChangeContext { path, paths, .. }: ChangeContext<'_>) -> bool {
         if !paths.has_name(path) {
-            return self.vacate(path);
+            self.vacate(path);
+            return false;
         }
-        let earlier = std::mem::replace(&mut self.source_id, paths.source_id(path));
-        let has_other_source = earlier.is_some() && earlier != self.source_id;
-        // A new address alone does not make it another camera.
-        let is_replaced = has_other_source && *new != self.setting;
         let was_vacated = std::mem::take(&mut self.is_vacated);
-        let is_added = match paths.added_in(path) {
-            Some(mark) => {
-                // An older release drops the mark, but keeps the revision.
-                let is_newer = was_vacated || mark > self.revision;
-                let is_other = self.added_in.replace(mark).map_or(is_newer, |known| known != mark);
-                is_other && (was_vacated || self.setting.entry == path.as_str())
-            }
-            None => was_vacated,
-        };
-        if is_added || is_replaced {
-            self.promise(self.setting.clone());
-            self.promises.iter_mut().for_each(|promise| promise.is_of_earlier_camera = true);
+        let Some(mark) = paths.added_in(path) else { return was_vacated };
+        // An older release drops the mark, but keeps the revision.
+        let is_newer = was_vacated || mark > self.revision;
+        let is_other = self.added_in.replace(mark).map_or(is_newer, |known| known != mark);
+        is_other && (was_vacated || self.setting.entry == path.as_str())
+    }
+
+    /// Repeats the longer retention of renamed footage as a promise, for releases that know no renames.
+    pub(super) fn mirror(&mut self, renamed: &Self, before_micros: i64) {
+        let after_micros = renamed.kept_micros(i64::MIN);
+        if after_micros > self.kept_micros(before_micros.saturating_sub(1)) {
+            let setting = RetentionSetting { after_micros, ..renamed.setting.clone() };
+            self.promises.insert(0, Promise { before_micros, setting, is_firm: true });
         }
     }
 
@@ -208,26 +226,31 @@ impl RetentionMemory {
         !self.promises.is_empty()
     }
 
+    /// How long footage of this date is kept.
+    pub(super) fn kept_micros(&self, date: i64) -> i64 {
+        self.setting.effective_micros().max(self.promised_micros(date))
+    }
+
     /// The longest retention that footage of this date has been promised.
     pub(super) fn promised_micros(&self, date: i64) -> i64 {
         let covering = self.promises.iter().filter(|promise| date < promise.before_micros);
         covering.map(|promise| promise.setting.effective_micros()).max().unwrap_or(0)
     }
 
-    /// Whether footage of this date is from an earlier camera.
-    pub(super) fn is_inherited(&self, date: i64) -> bool {
-        self.promises.iter().any(|promise| promise.is_of_earlier_camera && date < promise.before_micros)
+    /// Whether footage of this date keeps its promise on a full disk.
+    pub(super) fn is_firm(&self, date: i64) -> bool {
+        self.promises.iter().any(|promise| promise.is_firm && date < promise.before_micros)
     }
 
     /// It is also made if the new retention is as long, because that may be shortened later.
     fn promise(&mut self, lapsed: RetentionSetting) {
-        self.add(Promise { before_micros: FOREVER, setting: lapsed, is_of_earlier_camera: false });
+        self.add(Promise { before_micros: FOREVER, setting: lapsed, is_firm: false });
     }
 
     fn add(&mut self, mut promise: Promise) {
         let is_full = self.promises.len() >= PROMISES_MAX;
         if let Some(last) = self.promises.pop_if(|_| is_full) {
-            promise.is_of_earlier_camera |= last.is_of_earlier_camera;
+            promise.is_firm |= last.is_firm;
             promise.before_micros = promise.before_micros.max(last.before_micros);
             promise.setting = std::cmp::max_by_key(promise.setting, last.setting, RetentionSetting::effective_micros);
         }
@@ -239,13 +262,12 @@ impl RetentionMemory {
         let endless = || RetentionSetting { after_micros: FOREVER, ..self.setting.clone() };
         let setting = other.map_or_else(endless, |other| other.setting.clone());
         let is_longer = setting.effective_micros().saturating_add(extra) > self.setting.effective_micros();
-        let present = is_longer.then_some(Promise { before_micros: FOREVER, setting, is_of_earlier_camera: false });
+        let present = is_longer.then_some(Promise { before_micros: FOREVER, setting, is_firm: false });
         let earlier = other.iter().flat_map(|other| &other.promises).filter(|promise| old_date < promise.before_micros);
         for mut owed in earlier.cloned().chain(present) {
             owed.before_micros = date.saturating_add(1);
             owed.setting.after_micros = owed.setting.after_micros.saturating_add(extra);
-            let is_same =
-                |it: &&mut Promise| it.setting == owed.setting && it.is_of_earlier_camera == owed.is_of_earlier_camera;
+            let is_same = |it: &&mut Promise| it.setting == owed.setting && it.is_firm == owed.is_firm;
             match self.promises.iter_mut().find(is_same) {
                 Some(same) => same.before_micros = same.before_micros.max(owed.before_micros),
                 None => self.add(owed),
@@ -278,11 +300,10 @@ mod tests {
             let paths = &running_paths(yaml);
             let Some(setting) = RetentionSetting::of(paths, &cam(), Tier::Disk) else { continue };
             let memory = memory.get_or_insert_with(|| RetentionMemory::new(setting.clone(), *revision));
-            memory.update(setting, ChangeContext { path: &cam(), paths, revision: *revision });
+            memory.update(setting, ChangeContext { path: &cam(), paths, revision: *revision, is_in_step: true });
             memory.settle(0, 1);
         }
-        let memory = memory.unwrap();
-        memory.setting.effective_micros().max(memory.promised_micros(0)) / DAY
+        memory.unwrap().kept_micros(0) / DAY
     }
 
     fn kept_after(history: &[&str]) -> i64 {
@@ -300,7 +321,6 @@ mod tests {
             assert_eq!(kept_after(history), 30, "{history:?}");
         }
         assert_eq!(kept_after(&[DEFAULTS, BARE]), 7);
-        assert_eq!(kept_after(&[OWN, &DEFAULTS.replace("7d", "30d"), DEFAULTS]), 30);
         assert_eq!(kept_after(&[DEFAULTS, &format!("pathDefaults: {{recordDeleteAfter: 7d}}\n{OTHERS}")]), 7);
         assert_eq!(kept_after(&["paths: {cam: }", "paths: {all_others: {record: yes}}"]), FOREVER / DAY);
     }
@@ -312,19 +332,27 @@ mod tests {
             assert_eq!(kept_after(&[yaml, &shorter(yaml)]), 2, "{yaml}");
             assert_eq!(kept_after(&[yaml, &shorter(OWN)]), 2, "{yaml}");
         }
-        assert_eq!(kept_after(&[OWN, BARE, &shorter(OWN)]), 2);
-        assert_eq!(kept_after(&[DEFAULTS, BARE, &shorter(DEFAULTS)]), 2);
         assert_eq!(kept_after(&["paths: {cam: }", BARE]), 1);
     }
 
     #[test]
-    fn new_camera_shortens_nothing() {
+    fn value_applies_only_where_it_replaces() {
         let [three, two] = ["3d", "2d"].map(|days| OWN.replace("30d", days));
         assert_eq!(kept_after(&[OWN, OTHERS, &three, &two]), 30);
-        let from = |yaml: &str, host: &str| yaml.replace("record:", &format!("source: 'rtsp://{host}/', record:"));
-        assert_eq!(kept_after(&[&from(OWN, "a"), &from(&three, "b")]), 30);
-        assert_eq!(kept_after(&[&from(OWN, "a"), &from(OWN, "b"), &from(&three, "b")]), 3);
-        assert_eq!(kept_after(&[&from(OWN, "me:1@a"), &from(&three, "me:2@a")]), 3);
+        assert_eq!(kept_after(&[OWN, BARE, &two]), 30);
+        assert_eq!(kept_after(&[OWN, BARE, &two, OWN, &two]), 30);
+        assert_eq!(kept_after(&[OWN, BARE, OWN, &two]), 2);
+        assert_eq!(kept_after(&[OWN, &DEFAULTS.replace("7d", "30d"), DEFAULTS]), 7);
+        for stand_in in [OTHERS, "paths: {all_others: }"] {
+            assert_eq!(kept_after(&[OWN, stand_in, OWN, &two]), 2, "{stand_in}");
+        }
+    }
+
+    #[test]
+    fn source_does_not_matter() {
+        let at = |host, days| format!("paths: {{cam: {{source: 'rtsp://{host}/', recordDeleteAfter: {days}d}}}}");
+        assert_eq!(kept_after(&[&at("a", 30), &at("b", 3)]), 3);
+        assert_eq!(kept_after(&[&at("a", 30), &at("b", 90), &at("b", 3)]), 3);
     }
 
     #[test]

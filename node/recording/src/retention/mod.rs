@@ -1,31 +1,39 @@
 //! The only code that decides to delete footage.
 //!
-//! Start with `rules`. It and the two files that it uses are pure, and `model_test` and `upload_model_test` test them against random histories.
+//! Start with `rules`. The files of the first three rows are pure, and the `…_test` files run them through random histories.
 //!
 //! | File | Job |
 //! |---|---|
 //! | `rules` | The fate of a segment, by its settings, the clock and its confirmation |
 //! | `memory`, `clock` | The retention that footage had; its age under a doubtful clock |
-//! | `notes`, `note_files`, `timekeeper` | Store those two |
-//! | `survey`, `disk` | Judge the files of this node; delete them |
+//! | `follow`, `notes` | Apply a configuration to the rules of one series; of all in a folder |
+//! | `note_files`, `timekeeper` | Store the notes; the log of the clock |
+//! | `scan`, `survey` | Judge the files of this node; keep their notes up to date |
+//! | `disk`, `eviction` | Delete them by age; for space |
 //! | `shortlist` | Limits a search for space to the oldest files |
-//! | `storage` | Does both in a second storage |
+//! | `storage` | Judges and deletes in a second storage |
 //! | `redating`, `handover` | Correct the dates of a wrong clock; let a segment that moves keep its rules |
 //! | `schedule` | Decides when |
-//! | `findings`, `forecast` | Report what a round found; what a change of the configuration will do |
+//! | `findings`, `forecast`, `plan` | Report what a round found; how a disk will fill; what a change will do |
 
 mod clock;
 mod disk;
+mod eviction;
 mod findings;
+mod follow;
 mod forecast;
 mod handover;
+#[cfg(test)]
+mod laws_test;
 mod memory;
 #[cfg(test)]
 mod model_test;
 mod note_files;
 mod notes;
+mod plan;
 mod redating;
 mod rules;
+mod scan;
 mod schedule;
 mod shortlist;
 mod storage;
@@ -49,14 +57,18 @@ use weft_base::clock::unix_micros;
 use weft_config::upload::UploadTarget;
 use weft_proto::id::PathName;
 
-use self::disk::SpareCandidates;
+use self::eviction::SpareCandidates;
 use self::findings::Leftovers;
+use self::follow::PathRemoval;
+pub use self::forecast::DiskStatus;
+pub(crate) use self::forecast::FootageUsage;
 pub(crate) use self::handover::SegmentTerms;
 use self::memory::Tier;
 use self::note_files::SurveyState;
 use self::notes::RetentionNotes;
+pub use self::plan::PlannedChange;
+use self::rules::SeriesRules;
 pub(crate) use self::rules::may_replace;
-use self::rules::{EvictionRank, SeriesRules};
 use self::timekeeper::Timekeeper;
 use crate::bucket::Buckets;
 use crate::local::{LocalFiles, LocalSegment, Series};
@@ -73,8 +85,8 @@ pub(crate) struct Retention {
     /// Held during a survey of the disks.
     surveys: Mutex<SurveyState>,
     has_surveyed: watch::Sender<bool>,
-    /// By device and highest rank.
-    spares: Mutex<BTreeMap<(u64, EvictionRank), SpareCandidates>>,
+    /// By device and reserve.
+    spares: Mutex<BTreeMap<(u64, u64), SpareCandidates>>,
     /// The notes of each root after the last survey.
     notes: ArcSwap<BTreeMap<PathBuf, RetentionNotes>>,
     /// For the disks, and for each storage that this node cleans.
@@ -82,7 +94,11 @@ pub(crate) struct Retention {
     /// The releases that the disks and the storages have yet to carry out.
     releases: Mutex<[Option<Release>; 2]>,
     /// The removed paths that they have yet to note. A name can be used again before the next survey.
-    removed: Mutex<[BTreeSet<PathName>; 2]>,
+    removed: Mutex<[Vec<PathRemoval>; 2]>,
+    /// The last count of the footage on the disks.
+    pub(crate) usage: ArcSwap<FootageUsage>,
+    /// Makes the uploader survey the disks.
+    pub(crate) storages_changed: watch::Sender<()>,
 }
 
 /// The footage that a user has released from being held.
@@ -105,6 +121,8 @@ impl Retention {
             leftovers: Mutex::default(),
             releases: Mutex::default(),
             removed: Mutex::default(),
+            usage: ArcSwap::default(),
+            storages_changed: watch::Sender::new(()),
             files,
             buckets,
             metrics,
@@ -118,7 +136,14 @@ impl Retention {
 
     /// Reports paths that have lost their entries.
     pub(crate) fn note_removed(&self, paths: &[PathName]) {
-        self.removed.lock().iter_mut().for_each(|pending| pending.extend(paths.iter().cloned()));
+        let config = self.files.config.load();
+        let at_micros = self.timekeeper.read().now();
+        let removal = |path: &PathName| PathRemoval {
+            path: path.clone(),
+            renamed_to: config.paths.renamed_to(path).cloned(),
+            at_micros,
+        };
+        self.removed.lock().iter_mut().for_each(|pending| pending.extend(paths.iter().map(removal)));
     }
 
     /// Has the held footage of one path deleted, or that of all. The latter also makes this node believe its clock.
@@ -146,7 +171,7 @@ impl Retention {
         let clock = self.timekeeper.read();
         let is_past = |rules: &SeriesRules| {
             let date = if rules.options.uses_capture_time { unix_micros(local.modified) } else { local.listed_micros };
-            rules.is_past_storage(date, &clock)
+            rules.at(date).is_past_storage(date, &clock)
         };
         let present = SeriesRules::fresh(&self.files.config.load(), &local.path);
         !local.is_protected && present.iter().all(is_past) && self.remembered(&local.path).iter().all(is_past)
@@ -164,8 +189,9 @@ impl Retention {
         {
             return Some(target.identity());
         }
-        let noted =
-            self.rules_of(series, |rules| Some(rules.upload.as_ref().filter(|it| it.covers(date))?.storage.clone()))??;
+        let noted = self.rules_of(series, |rules| {
+            Some(rules.at(date).upload.as_ref().filter(|it| it.covers(date))?.storage.clone())
+        })??;
         Some(self.upload_target(&series.path).map_or(noted, |target| target.identity()))
     }
 
@@ -184,7 +210,7 @@ impl Retention {
         self.notes.load().get(&series.place.root).map(|notes| notes.id.clone()).unwrap_or_default()
     }
 
-    fn take_removed(&self, tier: Tier) -> BTreeSet<PathName> {
+    fn take_removed(&self, tier: Tier) -> Vec<PathRemoval> {
         std::mem::take(&mut self.removed.lock()[tier as usize])
     }
 

@@ -2,7 +2,7 @@
 //!
 //! The model knows the true time and the user's intent. The rules see only what a node sees.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::HashMap;
 use std::sync::Arc;
 
 use rand::rngs::StdRng;
@@ -57,10 +57,8 @@ struct Segment {
     /// The true time of its upload, and whether it was marked as misdated.
     upload: Option<(i64, bool)>,
     is_confirmed: bool,
-    /// The retention that it is owed whatever the settings say.
+    /// The retention that it is owed until somebody replaces that very value.
     owed: [i64; 2],
-    /// The same for footage of an earlier camera, which only a release ends.
-    inherited: [i64; 2],
 }
 
 struct World<'a> {
@@ -172,8 +170,8 @@ impl<'a> World<'a> {
         self.round(false)?;
         let own = self.settings.own.map_or(Some(1), |own| own[0]);
         self.state([own, Some(2)]);
-        // An earlier camera may have kept its footage for ever.
-        let is_kept = self.rules(1).is_some_and(|rules| rules.retention.is_inherited(i64::MIN));
+        // Footage may have been promised to stay for ever.
+        let is_kept = self.rules(1).is_some_and(|rules| rules.retention.kept_micros(i64::MIN) == FOREVER);
         self.round(is_kept)?;
         for _ in 0..2 {
             self.pass(200 * DAY);
@@ -210,20 +208,14 @@ impl<'a> World<'a> {
 
     /// The user writes these values into the path's entry.
     fn state(&mut self, own: [Option<i64>; 2]) {
-        if self.settings.own.is_none() {
-            for segment in &mut self.segments {
-                for tier in (0..2).filter(|tier| segment.bytes[*tier].is_some()) {
-                    segment.inherited[tier] = segment.inherited[tier].max(self.in_force[tier]);
-                }
-            }
-        }
-        let before = self.settings.own.replace(own).unwrap_or_default();
+        let before = self.settings.own.replace(own);
         for tier in 0..2 {
-            if own[tier].is_some() && own[tier] != before[tier] {
-                self.segments.iter_mut().for_each(|segment| segment.owed[tier] = 0);
-            }
-            if own[tier].is_none() && before[tier].is_some() {
-                self.promise(tier);
+            match before.map(|before| before[tier]) {
+                // A pattern that has stood in for the entry promises nothing.
+                None => {}
+                Some(before) if before == own[tier] => {}
+                Some(_) if own[tier].is_some() => self.replace_value(tier),
+                Some(_) => self.promise(tier),
             }
         }
         self.reconfigured();
@@ -235,15 +227,15 @@ impl<'a> World<'a> {
         let mut own = self.settings.own.unwrap_or_default();
         match self.rng.random_range(0..5) {
             0 => {
-                (0..2).filter(|tier| own[*tier].is_some()).for_each(|tier| self.promise(tier));
-                self.settings.own = None;
+                if self.settings.own.take().is_some() {
+                    (0..2).for_each(|tier| self.promise(tier));
+                }
             }
             1 | 2 if self.settings.is_configured() => {
                 let before = std::mem::replace(&mut self.settings.defaults[tier], days);
                 match (own[tier], before, days) {
                     (None, Some(_), None) => self.promise(tier),
-                    // Stating the key again may end what its removal had promised.
-                    (None, None, Some(_)) => self.segments.iter_mut().for_each(|segment| segment.owed[tier] = 0),
+                    (None, _, Some(_)) if before != days => self.replace_value(tier),
                     _ => {}
                 }
             }
@@ -268,6 +260,15 @@ impl<'a> World<'a> {
         let in_force = self.in_force[tier];
         let existing = self.segments.iter_mut().filter(|segment| segment.bytes[tier].is_some());
         existing.for_each(|segment| segment.owed[tier] = segment.owed[tier].max(in_force));
+    }
+
+    /// The footage that has the value in force follows the next one.
+    fn replace_value(&mut self, tier: usize) {
+        let in_force = self.in_force[tier];
+        self.segments
+            .iter_mut()
+            .filter(|segment| segment.owed[tier] == in_force)
+            .for_each(|segment| segment.owed[tier] = 0);
     }
 
     fn reconfigured(&mut self) {
@@ -317,7 +318,7 @@ impl<'a> World<'a> {
         if self.without == Some(Without::Memory) {
             *notes = RetentionNotes::default();
         }
-        let history = ConfigHistory { previous: config, config, revision: self.revision, removed: &BTreeSet::new() };
+        let history = ConfigHistory { previous: config, config, revision: self.revision, removed: &[] };
         let applied = notes.apply((&cam(), ""), TIERS[tier], history, |config| config.path(&cam()).is_some());
         let dates = self.segments.iter().filter(|segment| segment.bytes[tier].is_some()).map(|segment| segment.date);
         let horizon = dates.clone().map(|date| date + 1).fold(self.now + self.clock_error, i64::max);
@@ -335,7 +336,7 @@ impl<'a> World<'a> {
             for index in 0..self.segments.len() {
                 match self.facts(index, tier, &rules, &clock).map(|facts| rules.judge(&facts, &clock)) {
                     Some(SegmentFate::Delete) => self.delete(index, tier, EvictionRank::Expired, 0)?,
-                    Some(SegmentFate::Held(_)) if is_released => self.delete(index, tier, EvictionRank::Held, 2)?,
+                    Some(SegmentFate::Held(_)) if is_released => self.delete(index, tier, EvictionRank::Oldest, 2)?,
                     _ => {}
                 }
             }
@@ -344,7 +345,6 @@ impl<'a> World<'a> {
             self.notes.iter_mut().for_each(|notes| notes.release(None));
             for segment in &mut self.segments {
                 segment.owed = [0; 2];
-                segment.inherited = [0; 2];
             }
         }
         Ok(())
@@ -401,9 +401,7 @@ impl<'a> World<'a> {
         let segment = &mut self.segments[index];
         segment.bytes[tier] = None;
         self.deleted[cause] += 1;
-        let has_expired = |tier: usize| {
-            self.now - segment.born >= self.in_force[tier].max(segment.owed[tier]).max(segment.inherited[tier])
-        };
+        let has_expired = |tier: usize| self.now - segment.born >= self.in_force[tier].max(segment.owed[tier]);
         if segment.is_protected {
             return Err("a protected file was deleted");
         }
@@ -416,11 +414,7 @@ impl<'a> World<'a> {
         }
         let is_allowed = match rank {
             EvictionRank::Expired => has_expired(tier),
-            // No segment of the model has that mark.
-            EvictionRank::Fallback => false,
-            // Only a release and a full disk pass this rank.
-            EvictionRank::Held => wall - segment.date >= self.in_force[tier],
-            EvictionRank::Oldest | EvictionRank::NotUploaded => deletes_oldest,
+            EvictionRank::Oldest => deletes_oldest && cause == 1 || wall - segment.date >= self.in_force[tier],
         };
         if is_allowed { Ok(()) } else { Err(EARLY) }
     }

@@ -4,14 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
-use weft_config::record::RecordConfig;
 use weft_config::upload::UploadTarget;
 use weft_config::{Config, Paths};
 use weft_proto::id::PathName;
 
 use super::clock::SlowInterval;
-use super::memory::{ChangeContext, FOREVER, RetentionMemory, RetentionSetting, Tier};
-use super::rules::{DeletionOptions, SeriesRules, UploadRules};
+use super::follow::{Follower, PathRemoval};
+use super::memory::{FOREVER, Tier};
+use super::rules::{SeriesRules, UploadRules};
 use crate::bucket::StorageRegistry;
 
 /// The content of the file.
@@ -39,8 +39,8 @@ pub(super) struct ConfigHistory<'a> {
     pub(super) previous: &'a Config,
     pub(super) config: &'a Config,
     pub(super) revision: u64,
-    /// The paths that have lost their entries in between.
-    pub(super) removed: &'a BTreeSet<PathName>,
+    /// The paths that have lost their entries in between, in order.
+    pub(super) removed: &'a [PathRemoval],
 }
 
 /// The rules for some footage in one survey.
@@ -65,40 +65,44 @@ impl RetentionNotes {
         ConfigHistory { previous, config, revision, removed }: ConfigHistory<'_>,
         is_assigned: impl Fn(&Config) -> bool,
     ) -> Option<AppliedRules> {
-        let change = |paths| ChangeContext { path, paths, revision };
-        let noted = self.paths.get(path.as_str()).and_then(|series| series.get(pattern)).cloned();
-        let mut before =
-            noted.or_else(|| is_assigned(previous).then(|| self.follow(None, tier, change(&previous.paths)))?);
-        if removed.contains(path) || config.paths.lacks_name(path) {
-            before.iter_mut().flat_map(SeriesRules::memories).for_each(|memory| memory.vacate(path));
+        let follower = Follower { config, tier, revision, is_lost: self.is_lost };
+        let mut before = self.paths.get(path.as_str()).and_then(|series| series.get(pattern)).cloned();
+        if before.is_none() && is_assigned(previous) {
+            before = Follower { config: previous, ..follower }.begin(path);
         }
-        let old_setting = before.as_ref().map(|rules| rules.retention.setting.clone());
+        let old_values = before.as_ref().map(SeriesRules::values);
         let is_current = is_assigned(config);
-        let mut rules = if is_current { self.follow(before, tier, change(&config.paths)) } else { before }?;
+        let mut rules = match before {
+            Some(mut rules) => {
+                rules.is_in_step |= is_current || is_assigned(previous);
+                follower.follow(&mut rules, path, removed, is_current);
+                rules
+            }
+            None if is_current => follower.begin(path)?,
+            None => return None,
+        };
         self.paths.entry(path.to_string()).or_default().insert(pattern.to_owned(), rules.clone());
-        let is_changed = old_setting.as_ref() != Some(&rules.retention.setting);
-        if !is_current {
-            extend_to_present(&mut rules, tier, &config.paths, path);
-        }
-        Some(AppliedRules { rules, is_changed })
+        follower.add_defaults(&mut rules, path);
+        Some(AppliedRules { is_changed: old_values != Some(rules.values()), rules })
     }
 
     /// Reports the date of the oldest footage of a series, and a date after its newest.
     pub(super) fn settle(&mut self, (path, pattern): (&PathName, &str), oldest: i64, horizon: i64) {
         if let Some(rules) = self.paths.get_mut(path.as_str()).and_then(|series| series.get_mut(pattern)) {
-            rules.memories().for_each(|memory| memory.settle(oldest, horizon));
-            if let Some(UploadRules { until_micros: Some(until @ FOREVER), since_micros, .. }) = &mut rules.upload {
-                *until = horizon;
-                *since_micros = Some(oldest);
-            }
-            rules.upload.take_if(|upload| upload.until_micros.is_some_and(|until| until <= oldest));
+            rules.settle(oldest, horizon);
         }
     }
 
-    /// Forgets the rules of series that have no footage, unless they hold a promise: their disk may be unmounted.
+    /// The former names under which a path has footage.
+    pub(super) fn names_following(&self, path: &PathName) -> impl Iterator<Item = &String> {
+        let follows = move |rules: &SeriesRules| rules.renamed.iter().any(|footage| footage.to == path.as_str());
+        self.paths.iter().filter(move |(_, series)| series.values().any(follows)).map(|(name, _)| name)
+    }
+
+    /// Forgets the rules of series that have no footage, unless they have a history: their disk may be unmounted.
     pub(super) fn forget(&mut self, is_empty: impl Fn(&str, &str) -> bool) {
         self.paths.retain(|path, series| {
-            series.retain(|pattern, rules| rules.retention.has_promises() || !is_empty(path, pattern));
+            series.retain(|pattern, rules| rules.has_history() || !is_empty(path, pattern));
             !series.is_empty()
         });
     }
@@ -107,37 +111,24 @@ impl RetentionNotes {
     pub(super) fn release(&mut self, only: Option<&PathName>) {
         self.slow_intervals.retain(|_| only.is_some());
         let released = self.paths.iter_mut().filter(|(path, _)| only.is_none_or(|only| only.as_str() == *path));
-        released.flat_map(|(_, series)| series.values_mut()).for_each(|rules| rules.retention.release());
+        for rules in released.flat_map(|(_, series)| series.values_mut()) {
+            rules.retention.release();
+            rules.renamed.iter_mut().for_each(|footage| footage.rules.retention.release());
+        }
     }
+}
 
-    /// Applies the configuration of a path to its earlier rules.
-    fn follow(&self, before: Option<SeriesRules>, tier: Tier, change: ChangeContext<'_>) -> Option<SeriesRules> {
-        let (_, record) = change.paths.record(change.path)?;
-        let follow = |before: Option<RetentionMemory>, tier| {
-            let setting = RetentionSetting::of(change.paths, change.path, tier)?;
-            let begin = if self.is_lost { RetentionMemory::lost } else { RetentionMemory::new };
-            let mut memory =
-                before.unwrap_or_else(|| begin(setting.clone(), change.revision).of_camera(change.path, change.paths));
-            memory.update(setting, change);
-            Some(memory)
-        };
-        let (retention, upload) = before.map(|rules| (rules.retention, rules.upload)).unzip();
-        let storage = record.upload().filter(|_| tier == Tier::Disk).map(|target| target.identity());
-        let upload = match (storage, upload.flatten()) {
-            (Some(storage), earlier) => {
-                Some(UploadRules::new(storage, follow(earlier.map(|it| it.retention), Tier::Storage)?))
-            }
-            // The bound covers all dates until it is settled.
-            (None, earlier) => earlier.map(|it| UploadRules { until_micros: it.until_micros.or(Some(FOREVER)), ..it }),
-        };
-        Some(SeriesRules { retention: follow(retention, tier)?, upload, options: options_of(record) })
+impl<'a> ConfigHistory<'a> {
+    /// A change from this configuration that has not been made yet.
+    pub(super) const fn followed_by(self, config: &'a Config) -> Self {
+        Self { previous: self.config, config, revision: u64::MAX, removed: &[] }
     }
 }
 
 impl SeriesRules {
     /// The rules that a path's new footage gets.
     pub(super) fn fresh(config: &Config, path: &PathName) -> Option<Self> {
-        RetentionNotes::default().follow(None, Tier::Disk, ChangeContext { path, paths: &config.paths, revision: 0 })
+        Follower { config, tier: Tier::Disk, revision: 0, is_lost: false }.begin(path)
     }
 
     /// The storage for the backlog: the path's present one, or else the remembered one. `None` if nothing uploads it.
@@ -152,7 +143,7 @@ impl SeriesRules {
             // A scope is also narrowed after a theft.
             None if !paths.lacks_name(path) => None,
             _ => {
-                let uploads = rules.iter().filter_map(|rules| rules.upload.as_ref());
+                let uploads = rules.iter().flat_map(Self::all).filter_map(|rules| rules.upload.as_ref());
                 let known =
                     uploads.filter_map(|upload| Some((upload.retention.revision, storages.get(&upload.storage)?)));
                 known.max_by_key(|(revision, _)| *revision).map(|(_, storage)| storage.target.clone())
@@ -161,35 +152,43 @@ impl SeriesRules {
     }
 
     /// Makes the footage wait for the storage that its backlog really goes to.
-    pub(super) fn direct_to(&mut self, destination: Option<&UploadTarget>) {
-        match (&mut self.upload, destination) {
-            (Some(upload), Some(target)) => upload.storage = target.identity(),
-            (Some(upload), None) => upload.is_abandoned = true,
-            (None, _) => {}
+    pub(super) fn direct_to(&mut self, destination: Option<&UploadTarget>, proven: &BTreeSet<String>) {
+        self.renamed.iter_mut().for_each(|footage| footage.rules.direct_to(destination, proven));
+        let Some(upload) = &mut self.upload else { return };
+        match destination.map(UploadTarget::identity) {
+            Some(storage) => upload.storage = storage,
+            None => upload.is_abandoned = true,
         }
+        upload.is_unproven = !proven.contains(&upload.storage);
     }
 
-    fn memories(&mut self) -> impl Iterator<Item = &mut RetentionMemory> {
-        [&mut self.retention].into_iter().chain(self.upload.as_mut().map(|upload| &mut upload.retention))
+    /// Whether the rules depend on the dates of the footage.
+    pub(super) const fn has_history(&self) -> bool {
+        self.retention.has_promises() || !self.renamed.is_empty()
     }
-}
 
-/// Footage in an earlier place stays at least as long as the path's new footage, and is uploaded like it.
-fn extend_to_present(rules: &mut SeriesRules, tier: Tier, paths: &Paths, path: &PathName) {
-    let Some(present) = RetentionSetting::of(paths, path, tier) else { return };
-    let setting = &mut rules.retention.setting;
-    setting.after_micros = setting.after_micros.max(present.after_micros);
-    let target = paths.record(path).and_then(|(_, record)| record.upload()).filter(|_| tier == Tier::Disk);
-    if let Some((target, setting)) = target.zip(RetentionSetting::of(paths, path, Tier::Storage)) {
-        rules.upload = Some(UploadRules::new(target.identity(), RetentionMemory::new(setting, 0)));
+    fn values(&self) -> Vec<i64> {
+        let mut values: Vec<_> = self.all().map(|rules| rules.retention.setting.effective_micros()).collect();
+        values.dedup();
+        values
     }
-}
 
-const fn options_of(record: &RecordConfig) -> DeletionOptions {
-    DeletionOptions {
-        deletes_oldest: record.deletes_oldest,
-        deletes_before_upload: record.deletes_before_upload,
-        deletes_through_links: record.deletes_through_links,
-        uses_capture_time: record.uses_capture_time,
+    fn settle(&mut self, oldest: i64, horizon: i64) {
+        self.memories().for_each(|memory| memory.settle(oldest, horizon));
+        if let Some(UploadRules { until_micros: Some(until @ FOREVER), since_micros, .. }) = &mut self.upload {
+            *until = horizon;
+            *since_micros = Some(oldest);
+        }
+        self.upload.take_if(|upload| upload.until_micros.is_some_and(|until| until <= oldest));
+        // The last one shows that the rename has been noted.
+        while self.renamed.len() > 1 && self.renamed[0].before_micros <= oldest {
+            self.renamed.remove(0);
+        }
+        for footage in &mut self.renamed {
+            if footage.before_micros == FOREVER {
+                footage.before_micros = horizon;
+            }
+            footage.rules.settle(oldest, horizon);
+        }
     }
 }

@@ -1,11 +1,16 @@
 //! Decides every deletion by a rule, on a disk and in a second storage. Pure functions; times are microseconds.
+//!
+//! 1. **Age.** Footage goes when it is older than its [retention](super::memory).
+//! 2. **Space.** Expired footage goes first, and then the oldest that may go.
+//! 3. **Uploads.** A file waits for its upload. For space, only a storage that has worked and is not forgotten counts.
 
 use std::cmp::Reverse;
 
 use serde::{Deserialize, Serialize};
+use weft_proto::id::PathName;
 
 use super::clock::ClockView;
-use super::memory::RetentionMemory;
+use super::memory::{FOREVER, RetentionMemory};
 
 /// The keys that allow a deletion which earlier releases did not make.
 pub(super) const WHEN_OFF: &str = "recordDeleteWhenOff";
@@ -21,6 +26,22 @@ pub(super) struct SeriesRules {
     pub(super) upload: Option<UploadRules>,
     #[serde(flatten)]
     pub(super) options: DeletionOptions,
+    /// The path records elsewhere, and these rules have kept up with it. Releases before 0.5.0 did not update them.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) is_in_step: bool,
+    /// The footage that follows another path, oldest first. The fields above apply to the rest.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) renamed: Vec<RenamedFootage>,
+}
+
+/// Footage whose path has been renamed. Its old name may be in use again.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct RenamedFootage {
+    /// It is the footage before this date.
+    pub(super) before_micros: i64,
+    pub(super) to: String,
+    pub(super) rules: SeriesRules,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -36,10 +57,13 @@ pub(super) struct UploadRules {
     /// The storage is forgotten, or the path has left this edge's scope. The backlog is then held, so that it can be released.
     #[serde(skip)]
     pub(super) is_abandoned: bool,
+    /// The storage is forgotten, or has never confirmed a file and may be a typing error.
+    #[serde(skip)]
+    pub(super) is_unproven: bool,
     pub(super) retention: RetentionMemory,
 }
 
-/// The keys of the same names.
+/// The keys of the same names. The stored values count only for footage that has no path.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub(super) struct DeletionOptions {
@@ -51,7 +75,7 @@ pub(super) struct DeletionOptions {
 }
 
 /// The properties of a segment that decide its fate.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct SegmentFacts {
     pub(super) date: i64,
     /// The date that a slow clock gave it, if it ages by another. Promises for either date cover it.
@@ -86,18 +110,12 @@ pub(super) enum HoldCause {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum EvictionRank {
     Expired,
-    /// Nobody has asked for this footage, so it goes whatever the settings, and even before its upload.
-    Fallback,
-    Held,
-    /// By `deleteOldest`.
     Oldest,
-    /// By `recordDeleteBeforeUpload`, or because nothing will upload it.
-    NotUploaded,
 }
 
 impl UploadRules {
     pub(super) const fn new(storage: String, retention: RetentionMemory) -> Self {
-        Self { storage, until_micros: None, since_micros: None, is_abandoned: false, retention }
+        Self { storage, until_micros: None, since_micros: None, is_abandoned: false, is_unproven: false, retention }
     }
 
     /// Whether footage of this date was recorded for the storage.
@@ -107,6 +125,37 @@ impl UploadRules {
 }
 
 impl SeriesRules {
+    pub(super) const fn new(retention: RetentionMemory, options: DeletionOptions) -> Self {
+        Self { retention, upload: None, options, is_in_step: false, renamed: Vec::new() }
+    }
+
+    /// The rules for the footage of a date.
+    pub(super) fn at(&self, date: i64) -> &Self {
+        self.renamed_at(date).map_or(self, |index| &self.renamed[index].rules)
+    }
+
+    pub(super) fn at_mut(&mut self, date: i64) -> &mut Self {
+        match self.renamed_at(date) {
+            Some(index) => &mut self.renamed[index].rules,
+            None => self,
+        }
+    }
+
+    /// The path whose settings the footage of a date follows, if it was recorded under `name`.
+    pub(super) fn followed_path(&self, name: &PathName, date: i64) -> PathName {
+        let renamed = self.renamed_at(date).and_then(|index| PathName::new(&self.renamed[index].to).ok());
+        renamed.unwrap_or_else(|| name.clone())
+    }
+
+    /// The rules for all dates, the newest first.
+    pub(super) fn all(&self) -> impl Iterator<Item = &Self> {
+        [self].into_iter().chain(self.renamed.iter().rev().map(|footage| &footage.rules))
+    }
+
+    fn renamed_at(&self, date: i64) -> Option<usize> {
+        self.renamed.iter().position(|footage| date < footage.before_micros)
+    }
+
     /// Whether a segment of this date is young enough to stay, whatever else is known about it.
     pub(super) const fn is_young(&self, date: i64, clock: &ClockView) -> bool {
         clock.apparent_age(date) < self.retention.setting.after_micros
@@ -117,7 +166,7 @@ impl SeriesRules {
             _ if segment.is_pinned => SegmentFate::Keep,
             SegmentFate::Keep => SegmentFate::Keep,
             _ if !self.retention.setting.is_enforced => SegmentFate::NeedsKey(WHEN_OFF),
-            _ if segment.is_linked && !self.options.deletes_through_links => SegmentFate::NeedsKey(THROUGH_LINKS),
+            _ if self.is_behind_link(segment) => SegmentFate::NeedsKey(THROUGH_LINKS),
             _ if self.awaits_upload(segment, clock) && self.is_abandoned() => {
                 SegmentFate::Held(HoldCause::AbandonedUpload)
             }
@@ -128,20 +177,35 @@ impl SeriesRules {
 
     /// Returns `None` for a segment that stays even if recording stops for it.
     pub(super) fn eviction_rank(&self, segment: &SegmentFacts, clock: &ClockView) -> Option<EvictionRank> {
-        let DeletionOptions { deletes_oldest, deletes_before_upload, deletes_through_links, .. } = self.options;
-        // Such footage is held although nobody doubts that it is within its retention.
-        let is_ordinary = || clock.is_misdated(segment.date) || self.retention.is_inherited(segment.date);
-        match self.judge(segment, clock) {
-            SegmentFate::Delete => Some(EvictionRank::Expired),
-            _ if segment.is_fallback && !segment.is_pinned => Some(EvictionRank::Fallback),
-            SegmentFate::Held(HoldCause::Clock | HoldCause::EarlierRetention) if !is_ordinary() => {
-                Some(EvictionRank::Held)
+        let DeletionOptions { deletes_oldest, deletes_before_upload, .. } = self.options;
+        let is_bound = self.is_bound_by_upload(segment, clock);
+        let may_go = match self.judge(&SegmentFacts { is_uploaded: !is_bound, ..*segment }, clock) {
+            SegmentFate::Delete => return Some(EvictionRank::Expired),
+            // Unless its date or its retention is certain, it is held only as a precaution.
+            SegmentFate::Held(_)
+                if !is_bound && !clock.is_misdated(segment.date) && !self.retention.is_firm(segment.date) =>
+            {
+                true
             }
-            _ if segment.is_pinned || !deletes_oldest || segment.is_linked && !deletes_through_links => None,
-            _ if self.awaits_upload(segment, clock) => {
-                (deletes_before_upload || self.is_abandoned()).then_some(EvictionRank::NotUploaded)
+            _ if segment.is_pinned => false,
+            _ if deletes_oldest => {
+                !self.is_behind_link(segment) && (!is_bound || deletes_before_upload || self.is_abandoned())
             }
-            _ => Some(EvictionRank::Oldest),
+            // Nobody has asked for fallback footage, so it must not stop a recording.
+            _ => segment.is_fallback,
+        };
+        may_go.then_some(EvictionRank::Oldest)
+    }
+
+    /// The time until a segment's space becomes available, if nothing changes. It may be [`FOREVER`].
+    pub(super) fn occupied_micros(&self, segment: &SegmentFacts, clock: &ClockView) -> i64 {
+        let kept = self.retention.kept_micros(segment.date);
+        if self.eviction_rank(segment, clock).is_some() {
+            0
+        } else if segment.is_pinned || self.is_behind_link(segment) || self.is_bound_by_upload(segment, clock) {
+            FOREVER
+        } else {
+            kept.saturating_sub(clock.age(segment.date)).max(0)
         }
     }
 
@@ -164,6 +228,15 @@ impl SeriesRules {
         })
     }
 
+    const fn is_behind_link(&self, segment: &SegmentFacts) -> bool {
+        segment.is_linked && !self.options.deletes_through_links
+    }
+
+    fn is_bound_by_upload(&self, segment: &SegmentFacts, clock: &ClockView) -> bool {
+        let binds = self.upload.as_ref().is_some_and(|upload| !upload.is_unproven);
+        binds && self.awaits_upload(segment, clock)
+    }
+
     fn is_abandoned(&self) -> bool {
         self.upload.as_ref().is_some_and(|upload| upload.is_abandoned)
     }
@@ -178,8 +251,8 @@ pub(crate) const fn may_replace(existing_bytes: u64, new_bytes: u64) -> bool {
     new_bytes > existing_bytes
 }
 
-/// Takes the segments to give up: at least `missing` bytes, and `wanted` if that takes no segment that awaits its
-/// upload. Chooses none if all are too few. Each candidate has its rank, age and size.
+/// Takes the segments to give up: `wanted` bytes if there are that many, and none if there are fewer than `missing`.
+/// Each candidate has its rank, age and size.
 pub(super) fn choose_evictions<T>(
     candidates: &mut Vec<T>,
     describe: impl Fn(&T) -> (EvictionRank, i64, u64),
@@ -191,13 +264,11 @@ pub(super) fn choose_evictions<T>(
         (rank, Reverse(age))
     });
     let mut freed = 0;
-    let is_needed = |candidate: &&T| {
-        let (rank, _, bytes) = describe(candidate);
-        let is_needed = freed < missing || freed < wanted && rank < EvictionRank::NotUploaded;
-        freed += if is_needed { bytes } else { 0 };
-        is_needed
-    };
-    let count = candidates.iter().take_while(is_needed).count();
+    let mut count = 0;
+    while freed < wanted && count < candidates.len() {
+        freed += describe(&candidates[count]).2;
+        count += 1;
+    }
     if freed >= missing { candidates.drain(..count).collect() } else { Vec::new() }
 }
 

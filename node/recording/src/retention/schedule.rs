@@ -16,8 +16,8 @@ use weft_config::record::RecordConfig;
 use weft_problems::{ProblemCode, SubjectKind};
 
 use super::Retention;
-use super::forecast::has_same_retention;
 use super::memory::{FOREVER, Tier};
+use super::plan::has_same_retention;
 use super::redating::UnconfirmedFiles;
 use super::storage::{StorageRound, StorageState};
 use crate::amount::name_paths;
@@ -96,9 +96,9 @@ impl Retention {
         let mut states = BTreeMap::<String, StorageState>::new();
         self.first_survey().await;
         loop {
+            let removed = self.take_removed(Tier::Storage);
             let revision = self.revision.load(Ordering::Relaxed);
             let config = self.files.config.load_full();
-            let removed = self.take_removed(Tier::Storage);
             let buckets = self.buckets.cleaned_here(&cluster);
             let buckets: BTreeMap<_, _> =
                 buckets.into_iter().map(|bucket| (bucket.target.identity(), bucket)).collect();
@@ -201,8 +201,10 @@ impl Retention {
     /// Reports the footage that lies where the configuration does not record, and that nothing deletes. Blocks.
     fn report_strays(&self) {
         let mut paths = BTreeSet::new();
-        self.files.visit(&self.files.places(&self.files.config.load()), Reach::Nearby, |series, _| {
-            let expires = || self.rules_of(series, |rules| rules.retention.setting.effective_micros() != FOREVER);
+        self.files.visit(&self.files.places(&self.files.config.load()), Reach::Nearby, |series, segment| {
+            let date = segment.start.unix_micros();
+            let expires =
+                || self.rules_of(series, |rules| rules.at(date).retention.setting.effective_micros() != FOREVER);
             if !series.is_current && !paths.contains(&series.path) && expires() != Some(true) {
                 paths.insert(series.path.clone());
             }

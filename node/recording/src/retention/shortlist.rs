@@ -26,7 +26,7 @@ impl Shortlist {
         self.is_full() && self.files.peek().is_some_and(|Reverse((youngest, _))| age < *youngest)
     }
 
-    pub(super) fn is_full(&self) -> bool {
+    fn is_full(&self) -> bool {
         self.files.len() >= FILES_MIN && self.bytes >= self.wanted
     }
 

@@ -1,6 +1,5 @@
 //! Deletes the expired segments in one second storage. One node does so for all.
 
-use std::collections::BTreeSet;
 use std::io::{self, ErrorKind};
 use std::sync::Arc;
 
@@ -12,9 +11,10 @@ use weft_proto::id::PathName;
 
 use super::clock::ClockView;
 use super::findings::{Deletions, RoundFindings};
+use super::follow::PathRemoval;
 use super::memory::{FOREVER, RetentionMemory, RetentionSetting, Tier};
 use super::notes::{AppliedRules, ConfigHistory, RetentionNotes};
-use super::rules::{DeletionOptions, SegmentFacts, SegmentFate, SeriesRules};
+use super::rules::{DeletionOptions, RenamedFootage, SegmentFacts, SegmentFate, SeriesRules};
 use super::{Release, Retention};
 use crate::amount::{Amount, name_paths};
 use crate::bucket::{Bucket, CatalogEntry, Claim, Freshness, found};
@@ -40,18 +40,37 @@ pub(super) struct StorageRound<'a> {
 
 /// A storage's state between rounds.
 pub(super) struct StorageState {
-    /// The configuration of the last round that succeeded, and the paths that have lost their entries since.
+    /// The configuration of the last update of the notes, and the paths that have lost their entries since.
     previous: Arc<Config>,
-    pub(super) removed: BTreeSet<PathName>,
+    pub(super) removed: Vec<PathRemoval>,
     /// Whether the storage was down a moment ago.
     pub(super) was_down: bool,
     /// The notes, while the storage's own file lacks them.
     unsaved: Option<RetentionNotes>,
 }
 
+/// An object that may be past its retention.
+pub(super) struct JudgedObject {
+    pub(super) entry: CatalogEntry,
+    /// The path whose settings it follows.
+    pub(super) follows: PathName,
+    pub(super) fate: SegmentFate,
+}
+
+/// Returns a storage's notes, and whether it has a file for them.
+pub(super) async fn read_notes(bucket: &Arc<Bucket>) -> io::Result<(RetentionNotes, bool)> {
+    let Some(bytes) = found(bucket.get_small(NOTES_FILE).await)? else {
+        return Ok((RetentionNotes::of(None, false), false));
+    };
+    match json::parse(&bytes) {
+        Err(error) if error.kind() == ErrorKind::InvalidData => Ok((RetentionNotes::of(None, true), true)),
+        notes => Ok((notes?, true)),
+    }
+}
+
 impl StorageState {
     pub(super) const fn new(previous: Arc<Config>) -> Self {
-        Self { previous, removed: BTreeSet::new(), was_down: false, unsaved: None }
+        Self { previous, removed: Vec::new(), was_down: false, unsaved: None }
     }
 }
 
@@ -76,21 +95,14 @@ impl StorageRound<'_> {
         }
         self.bucket.check_up()?;
         self.retention.report_findings(&place, Tier::Storage, &findings);
-        state.previous = self.config.clone();
-        state.removed.clear();
         Ok(findings.announced.is_empty())
     }
 
     /// Returns the paths that have rules.
     async fn update_notes(&self, state: &mut StorageState) -> io::Result<Vec<(PathName, AppliedRules)>> {
         let paths = self.bucket.paths().await?;
-        let stored = match found(self.bucket.get_small(NOTES_FILE).await)?.map(|bytes| json::parse(&bytes)).transpose()
-        {
-            Err(error) if error.kind() == ErrorKind::InvalidData => Err(()),
-            stored => Ok(stored?),
-        };
-        let mut notes =
-            state.unsaved.clone().unwrap_or_else(|| RetentionNotes::of(stored.clone().ok().flatten(), stored.is_err()));
+        let (stored, has_file) = read_notes(self.bucket).await?;
+        let mut notes = state.unsaved.as_ref().unwrap_or(&stored).clone();
         let history = ConfigHistory {
             previous: &state.previous,
             config: self.config,
@@ -101,21 +113,11 @@ impl StorageRound<'_> {
         let mut strays = Vec::new();
         for path in paths {
             self.retention.timekeeper.mark_used();
-            let is_assigned = |config: &Config| {
-                let target = config.paths.record(&path).and_then(|(_, it)| it.upload());
-                target.is_some_and(|target| target.identity() == self.bucket.target.identity())
-            };
-            if !notes.paths.contains_key(path.as_str())
-                && !is_assigned(self.config)
-                && let Some(rules) = self.rules_from_disk(&path).or_else(|| self.rules_from_registry(&path))
-            {
-                notes.paths.insert(path.to_string(), [(PATTERN.to_owned(), rules)].into());
-            }
-            let Some(applied) = notes.apply((&path, PATTERN), Tier::Storage, history, is_assigned) else {
+            let Some(applied) = self.rules(&mut notes, &path, history) else {
                 strays.push(path);
                 continue;
             };
-            if applied.rules.retention.has_promises()
+            if applied.rules.has_history()
                 && let Ok(Some((oldest, newest))) = self.dates(&path).await
             {
                 let oldest = if applied.rules.options.uses_capture_time { i64::MIN } else { oldest };
@@ -128,25 +130,59 @@ impl StorageRound<'_> {
             notes.forget(|noted, _| all.binary_search_by(|(path, _)| path.as_str().cmp(noted)).is_err());
         }
         self.release.inspect(|release| release.apply(&mut notes));
-        // Without a retention nothing is at stake, and the storage may be read-only.
+        // Without a retention or a rename nothing is at stake, and the storage may be read-only.
         let has_retention = || {
-            all.iter().any(|(_, applied)| applied.rules.retention.setting.after_micros != FOREVER)
-                || self.config.paths.records().any(|(_, record)| record.upload_delete_after.is_some())
+            all.iter().any(|(_, applied)| {
+                applied.rules.retention.setting.after_micros != FOREVER || !applied.rules.renamed.is_empty()
+            }) || self.config.paths.records().any(|(_, record)| record.upload_delete_after.is_some())
         };
-        let is_saved = match &stored {
-            Ok(Some(stored)) if *stored == notes => true,
-            Ok(None) if notes.paths.is_empty() || !has_retention() => false,
+        let is_saved = match has_file {
+            true if stored == notes && !stored.is_lost => true,
+            false if notes.paths.is_empty() || !has_retention() => false,
             _ => self.save(&notes).await,
         };
         state.unsaved = (!is_saved && !notes.paths.is_empty()).then_some(notes);
+        state.previous = self.config.clone();
+        state.removed.clear();
         Ok(all)
     }
 
-    /// What this node's files of a path remember about the storage, which may not have noted the path in time.
+    /// Applies a configuration to the notes of a path.
+    pub(super) fn rules(
+        &self,
+        notes: &mut RetentionNotes,
+        path: &PathName,
+        history: ConfigHistory<'_>,
+    ) -> Option<AppliedRules> {
+        let is_assigned = |config: &Config| {
+            let target = config.paths.record(path).and_then(|(_, it)| it.upload());
+            target.is_some_and(|target| target.identity() == self.bucket.target.identity())
+        };
+        if !notes.paths.contains_key(path.as_str())
+            && let Some(rules) = self.rules_from_disk(path).or_else(|| self.rules_from_registry(path))
+            && (!is_assigned(history.config) || !rules.renamed.is_empty())
+        {
+            notes.paths.insert(path.to_string(), [(PATTERN.to_owned(), rules)].into());
+        }
+        notes.apply((path, PATTERN), Tier::Storage, history, is_assigned)
+    }
+
+    /// The rules that this node's files of a path remember for the storage, which may not have noted the path in time.
     fn rules_from_disk(&self, path: &PathName) -> Option<SeriesRules> {
-        self.retention.remembered(path).into_iter().find_map(|rules| {
-            let upload = rules.upload.filter(|upload| upload.storage == self.bucket.target.identity())?;
-            Some(SeriesRules { retention: upload.retention, upload: None, options: rules.options })
+        let in_storage = |rules: &SeriesRules| {
+            let upload = rules.upload.as_ref().filter(|upload| upload.storage == self.bucket.target.identity())?;
+            Some(SeriesRules {
+                is_in_step: rules.is_in_step,
+                ..SeriesRules::new(upload.retention.clone(), rules.options)
+            })
+        };
+        self.retention.remembered(path).into_iter().find_map(|on_disk| {
+            let rules = on_disk.all().find_map(in_storage)?;
+            let renamed = on_disk
+                .renamed
+                .into_iter()
+                .filter_map(|it| Some(RenamedFootage { rules: in_storage(&it.rules)?, ..it }));
+            Some(SeriesRules { renamed: renamed.collect(), ..rules })
         })
     }
 
@@ -163,7 +199,7 @@ impl StorageRound<'_> {
             source: KeySource::Entry,
         };
         let options = DeletionOptions { uses_capture_time: former.uses_capture_time, ..DeletionOptions::default() };
-        Some(SeriesRules { retention: RetentionMemory::new(setting, self.revision), upload: None, options })
+        Some(SeriesRules::new(RetentionMemory::new(setting, self.revision), options))
     }
 
     fn report_strays(&self, paths: &[PathName]) {
@@ -208,38 +244,53 @@ impl StorageRound<'_> {
         findings: &mut RoundFindings,
         deletions: &mut Deletions,
     ) -> io::Result<()> {
-        let after = rules.retention.setting.after_micros;
         let is_released = self.release.is_some_and(|release| release.covers(path));
         let is_postponed = *is_changed && !is_released;
-        let end = if rules.options.uses_capture_time { i64::MAX } else { self.clock.now().saturating_sub(after) };
-        let mut cursor = Some(i64::MIN).filter(|_| after != FOREVER);
+        let mut cursor = Some(i64::MIN);
         while let Some(from) = cursor {
-            let entries;
-            (entries, cursor) =
-                self.bucket.page(path, from..end, RECORDING_PAGE_SEGMENTS_MAX, Freshness::RECENT).await?;
-            for entry in entries {
-                let facts = rules.stored_facts(
-                    entry.segment.listed_micros,
-                    entry.uploaded_micros,
-                    entry.is_misdated,
-                    self.clock,
-                );
-                let verdict = match rules.judge(&SegmentFacts { is_pinned: entry.is_protected, ..facts }, self.clock) {
+            let judged;
+            (judged, cursor) = self.judge_page(path, rules, from).await?;
+            for object in judged {
+                let fate = match object.fate {
                     SegmentFate::Held(_) if is_released => SegmentFate::Delete,
-                    verdict => verdict,
+                    fate => fate,
                 };
-                findings.add(path, entry.bytes, verdict, is_postponed);
-                if verdict == SegmentFate::Delete && self.deletes && !is_postponed {
-                    self.delete(path, &entry, deletions).await?;
+                findings.add(path, object.entry.bytes, fate, is_postponed);
+                if fate == SegmentFate::Delete && self.deletes && !is_postponed {
+                    self.delete(path, &object, deletions).await?;
                 }
             }
         }
         Ok(())
     }
 
+    /// Judges a page of a path's older objects. Also returns the start of the next page.
+    pub(super) async fn judge_page(
+        &self,
+        path: &PathName,
+        rules: &SeriesRules,
+        from: i64,
+    ) -> io::Result<(Vec<JudgedObject>, Option<i64>)> {
+        let shortest = rules.all().map(|rules| rules.retention.setting.after_micros).fold(FOREVER, i64::min);
+        if shortest == FOREVER {
+            return Ok((Vec::new(), None));
+        }
+        let dating = rules.all().find(|rules| rules.options.uses_capture_time).unwrap_or(rules);
+        let end = if dating.options.uses_capture_time { i64::MAX } else { self.clock.now().saturating_sub(shortest) };
+        let (entries, next) = self.bucket.page(path, from..end, RECORDING_PAGE_SEGMENTS_MAX, Freshness::RECENT).await?;
+        let judge = |entry: CatalogEntry| {
+            let facts =
+                dating.stored_facts(entry.segment.listed_micros, entry.uploaded_micros, entry.is_misdated, self.clock);
+            let fate = rules.at(facts.date).judge(&SegmentFacts { is_pinned: entry.is_protected, ..facts }, self.clock);
+            JudgedObject { entry, follows: rules.followed_path(path, facts.date), fate }
+        };
+        Ok((entries.into_iter().map(judge).collect(), next))
+    }
+
     /// Fails if the storage is down, or the path's retention has changed since the round began.
-    async fn delete(&self, path: &PathName, entry: &CatalogEntry, deletions: &mut Deletions) -> io::Result<()> {
-        let setting = |config: &Config| RetentionSetting::of(&config.paths, path, Tier::Storage);
+    async fn delete(&self, path: &PathName, object: &JudgedObject, deletions: &mut Deletions) -> io::Result<()> {
+        let JudgedObject { entry, follows, .. } = object;
+        let setting = |config: &Config| RetentionSetting::of(&config.paths, follows, Tier::Storage);
         if setting(&self.retention.files.config.load()) != setting(self.config) {
             return Err(ErrorKind::Interrupted.into());
         }

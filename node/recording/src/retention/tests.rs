@@ -10,7 +10,7 @@ use weft_problems::ProblemCode;
 
 use super::clock::{ClockLog, ClockView, Opinion};
 use super::rules::EvictionRank;
-use super::survey::SurveyGoal;
+use super::scan::ScanGoal;
 use super::*;
 use crate::files::NOTES_FILE;
 use crate::holder::{Deletion, OverlapQuery};
@@ -29,7 +29,7 @@ const fn clock(seconds: u64) -> ClockView {
 
 impl Disk {
     /// The retention of a process that has just started.
-    fn retention(&self) -> Arc<Retention> {
+    pub(super) fn retention(&self) -> Arc<Retention> {
         let files = self.context.files.clone();
         let buckets = Arc::new(Buckets::load(Arc::new(Alone), files.clone()));
         Arc::new(Retention::load(files, buckets, self.context.metrics.clone()))
@@ -48,8 +48,7 @@ impl Disk {
     /// The files that would be given up for space, in that order.
     fn evictable(&self, seconds: u64) -> Vec<(String, EvictionRank)> {
         let device = weft_base::sys::fs::device(self.folder.path()).unwrap();
-        let (mut candidates, ..) =
-            self.retention().survey(&clock(seconds), SurveyGoal::Space(device, EvictionRank::NotUploaded, 0));
+        let (mut candidates, ..) = self.retention().survey(&clock(seconds), ScanGoal::Space { device, bytes: 0 });
         candidates.sort_by_key(|file| (file.rank, -file.age));
         let prefix = format!("{}/", self.folder.path().display());
         candidates.into_iter().map(|file| (file.file.replace(&prefix, ""), file.rank)).collect()
@@ -58,7 +57,7 @@ impl Disk {
 
 impl Retention {
     /// The first round after a change only announces what will be deleted.
-    async fn clean(self: &Arc<Self>, clock: ClockView) {
+    pub(super) async fn clean(self: &Arc<Self>, clock: ClockView) {
         while !self.clean_disks(clock.clone(), true, self.take_release(Tier::Disk)).await.unwrap() {}
     }
 }
@@ -233,7 +232,7 @@ async fn footage_keeps_its_retention_across_a_restart() {
         disk.clean(0).await;
         disk.touch(AGES[2]);
         assert!(disk.problem(ProblemCode::FootageHeld, "disks").unwrap().contains("2 segments (2 B) of cam"));
-        assert_eq!(disk.evictable(60), [0, 1].map(|index| (AGES[index].to_owned(), EvictionRank::Held)));
+        assert_eq!(disk.evictable(60), [0, 1].map(|index| (AGES[index].to_owned(), EvictionRank::Oldest)));
         for (days, kept) in [(2, [true, true, false]), (11, [false, true, false]), (21, [false; 3])] {
             disk.clean(days * DAY_SECONDS).await;
             assert_eq!(AGES.map(|name| disk.has(name)), kept, "{paths} after {days} days");
@@ -293,12 +292,14 @@ async fn damaged_notes_hold_all_footage() {
 
 #[actix::test]
 async fn file_that_awaits_its_upload_needs_a_key() {
-    for (keys, ranks) in [("", &[][..]), (", recordDeleteBeforeUpload: yes", &[EvictionRank::NotUploaded])] {
+    for (keys, ranks) in [("", &[][..]), (", recordDeleteBeforeUpload: yes", &[EvictionRank::Oldest])] {
         let disk = Disk::new(&format!(
             "paths: {{cam: {{record: yes, recordUploadPath: /nas, recordWhenFull: deleteOldest{keys}}}}}"
         ));
         disk.touch(AGES[0]);
         disk.clean(0).await;
+        assert_eq!(disk.evictable(0).len(), 1, "the storage has never confirmed a file");
+        disk.context.files.memory.change(|known| known.uploaded_to.insert("/nas".to_owned()));
         assert!(disk.has(AGES[0]) && disk.evictable(0).iter().map(|(_, rank)| rank).eq(ranks));
     }
 }
@@ -307,7 +308,7 @@ async fn file_that_awaits_its_upload_needs_a_key() {
 fn dropped_storage_gets_no_later_footage() {
     let [previous, config] =
         ["{recordUploadPath: /nas}", ""].map(|keys| weft_config::testing::config(&format!("paths: {{cam: {keys}}}")));
-    let history = notes::ConfigHistory { previous: &previous, config: &config, revision: 0, removed: &BTreeSet::new() };
+    let history = notes::ConfigHistory { previous: &previous, config: &config, revision: 0, removed: &[] };
     let mut notes = RetentionNotes::default();
     notes.apply((&cam(), ""), Tier::Disk, history, |_| true);
     notes.settle((&cam(), ""), START - HOUR, START);
@@ -329,16 +330,25 @@ fn moved_footage_keeps_its_age() {
 }
 
 #[actix::test]
-async fn fallback_footage_goes_first_even_under_stop() {
+async fn fallback_footage_goes_in_its_turn_under_stop() {
     let disk = Disk::new("paths: {cam: {recordDeleteAfter: 2d}, yard: {record: yes, recordWhenFull: deleteOldest}}");
     let [old, clip, extra, kept] =
         ["r/yard/1799990000.mp4", "r/cam/1799990000.mp4", "r/cam/1800000000.mp4", "r/cam/1800000001.mp4"];
     let marks = [format!("{extra}.fallback"), format!("{kept}.fallback"), format!("{kept}.protected")];
     [old, clip, extra, kept].into_iter().for_each(|name| disk.touch(name));
     marks.iter().for_each(|name| disk.touch(name));
-    assert_eq!(disk.evictable(60), [(extra.into(), EvictionRank::Fallback), (old.into(), EvictionRank::Oldest)]);
+    assert_eq!(disk.evictable(60), [old, extra].map(|name| (name.into(), EvictionRank::Oldest)));
     disk.clean(60).await;
     assert!(disk.has(extra), "it has its path's retention");
     disk.clean(3 * DAY_SECONDS).await;
     assert!(!disk.has(extra) && !disk.has(&marks[0]) && disk.has(kept));
+}
+
+#[test]
+fn backlog_outside_the_scope_stays_under_stop() {
+    let config = weft_config::testing::config("paths: {cam: {record: yes, recordUploadPath: /nas}}");
+    let mut rules = SeriesRules::fresh(&config, &cam()).unwrap();
+    rules.direct_to(None, &["/nas".to_owned()].into());
+    let expired = rules::SegmentFacts { date: START - 48 * HOUR, ..Default::default() };
+    assert_eq!(rules.eviction_rank(&expired, &clock(0)), None);
 }

@@ -181,8 +181,7 @@ impl Site<'_> {
         self.registry.follow(&config);
         [0, 1].map(|name| {
             let path = PathName::new(NAMES[name]).unwrap();
-            let history =
-                ConfigHistory { previous: &previous, config: &config, revision: 0, removed: &BTreeSet::new() };
+            let history = ConfigHistory { previous: &previous, config: &config, revision: 0, removed: &[] };
             let mut rules = self.notes.apply((&path, ""), Tier::Disk, history, |it| it.paths.has_name(&path))?.rules;
             let dates = self.disk.iter().filter(|segment| segment.name == name).map(|segment| segment.date);
             let horizon = dates.clone().map(|date| date + 1).fold(self.wall, i64::max);
@@ -190,7 +189,7 @@ impl Site<'_> {
             rules.upload.take_if(|upload| self.without == Some(Without::NotedStorage) && upload.until_micros.is_some());
             let destination =
                 SeriesRules::destination(std::slice::from_ref(&rules), &path, &config.paths, &self.registry);
-            rules.direct_to(destination.as_ref());
+            rules.direct_to(destination.as_ref(), &STORAGES.map(str::to_owned).into());
             Some(rules)
         })
     }

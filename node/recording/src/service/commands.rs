@@ -59,7 +59,7 @@ impl Recording {
             }));
         };
         bucket.adopt().await?;
-        self.reconfigured.send_replace(());
+        self.retention.storages_changed.send_replace(());
         Ok(bucket.target.identity())
     }
 

@@ -9,11 +9,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use actix_rt::Arbiter;
+use arc_swap::ArcSwap;
 use prometheus::proto::MetricFamily;
-use tokio::sync::watch;
 use weft_cluster::membership::Cluster;
 use weft_cluster::task::{spawn_blocking, spawn_local};
-use weft_config::{ChangeEffect, Paths};
+use weft_config::{ChangeEffect, EffectiveConfig};
 use weft_problems::Problems;
 use weft_proto::id::PathName;
 use weft_serve::server::PeerResponder;
@@ -28,7 +28,7 @@ use crate::evacuation::Evacuations;
 use crate::local::{LocalFiles, LocalHolder};
 use crate::metrics::RecordMetrics;
 use crate::problems::{self, ProblemChange, RecordingProblem};
-use crate::retention::Retention;
+use crate::retention::{PlannedChange, Retention};
 use crate::status::{RecorderStatus, RecordingStatus, StatusReporter};
 use crate::write::{Recorders, SavedEvents, WriteContext};
 
@@ -43,14 +43,18 @@ pub struct Recording {
     retention: Arc<Retention>,
     status: StatusReporter,
     evacuations: Arc<Evacuations>,
-    /// Makes the uploader survey the disks.
-    reconfigured: watch::Sender<()>,
+    /// The base to which other nodes' plans are applied.
+    effective: ArcSwap<EffectiveConfig>,
 }
 
 impl Recording {
-    /// Starts all tasks. Call it on the control thread, after the fabric's relays have started. `revision` is that of
-    /// the configuration.
-    pub fn start(services: &Services, cluster: &Cluster, problems: Arc<Problems>, revision: u64) -> Arc<Self> {
+    /// Starts all tasks. Call it on the control thread, after the fabric's relays have started.
+    pub fn start(
+        services: &Services,
+        cluster: &Cluster,
+        problems: Arc<Problems>,
+        effective: &EffectiveConfig,
+    ) -> Arc<Self> {
         let Services { config, data_folder, fabric, hooks, .. } = services;
         let thread = Arbiter::new().handle();
         let metrics = Arc::new(RecordMetrics::new());
@@ -71,19 +75,20 @@ impl Recording {
         };
         archive.resume_events();
         let retention = Arc::new(Retention::load(files.clone(), buckets, metrics));
-        retention.set_revision(revision);
+        retention.set_revision(effective.revision);
         let status = StatusReporter::new(archive.clone(), retention.clone());
         let evacuations = Arc::new(Evacuations::new(archive.clone(), retention.clone()));
-        let (reconfigured, changes) = watch::channel(());
+        let changes = retention.storages_changed.subscribe();
         let recording = Arc::new(Self {
             archive: archive.clone(),
             retention: retention.clone(),
             status,
             evacuations,
-            reconfigured,
+            effective: ArcSwap::from_pointee(effective.clone()),
         });
         fabric.set_answers(Arc::new(Responder(recording.clone())));
         let cluster = cluster.clone();
+        let watched = recording.clone();
         thread.spawn_fn(move || {
             spawn_local(archive.buckets.clone().keep_registry(cluster.clone()));
             spawn_local(archive.clone().observe_edges());
@@ -96,6 +101,7 @@ impl Recording {
             spawn_local(retention.clone().keep_storages(cluster));
             spawn_local(retention.clone().free_space(context.space_requests.clone()));
             spawn_local(archive.saved_events.clone().keep_saved());
+            spawn_local(async move { watched.status.watch_disks(&context).await });
             spawn_local(CopyPlacer::new(archive.clone()).run());
             spawn_local(Uploader::new(archive, retention).run(changes));
             spawn_local(repeat(files.clone(), AUDIT_EVERY, |files| files.index.audit()));
@@ -114,14 +120,15 @@ impl Recording {
         &self.evacuations
     }
 
-    /// Applies the current configuration, which has this revision and has removed these paths.
-    pub fn reconfigure(&self, revision: u64, removed: &[PathName]) {
+    /// Applies the current configuration.
+    pub fn reconfigure(&self, effective: &EffectiveConfig) {
         // This registers the storages, even if the next change follows at once.
         self.archive.buckets.registry();
-        self.retention.note_removed(removed);
-        self.retention.set_revision(revision);
+        self.retention.note_removed(&effective.removed_paths);
+        self.effective.store(Arc::new(effective.clone()));
+        self.retention.set_revision(effective.revision);
         self.archive.recorders.reconfigure();
-        self.reconfigured.send_replace(());
+        self.retention.storages_changed.send_replace(());
     }
 
     /// Completes all open segments at shutdown.
@@ -129,9 +136,9 @@ impl Recording {
         self.archive.recorders.finish().await;
     }
 
-    /// Lists the effects on footage of a change from `old` to `new`. `only` names the entries that may differ.
-    pub async fn forecast(&self, old: &Paths, new: &Paths, only: Option<&[&str]>) -> Vec<ChangeEffect> {
-        self.retention.forecast(&self.archive, old, new, only).await
+    /// Lists the effects of a change on footage.
+    pub async fn plan(&self, change: &PlannedChange<'_>) -> Vec<ChangeEffect> {
+        self.retention.plan(&self.archive, change).await
     }
 
     /// Responds to the queries of other nodes.
@@ -143,7 +150,8 @@ impl Recording {
                 cluster.state().read().is_core(from).then_some(())?;
                 recording
                     .retention
-                    .respond(query)
+                    .clone()
+                    .respond(query, recording.effective.load_full())
                     .or_else(|| recording.clone().respond_to_command(query))
                     .or_else(|| recording.evacuations.clone().respond(query))
             })

@@ -5,10 +5,12 @@
 //! | `inventory` | Counts the files on this node's disks, and the objects in a storage |
 //! | `cached` | Counts again only as often as that is cheap |
 //! | `report` | Builds this node's report, and merges those of all |
+//! | `warnings` | Turns the forecast of each disk into problems |
 
 mod cached;
 mod inventory;
 mod report;
+mod warnings;
 
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -16,6 +18,7 @@ use utoipa::ToSchema;
 pub(crate) use self::report::StatusReporter;
 use crate::amount::Amount;
 use crate::problems::RecordingProblem;
+pub use crate::retention::DiskStatus;
 
 /// The state of all recordings.
 #[derive(Debug, Default, Serialize, Deserialize, ToSchema)]
@@ -73,28 +76,6 @@ pub struct PathFootage {
     pub missing_copies: u32,
     /// What only an earlier retention or a doubtful clock keeps from being deleted.
     pub held: Amount,
-}
-
-/// A disk of one node.
-#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
-#[serde(default, rename_all = "camelCase")]
-pub struct DiskStatus {
-    /// The node.
-    pub node: String,
-    /// A folder of recordings on it.
-    pub folder: String,
-    /// Its size.
-    pub total_bytes: u64,
-    /// The free space, including `recordMinFree`.
-    pub free_bytes: u64,
-    /// `recordMinFree`.
-    pub min_free_bytes: u64,
-    /// The size of its recordings.
-    pub recorded_bytes: u64,
-    /// The rate of the last 24 hours.
-    pub bytes_per_day: u64,
-    /// The days of footage that fit at that rate, including those that it has; null if nothing was recorded.
-    pub days: Option<f64>,
 }
 
 /// A second storage, as the node that answers sees it.

@@ -36,7 +36,7 @@ const STORAGE_COUNT_LIFETIME_MAX: Duration = Duration::from_secs(6 * 3600);
 /// Reports on the recordings of this node and of the cluster.
 pub(crate) struct StatusReporter {
     archive: Archive,
-    retention: Arc<Retention>,
+    pub(super) retention: Arc<Retention>,
     disks: Cached<DiskInventory>,
     /// By the storage's identity.
     storages: Mutex<BTreeMap<String, Cached<StorageInventory>>>,
@@ -75,7 +75,7 @@ impl NodeRecordingReport {
             let paths = all.paths.iter().filter(|(path, _)| scope.contains(path));
             Arc::new(DiskInventory {
                 paths: paths.map(|(path, it)| (path.clone(), it.clone())).collect(),
-                disks: Vec::new(),
+                ..DiskInventory::default()
             })
         });
         Self { inventory, problems: Vec::new(), ..self }
@@ -103,13 +103,22 @@ impl StatusReporter {
         RecorderStatus { state: state.to_owned(), reason: cause.or(reason.map(str::to_owned)), since }
     }
 
-    pub(crate) async fn local(&self) -> NodeRecordingReport {
+    /// Returns `None` while the files are counted for the first time.
+    pub(super) async fn inventory(&self) -> Option<Arc<DiskInventory>> {
         let retention = self.retention.clone();
+        let published = self.archive.recorders.published().into_iter().collect();
         let count = async move {
             let begun = Instant::now();
-            (spawn_blocking(move || DiskInventory::count(&retention)).await.ok(), begun.elapsed() * DISK_COUNT_SHARE)
+            (
+                spawn_blocking(move || DiskInventory::count(&retention, published)).await.ok(),
+                begun.elapsed() * DISK_COUNT_SHARE,
+            )
         };
-        let inventory = self.disks.get(count).await;
+        self.disks.get(count).await
+    }
+
+    pub(crate) async fn local(&self) -> NodeRecordingReport {
+        let inventory = self.inventory().await;
         let config = self.archive.config();
         let recorders = self
             .archive

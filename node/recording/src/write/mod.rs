@@ -8,9 +8,11 @@
 //! | `saved_events` | Keeps running events across a restart |
 //! | `writer` | Creates, appends to and closes the files |
 //! | `space`, `space_requests` | Keep `recordMinFree` free; ask for files to be deleted |
+//! | `disk_space` | Measures what deleting has freed |
 //! | `stop` | Reports a publisher that is not being recorded |
 //! | `recovery` | Completes the files that a killed node left open |
 
+mod disk_space;
 mod events;
 mod protected;
 mod publisher;
@@ -35,7 +37,7 @@ pub(crate) use self::recorders::Recorders;
 pub(crate) use self::saved_events::SavedEvents;
 use self::space::SpaceReadings;
 pub(crate) use self::space::volume_of;
-pub(crate) use self::space_requests::{SpaceNeed, SpaceRequest, SpaceRequests, WriterPriority};
+pub(crate) use self::space_requests::{SpaceNeed, SpaceRequest, SpaceRequests};
 #[cfg(test)]
 pub(crate) use self::writer::{SegmentWriter, WriteError};
 use crate::local::LocalFiles;

@@ -13,16 +13,18 @@ use weft_base::sys::resources::Volume;
 use weft_proto::id::PathName;
 
 use super::writer::WriteError;
-use super::{SpaceNeed, WriteContext, WriterPriority};
-
-/// Resuming needs some headroom above the reserve, and deleting frees as much, to avoid a new file or a search for
-/// every part. The headroom is this fraction of the usable space, up to a maximum.
-const HEADROOM_SHARE: u64 = 16;
-const HEADROOM_BYTES_MAX: u64 = 64 << 20;
+use super::{SpaceNeed, WriteContext};
 
 /// With `deleteOldest`, open segments end early once they take this fraction of the disk, since only closed ones can
 /// go.
 const OPEN_SHARE: u64 = 4;
+
+const FREE_SPACE: &str = "free some space, lower `recordDeleteAfter`, or set `recordWhenFull: deleteOldest`";
+const NOTHING_TO_DELETE: &str = "free some space, because the recordings that may be deleted are not enough (those \
+                                 of other paths need `recordWhenFull: deleteOldest` too, those \
+                                 in a linked folder need `recordDeleteThroughLinks`, and those with a \
+                                 `recordUploadPath` must be uploaded first, or need `recordDeleteBeforeUpload`)";
+const NOT_FREED: &str = "free some space, because deleting recordings has not: look for hard links and snapshots";
 
 /// The last measurement of each recorder.
 #[derive(Default)]
@@ -75,32 +77,24 @@ impl SpaceGuard {
         let Some((folder, volume)) = volume_of(file).filter(|(_, volume)| volume.total_bytes > 0) else {
             return Ok(());
         };
-        let reserve = settings.min_free_bytes(volume.total_bytes);
-        let (needed, usable) = (reserve.saturating_add(bytes), volume.total_bytes.saturating_sub(reserve));
-        let headroom = (usable / HEADROOM_SHARE).min(HEADROOM_BYTES_MAX);
-        // A stopped recorder needs the headroom before it creates a file, so that the file gets more than one part.
-        let needed = needed.saturating_add(if self.is_stopped && bytes == 0 { headroom } else { 0 });
-        // Fallback footage leaves a margin, so that no other recorder runs short while it is open and cannot be deleted.
-        let needed = needed.saturating_add(if self.is_fallback { 2 * headroom } else { 0 });
-        let priority = match settings.deletes_oldest {
-            _ if self.is_fallback => WriterPriority::Fallback,
-            true => WriterPriority::DeleteOldest,
-            false => WriterPriority::Stop,
-        };
-        let need =
-            || SpaceNeed { folder: folder.to_owned(), needed, wanted: needed.saturating_add(headroom), priority };
         let requests = &self.context.space_requests;
+        let Some(disk) = requests.disk_of(folder) else { return Ok(()) };
+        disk.observe(volume.free_bytes);
+        let reserve = settings.min_free_bytes(volume.total_bytes);
+        let mut need = SpaceNeed::new(folder, volume.total_bytes, reserve);
+        // A stopped recorder needs the headroom before it creates a file, so that the file gets more than one part.
+        need.needed = reserve.saturating_add(if self.is_stopped && bytes == 0 { need.headroom() } else { bytes });
+        let makes_way = settings.deletes_oldest || self.is_fallback;
         let mut must_close = false;
-        let fits = if volume.free_bytes >= needed {
-            // Asking early leaves time to check with the second storage before files are deleted.
-            if settings.deletes_oldest && volume.free_bytes - needed < headroom / 4 {
-                must_close = !self.is_fallback && requests.was_refused(&need());
-                requests.announce(need());
+        let fits = if volume.free_bytes >= need.needed {
+            if makes_way && need.is_due(volume.free_bytes) {
+                must_close = requests.was_refused(&disk, &need);
+                requests.request(&disk, &need);
             }
             true
         } else {
             let may_borrow = !self.is_stopped && volume.free_bytes >= bytes.saturating_add(reserve / 2);
-            requests.demand(&need(), may_borrow)
+            requests.demand(&disk, &need, may_borrow, settings.deletes_oldest)
         };
         self.is_stopped = !fits || self.is_stopped && bytes == 0;
         self.context
@@ -109,19 +103,23 @@ impl SpaceGuard {
             .lock()
             .insert(self.id, SpaceSample { free_bytes: volume.free_bytes, is_stopped: self.is_stopped });
         let shares = OPEN_SHARE * self.context.files.open.lock().len().max(1) as u64;
-        self.segment_bytes_max = if priority != WriterPriority::Stop { usable / shares } else { u64::MAX };
+        self.segment_bytes_max = if makes_way { need.usable() / shares } else { u64::MAX };
         if must_close {
             // Only open segments are left to delete. Small ones stay open, or each keyframe would begin a file.
-            self.segment_bytes_max = self.segment_bytes_max.min(headroom / 4);
+            self.segment_bytes_max = self.segment_bytes_max.min(need.headroom() / 4);
         }
         if fits {
+            disk.add_written(bytes);
             return Ok(());
         }
-        if self.is_fallback {
-            return Err(WriteError::FullForFallback { folder: folder.display().to_string() });
-        }
-        let (folder, deletes_oldest) = (folder.display().to_string(), settings.deletes_oldest);
-        Err(WriteError::Full { folder, free_bytes: volume.free_bytes, reserve, deletes_oldest })
+        let is_unreturned =
+            disk.measure(folder).is_ok_and(|free| free.reported < need.needed && need.needed <= free.expected);
+        let advice = match settings.deletes_oldest {
+            _ if is_unreturned => NOT_FREED,
+            true => NOTHING_TO_DELETE,
+            false => FREE_SPACE,
+        };
+        Err(WriteError::Full { folder: folder.display().to_string(), free_bytes: volume.free_bytes, reserve, advice })
     }
 }
 

@@ -4,13 +4,15 @@
 //! borrows from `recordMinFree` meanwhile, or else it cuts the check short and waits only for the disk.
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use parking_lot::{Condvar, Mutex};
 use tokio::sync::Notify;
 use weft_base::sys;
+
+use super::disk_space::DiskSpace;
 
 /// A writer that has had no answer for this long stops, and tries again later.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(60);
@@ -22,40 +24,36 @@ const SEARCH_WAIT: Duration = Duration::from_millis(250);
 const PAUSE_FACTOR: u32 = 20;
 const PAUSE_MIN: Duration = Duration::from_secs(1);
 
+/// Resuming needs some headroom above the reserve, and deleting frees as much, to avoid a new file or a search for
+/// every part. The headroom is this fraction of the usable space, up to a maximum.
+const HEADROOM_SHARE: u64 = 16;
+const HEADROOM_BYTES_MAX: u64 = 64 << 20;
+
 /// The free space that a writer needs on the disk of a folder.
 #[derive(Clone, Debug)]
 pub(crate) struct SpaceNeed {
     pub(crate) folder: PathBuf,
+    pub(crate) total_bytes: u64,
+    /// `recordMinFree`.
+    pub(crate) reserve: u64,
     /// With less, the recording stops.
     pub(crate) needed: u64,
-    /// With this much, the next request is a while away.
-    pub(crate) wanted: u64,
-    pub(crate) priority: WriterPriority,
-}
-
-/// Decides which footage may be deleted for a writer.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum WriterPriority {
-    /// It writes fallback footage, for which only expired footage and its like may go.
-    Fallback,
-    /// Its path has `recordWhenFull: stop`, so held footage may go too.
-    Stop,
-    /// Its path has `deleteOldest`.
-    DeleteOldest,
 }
 
 /// The open requests of all writers.
 #[derive(Default)]
 pub(crate) struct SpaceRequests {
-    /// By device and [`SpaceNeed::priority`].
-    disks: Mutex<BTreeMap<(u64, WriterPriority), Arc<SpaceRequest>>>,
+    /// By device.
+    disks: Mutex<BTreeMap<u64, Arc<DiskSpace>>>,
+    /// By device and reserve, so that a path whose reserve cannot be freed does not stop the others.
+    latest: Mutex<BTreeMap<(u64, u64), Arc<SpaceRequest>>>,
     queue: Mutex<Vec<Arc<SpaceRequest>>>,
     has_queued: Notify,
 }
 
 /// A request for space on one disk.
 pub(crate) struct SpaceRequest {
-    pub(crate) device: u64,
+    pub(crate) disk: Arc<DiskSpace>,
     pub(crate) need: SpaceNeed,
     /// Notified when a writer waits for the deletion.
     pub(crate) is_urgent: Notify,
@@ -74,35 +72,72 @@ enum SpaceProgress {
     Refused(Instant),
 }
 
+impl SpaceNeed {
+    /// The need of a writer that has nothing to write yet.
+    pub(crate) fn new(folder: &Path, total_bytes: u64, reserve: u64) -> Self {
+        Self { folder: folder.to_owned(), total_bytes, reserve, needed: reserve }
+    }
+
+    pub(super) const fn usable(&self) -> u64 {
+        self.total_bytes.saturating_sub(self.reserve)
+    }
+
+    pub(super) fn headroom(&self) -> u64 {
+        (self.usable() / HEADROOM_SHARE).min(HEADROOM_BYTES_MAX)
+    }
+
+    /// With this much free space, the next request is a while away.
+    pub(crate) fn wanted(&self) -> u64 {
+        self.needed.saturating_add(self.headroom())
+    }
+
+    /// Whether it is time to delete. Beginning early leaves time to check with the second storage.
+    pub(crate) fn is_due(&self, free: u64) -> bool {
+        free < self.needed.saturating_add(self.headroom() / 4)
+    }
+}
+
 impl SpaceRequests {
-    /// Reports that space will be needed soon.
-    pub(super) fn announce(&self, need: SpaceNeed) {
-        self.request(need);
+    /// Blocks.
+    pub(super) fn disk_of(&self, folder: &Path) -> Option<Arc<DiskSpace>> {
+        let device = sys::fs::device(folder)?;
+        Some(self.disks.lock().entry(device).or_insert_with(|| Arc::new(DiskSpace::new(device))).clone())
+    }
+
+    /// A folder on each disk that has not returned the space of deleted files, with that space. Blocks.
+    pub(crate) fn unreturned(&self) -> Vec<(PathBuf, u64)> {
+        let disks = self.disks.lock().clone();
+        disks.values().filter_map(|disk| disk.overdue()).collect()
     }
 
     /// Whether the latest search for this kind of need has found too little to delete.
-    pub(super) fn was_refused(&self, need: &SpaceNeed) -> bool {
-        let Some(device) = sys::fs::device(&need.folder) else { return false };
-        let latest = self.disks.lock().get(&(device, need.priority)).cloned();
+    pub(super) fn was_refused(&self, disk: &DiskSpace, need: &SpaceNeed) -> bool {
+        let latest = self.latest.lock().get(&(disk.device, need.reserve)).cloned();
         latest.is_some_and(|request| matches!(*request.progress.lock(), SpaceProgress::Refused(_)))
     }
 
     /// Returns whether the space is free, or with `may_borrow`, whether it soon will be. Blocks.
-    pub(super) fn demand(&self, need: &SpaceNeed, may_borrow: bool) -> bool {
+    pub(super) fn demand(
+        &self,
+        disk: &Arc<DiskSpace>,
+        need: &SpaceNeed,
+        may_borrow: bool,
+        deletes_oldest: bool,
+    ) -> bool {
         let deadline = Instant::now() + ANSWER_TIMEOUT;
-        let has_space = || sys::resources::volume(&need.folder).is_ok_and(|volume| volume.free_bytes >= need.needed);
+        let has_space = || disk.measure(&need.folder).is_ok_and(|free| free.reported >= need.needed);
         // The running request may be that of a writer that needs less.
         for _ in 0..2 {
-            let Some(request) = self.request(need.clone()) else { return false };
+            let request = self.request(disk, need);
             if !may_borrow {
                 request.is_urgent.notify_one();
             }
-            let is_hopeful = may_borrow && need.priority == WriterPriority::DeleteOldest;
+            let is_hopeful = may_borrow && deletes_oldest;
             match request.wait(may_borrow, if is_hopeful { request.made + SEARCH_WAIT } else { deadline }) {
                 SpaceProgress::Searching if is_hopeful => return true,
                 SpaceProgress::Promised => return may_borrow,
                 // A file system may take a moment to report the space of deleted files.
-                SpaceProgress::Freed if request.need.needed >= need.needed || has_space() => return true,
+                SpaceProgress::Freed if may_borrow || has_space() => return true,
                 SpaceProgress::Freed => {}
                 SpaceProgress::Searching | SpaceProgress::Refused(_) => return has_space(),
             }
@@ -117,25 +152,24 @@ impl SpaceRequests {
     }
 
     /// Returns the open request of this kind for the disk, or makes one.
-    fn request(&self, need: SpaceNeed) -> Option<Arc<SpaceRequest>> {
-        let device = sys::fs::device(&need.folder)?;
-        let key = (device, need.priority);
-        let mut disks = self.disks.lock();
-        if let Some(open) = disks.get(&key).filter(|request| request.is_open()) {
-            return Some(open.clone());
+    pub(super) fn request(&self, disk: &Arc<DiskSpace>, need: &SpaceNeed) -> Arc<SpaceRequest> {
+        let key = (disk.device, need.reserve);
+        let mut latest = self.latest.lock();
+        if let Some(open) = latest.get(&key).filter(|request| request.is_open()) {
+            return open.clone();
         }
         let request = Arc::new(SpaceRequest {
-            device,
-            need,
+            disk: disk.clone(),
+            need: need.clone(),
             is_urgent: Notify::new(),
             made: Instant::now(),
             progress: Mutex::new(SpaceProgress::Searching),
             has_progressed: Condvar::new(),
         });
-        disks.insert(key, request.clone());
+        latest.insert(key, request.clone());
         self.queue.lock().push(request.clone());
         self.has_queued.notify_one();
-        Some(request)
+        request
     }
 }
 
@@ -182,18 +216,14 @@ mod tests {
     #[test]
     fn writer_learns_of_a_refused_announcement() {
         let folder = tempfile::tempdir().unwrap();
-        let need = SpaceNeed {
-            folder: folder.path().to_owned(),
-            needed: 1,
-            wanted: 2,
-            priority: WriterPriority::DeleteOldest,
-        };
+        let need = SpaceNeed::new(folder.path(), 2, 1);
         let requests = SpaceRequests::default();
+        let disk = requests.disk_of(folder.path()).unwrap();
         for is_freed in [true, false] {
-            requests.announce(need.clone());
-            assert!(!requests.was_refused(&need));
+            requests.request(&disk, &need);
+            assert!(!requests.was_refused(&disk, &need));
             requests.queue.lock().pop().unwrap().conclude(is_freed);
-            assert_eq!(requests.was_refused(&need), !is_freed);
+            assert_eq!(requests.was_refused(&disk, &need), !is_freed);
         }
     }
 }

@@ -21,11 +21,6 @@ use super::space::SpaceGuard;
 use crate::files::NAME_ATTEMPTS;
 use crate::local::FileChange;
 
-const FREE_SPACE: &str = "free some space, lower `recordDeleteAfter`, or set `recordWhenFull: deleteOldest`";
-const NOTHING_TO_DELETE: &str = "free some space, because the recordings that may be deleted are not enough (those \
-                                 in a linked folder need `recordDeleteThroughLinks`, and those with a \
-                                 `recordUploadPath` must be uploaded first, or need `recordDeleteBeforeUpload`)";
-
 /// Fallback footage has short segments, because only closed ones can be deleted, and an event keeps the open one.
 const FALLBACK_SEGMENT_MICROS: i64 = 60_000_000;
 
@@ -35,16 +30,11 @@ pub(crate) enum WriteError {
     #[error("{file}: {error}: {}", advice(error))]
     Io { file: String, error: io::Error },
     #[error(
-        "{folder}: No space left for recordings: {:.1} MB are free, and `recordMinFree` reserves {:.1} MB: {}",
+        "{folder}: No space left for recordings: {:.1} MB are free, and `recordMinFree` reserves {:.1} MB: {advice}",
         *free_bytes as f64 / 1e6,
-        *reserve as f64 / 1e6,
-        if *deletes_oldest { NOTHING_TO_DELETE } else { FREE_SPACE }
+        *reserve as f64 / 1e6
     )]
-    Full { folder: String, free_bytes: u64, reserve: u64, deletes_oldest: bool },
-    #[error(
-        "{folder}: No space left for recording while the camera's events are down: no other footage is deleted for it"
-    )]
-    FullForFallback { folder: String },
+    Full { folder: String, free_bytes: u64, reserve: u64, advice: &'static str },
     #[error("{file} was deleted while it was being written: a new segment begins")]
     Deleted { file: String },
 }
@@ -231,7 +221,6 @@ impl SegmentWriter {
         drop((file, marker));
         self.context.files.open.lock().remove(&name);
         if is_fallback {
-            self.context.files.count_fallback();
             self.recent_fallbacks.push((name.clone(), Instant::now()));
         }
         self.context.metrics.open_segments.dec();

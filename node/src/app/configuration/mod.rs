@@ -35,8 +35,8 @@ use weft_admin::api::{
 use weft_cluster::task::{spawn_blocking, spawn_local};
 use weft_config::policy::unplaceable;
 use weft_config::{
-    AcceptedEdit, ChangeEffect, Config, Difference, Document, Draft, Edit, EffectKind, EffectiveConfig, KeyValues,
-    Paths, RevisionInfo, RevisionNote, SuppliedSetting,
+    AcceptedEdit, ChangeEffect, Difference, Document, Draft, Edit, EffectKind, EffectiveConfig, KeyValues,
+    RecordingChange, RevisionInfo, RevisionNote, SuppliedSetting,
 };
 
 use weft_cluster::Clock;
@@ -46,7 +46,7 @@ use weft_cluster::ownership::{Entry, EntryResponse, State};
 use weft_cluster::raft::Observer;
 use weft_cluster::trace::Trace;
 use weft_proto::id::PathName;
-use weft_recording::Recording;
+use weft_recording::{PlannedChange, Recording};
 
 use self::commit_plan::RequestedChange;
 use self::guesses::GuessThrottle;
@@ -163,20 +163,32 @@ impl ConfigManager {
     }
 
     /// The part of a plan that needs facts from the nodes. A node waits for a moment before it deletes footage.
-    async fn gathered_effects(&self, only: Option<&[&str]>, before: &Paths, after: &Config) -> Vec<ChangeEffect> {
-        let mut effects = self.recording.forecast(before, &after.paths, only).await;
-        let entries = unplaceable(after, &self.cluster.state().read(), only);
+    async fn gathered_effects(&self, only: Option<&[&str]>, change: PlannedChange<'_>) -> Vec<ChangeEffect> {
+        let mut effects = self.recording.plan(&change).await;
+        let entries = unplaceable(&change.new, &self.cluster.state().read(), only);
         let warning = sites::describe_unplaceable(&entries);
         effects.extend(warning.and_then(|text| ChangeEffect::on_paths(EffectKind::SourceUnplaced, entries, |_| text)));
         effects
     }
 
+    /// The same for a change that has been made.
+    async fn effects_since(
+        &self,
+        only: Option<&[&str]>,
+        before: &EffectiveConfig,
+        after: &EffectiveConfig,
+    ) -> Vec<ChangeEffect> {
+        let keys = RecordingChange::between(&before.shared, &after.shared, &after.records, only);
+        let new = Arc::new(after.config.clone());
+        self.gathered_effects(only, PlannedChange { old: &before.config, new, keys, may_try_places: true }).await
+    }
+
     /// Logs the plan of a changed file.
     pub(super) fn log_reload(self: Arc<Self>, before: &EffectiveConfig, after: &EffectiveConfig) {
         log_plan(&after.plan_since(before));
-        let paths = before.config.paths.clone();
-        let config = after.config.clone();
-        spawn_local(async move { log_plan(&self.gathered_effects(None, &paths, &config).await) });
+        let before = before.clone();
+        let after = after.clone();
+        spawn_local(async move { log_plan(&self.effects_since(None, &before, &after).await) });
     }
 
     fn revision_zero(&self) -> Document {
@@ -223,7 +235,7 @@ impl ConfigSource for ConfigManager {
                 (Arc::new(RequestedChange { edit, request: write_request }), oneshot::channel());
             let queue = if self.is_first_import(&change.edit) { &self.first_imports } else { &self.changes };
             let begun = Instant::now();
-            let before = self.in_force.load().config.paths.clone();
+            let before = self.in_force.load_full();
             queue.send(QueuedChange { change: change.clone(), reply }).await.map_err(|_| stopping())?;
             let WrittenChange { mut response, first_of } = answer.await.map_err(|_| stopping())??;
             if let Some(revision) = first_of {
@@ -233,7 +245,7 @@ impl ConfigSource for ConfigManager {
             }
             log_plan(&response.plan);
             let after = self.in_force.load_full();
-            let gathered = self.gathered_effects(change.edit.affected_paths().as_deref(), &before, &after.config).await;
+            let gathered = self.effects_since(change.edit.affected_paths().as_deref(), &before, &after).await;
             log_plan(&gathered);
             response.plan.extend(gathered);
             Ok(response)
@@ -258,19 +270,25 @@ impl ConfigSource for ConfigManager {
             let before = now.clone();
             let tried = blocking(move || {
                 let (revision, mut draft) = (now.settings_revision, Draft::new(now));
-                let AcceptedEdit { warnings, plan } = draft.accept_with_plan(draft.prepare(&edit)?, &edit)?;
+                let prepared = draft.prepare(&edit)?;
+                let is_permitted = is_privileged || draft.protected_key(&prepared).is_none();
+                let AcceptedEdit { warnings, plan } = draft.accept_with_plan(prepared, &edit)?;
                 let response = DryRunResponse { revision, warnings, plan, differences: draft.differences() };
-                Ok::<_, ConfigError>((response, edit, draft))
+                Ok::<_, ConfigError>((response, edit, draft, is_permitted))
             });
-            let (mut response, edit, draft) = tried.await??;
+            let (mut response, edit, draft, is_permitted) = tried.await??;
             if !is_privileged {
                 let is_guess = response.differences.iter().any(Difference::changes_secret);
                 self.guesses.lock().admit(is_guess, self.clock.now())?;
             }
-            let after = Config { paths: draft.paths().clone(), ..before.config.clone() };
-            response
-                .plan
-                .extend(self.gathered_effects(edit.affected_paths().as_deref(), &before.config.paths, &after).await);
+            let only = edit.affected_paths();
+            let change = PlannedChange {
+                old: &before.config,
+                new: Arc::new(draft.config().clone()),
+                keys: draft.recording_change(only.as_deref()),
+                may_try_places: is_permitted,
+            };
+            response.plan.extend(self.gathered_effects(only.as_deref(), change).await);
             Ok(response)
         }
         .boxed()

@@ -92,15 +92,14 @@ fn renamed_path_keeps_recording() {
 }
 
 #[test]
-fn fallback_displaces_nothing_on_a_full_disk() {
+fn fallback_makes_way_on_a_full_disk() {
     let _limit = Deadline::seconds(300);
     let camera = OnvifCamera::start(&[]);
     // On a disk of 8 MB, this leaves about 700 kB for recordings.
     let keys = format!("source: '{}', recordMinFree: 6300K, recordSegmentDuration: 1s", camera.source());
     let keys = format!("{keys}, recordPath: 'data/recordings/%path/%s%f'");
     let setup = Setup::new("a").on_small_disk(8).with_path("yard", &keys);
-    let cluster =
-        Cluster::with(&[setup.with_path("door", &format!("{keys}, recordPreRoll: 1s, recordWhenFull: deleteOldest"))]);
+    let cluster = Cluster::with(&[setup.with_path("door", &format!("{keys}, recordPreRoll: 1s"))]);
     let node = &cluster.nodes[0];
     let starts =
         || node.get("/v3/recordings/get/door").and_then(|it| it["segments"].as_array().cloned()).unwrap_or_default();
@@ -111,11 +110,21 @@ fn fallback_displaces_nothing_on_a_full_disk() {
 
     camera.add_habit("no-subscriptions");
     camera.restart_services();
-    wait::until("two evictions", 120, || (node.log().matches("events were down").count() >= 2).then_some(()));
+    wait::until("two evictions", 120, || {
+        (node.log().matches("the oldest recordings were deleted").count() >= 2).then_some(())
+    });
     assert!(!clip.is_empty() && starts().starts_with(&clip));
 
-    // A path with `recordWhenFull: stop` gets all the space that the fallback footage has.
+    // A path with `recordWhenFull: stop` gets the space that the fallback footage has.
+    let fallback = starts().split_off(clip.len());
     change(node.api_address(), "PATCH", "paths/patch/yard", &json!({"record": true}));
     wait::until("a full disk", 120, || node.log().contains("`recordMinFree` reserves").then_some(()));
-    assert_eq!(starts(), clip);
+    assert!(starts().starts_with(&clip) && starts().iter().all(|segment| !fallback.contains(segment)));
+
+    // Under `deleteOldest` it is ordinary footage, for which older footage goes.
+    let before = starts();
+    change(node.api_address(), "PATCH", "paths/patch/yard", &json!({"record": false}));
+    change(node.api_address(), "PATCH", "pathdefaults/patch", &json!({"recordWhenFull": "deleteOldest"}));
+    cluster.wait("the clip to go", |_| !starts().contains(&clip[0]));
+    cluster.wait("new footage", |_| starts().iter().filter(|segment| !before.contains(segment)).count() >= 3);
 }

@@ -97,7 +97,7 @@ fn keys_apply_without_reconnecting() {
 
     change(&format!("{other}, recordSegmentDuration: 1s, recordDeleteAfter: 1s"));
     wait::until("the cleaner", 30, || (!folder.exists()).then_some(()));
-    assert_eq!(files(&server.folder().join("recordings/cam")).len(), 1, "it keeps the retention that it had");
+    wait::until("the earlier place to follow", 30, || (!server.folder().join("recordings/cam").exists()).then_some(()));
 }
 
 #[test]

@@ -1,14 +1,14 @@
-//! Finds the backlog that a change makes expire, and the storages that it gives up or nests.
+//! Finds the backlog that a change makes expire, and the storages that it gives up, nests or cannot use.
 
 use std::collections::BTreeSet;
 
-use weft_cluster::ownership::PathScope;
+use futures_util::future::join_all;
+use tokio::time::timeout_at;
 use weft_config::upload::UploadTarget;
 use weft_config::{ChangeEffect, EffectKind, Paths};
 use weft_proto::id::PathName;
 
-use super::Forecast;
-use super::outlook::RetentionChange;
+use super::Plan;
 use super::query::PathStorages;
 use crate::amount::PathAmounts;
 use crate::archive::{ArchiveError, ArchiveScope, Gathered};
@@ -17,7 +17,10 @@ use crate::retention::memory::Tier;
 /// This many fit into one query.
 const PATHS_PER_QUERY: usize = 100;
 
-impl Forecast<'_> {
+/// An import may give each of many paths a storage of its own.
+const STORAGES_TRIED_MAX: usize = 32;
+
+impl Plan<'_> {
     pub(super) async fn upload_effects(&self, paths: &BTreeSet<PathName>) -> Vec<ChangeEffect> {
         [self.storage_effects(paths), self.expiring_backlog(paths).await].concat()
     }
@@ -25,9 +28,8 @@ impl Forecast<'_> {
     async fn expiring_backlog(&self, paths: &BTreeSet<PathName>) -> Vec<ChangeEffect> {
         let now = self.retention.timekeeper.read().now();
         let expiring = paths.iter().filter_map(|path| {
-            let change =
-                RetentionChange::of(path, Tier::Storage, [self.old, self.new]).filter(RetentionChange::is_risky)?;
-            Some((path.to_string(), (storage_of(self.new, path)?.identity(), now - change.new.after_micros)))
+            let after_micros = self.shortened(path, Tier::Storage)?;
+            Some((path.to_string(), (storage_of(self.new, path)?.identity(), now - after_micros)))
         });
         let fate = "will be deleted without one if older than the new `recordUploadDeleteAfter`";
         let kind = EffectKind::FootageExpires;
@@ -63,10 +65,29 @@ impl Forecast<'_> {
         effects
     }
 
-    fn scope_of(&self, label: &str) -> PathScope {
-        let state = self.archive.cluster.state().read();
-        let node = state.members().iter().find(|(_, member)| member.facts.name == label);
-        node.map_or(PathScope::all(), |(node, _)| state.scope(node)).clone()
+    /// Writes a file to each storage that the change introduces.
+    pub(super) async fn try_new_storages(&self) -> Vec<ChangeEffect> {
+        // An edge may use a storage through the core nodes.
+        if !self.change.may_try_places || self.archive.cluster.is_edge() {
+            return Vec::new();
+        }
+        let mut storages: BTreeSet<_> = match &self.named {
+            Some(paths) => paths.iter().filter_map(|path| storage_of(self.new, path)).collect(),
+            None => self.new.storages().collect(),
+        };
+        storages.retain(|storage| self.old.storages().all(|known| known != *storage));
+        let trials = storages.into_iter().take(STORAGES_TRIED_MAX).map(|storage| async move {
+            let trial = timeout_at(self.deadline, self.retention.buckets.try_out(storage.clone())).await;
+            let cause = trial.unwrap_or_else(|_| Err("it does not respond".to_owned())).err()?;
+            let text = format!(
+                "the storage {storage} cannot be used, and a full disk will not wait for uploads to it: {cause}"
+            );
+            Some(ChangeEffect {
+                key: Some("recordUploadPath".to_owned()),
+                ..ChangeEffect::new(EffectKind::StorageFails, text)
+            })
+        });
+        join_all(trials).await.into_iter().flatten().collect()
     }
 
     fn storage_effects(&self, paths: &BTreeSet<PathName>) -> Vec<ChangeEffect> {
@@ -80,7 +101,7 @@ impl Forecast<'_> {
         let mut effects = Vec::new();
         for storage in only_in(self.old, self.new) {
             if registry.get(&storage.identity()).is_some_and(|known| known.was_reached) {
-                let fate = "its recordings are listed and expire as before, until you run `weft recordings forget`";
+                let fate = "its recordings are still listed and still expire, until you run `weft recordings forget`";
                 effects.push(ChangeEffect::new(
                     EffectKind::FootageLeft,
                     format!("no path names the storage {storage} any more; {fate}"),

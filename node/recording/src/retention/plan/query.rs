@@ -1,50 +1,45 @@
-//! Gets the facts for a forecast that only a holder has. Releases before 0.4.0 do not respond.
+//! Gets the facts for a plan that only a holder has. A release that does not know a query does not respond.
 
 use std::collections::BTreeMap;
 use std::fs;
 use std::future::ready;
 use std::sync::Arc;
-use std::time::Duration;
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use weft_base::json;
 use weft_cluster::task::spawn_blocking;
+use weft_config::EffectiveConfig;
 use weft_proto::id::PathName;
 
-use super::Forecast;
+use super::disks::{DiskEffects, DiskTrial};
+use super::{PLAN_TIMEOUT, Plan};
 use crate::amount::Amount;
-use crate::archive::{HolderKind, LabelledHolder};
-use crate::files::NOTES_FILE;
+use crate::archive::LabelledHolder;
 use crate::local::{LocalFiles, Reach};
 use crate::peers::{self, PendingResponse};
 use crate::retention::Retention;
 use crate::retention::memory::RetentionMemory;
-use crate::retention::notes::RetentionNotes;
-
-const QUERY_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The identity of a storage for each path, and the date before which files count.
 pub(super) type PathStorages = BTreeMap<String, (String, i64)>;
 
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-enum ForecastQuery {
+enum PlanQuery {
+    TryRecordingChange(DiskTrial),
+    /// Only release 0.4.0 asks this.
     RetentionMemoryOf(String),
     UploadBacklogOf(PathStorages),
 }
 
-impl Forecast<'_> {
-    /// The retention that a holder remembers for a path.
-    pub(super) async fn memory_at(&self, holder: &LabelledHolder, path: &PathName) -> Option<RetentionMemory> {
-        match &holder.kind {
-            HolderKind::Here(_) => self.retention.newest_memory(path),
-            HolderKind::Node(_) => self.query(holder, ForecastQuery::RetentionMemoryOf(path.to_string())).await,
-            HolderKind::Storage(storage) => {
-                let mut notes: RetentionNotes = json::parse(&storage.bucket.get_small(NOTES_FILE).await.ok()?).ok()?;
-                Some(notes.paths.remove(path.as_str())?.into_values().next()?.retention)
-            }
+impl Plan<'_> {
+    pub(super) async fn try_at(&self, holder: &LabelledHolder, trial: DiskTrial) -> Option<DiskEffects> {
+        if !holder.is_here() {
+            return self.query(holder, PlanQuery::TryRecordingChange(trial)).await;
         }
+        let retention = self.retention.clone();
+        let planned = self.change.new.clone();
+        spawn_blocking(move || retention.try_on_disks(&trial, &planned)).await.ok()
     }
 
     /// The files of a node that these storages have not confirmed.
@@ -56,23 +51,27 @@ impl Forecast<'_> {
         if holder.is_here() {
             backlog(self.retention.files.clone(), storages).await
         } else {
-            self.query(holder, ForecastQuery::UploadBacklogOf(storages)).await
+            self.query(holder, PlanQuery::UploadBacklogOf(storages)).await
         }
     }
 
-    async fn query<T: DeserializeOwned>(&self, holder: &LabelledHolder, query: ForecastQuery) -> Option<T> {
-        peers::query(&self.archive.cluster, holder.node?, query, QUERY_TIMEOUT).await
+    async fn query<T: DeserializeOwned>(&self, holder: &LabelledHolder, query: PlanQuery) -> Option<T> {
+        peers::query(&self.archive.cluster, holder.node?, query, PLAN_TIMEOUT).await
     }
 }
 
 impl Retention {
-    /// Responds to the forecast of a core node. Returns `None` for any other query.
-    pub(crate) fn respond(&self, query: &[u8]) -> Option<PendingResponse> {
+    /// Responds to the plan of a core node. Returns `None` for any other query.
+    pub(crate) fn respond(self: Arc<Self>, query: &[u8], present: Arc<EffectiveConfig>) -> Option<PendingResponse> {
         Some(match serde_json::from_slice(query).ok()? {
-            ForecastQuery::RetentionMemoryOf(path) => {
+            PlanQuery::TryRecordingChange(trial) => {
+                let job = move || self.try_on_disks(&trial, &Arc::new(trial.change.applied_to(&present)));
+                peers::respond(async { spawn_blocking(job).await.ok() })
+            }
+            PlanQuery::RetentionMemoryOf(path) => {
                 peers::respond(ready(self.newest_memory(&PathName::new(&path).ok()?)))
             }
-            ForecastQuery::UploadBacklogOf(storages) => peers::respond(backlog(self.files.clone(), storages)),
+            PlanQuery::UploadBacklogOf(storages) => peers::respond(backlog(self.files.clone(), storages)),
         })
     }
 
