@@ -17,11 +17,11 @@ fn root(cluster: &Cluster, node: usize) -> PathBuf {
     cluster.nodes[node].data().with_file_name("r")
 }
 
+/// A mark counts by its name alone.
 fn contents(folder: &Path) -> Vec<(String, Vec<u8>)> {
-    files(folder)
-        .iter()
-        .map(|file| (file.file_name().unwrap().display().to_string(), fs::read(file).unwrap()))
-        .collect()
+    let read =
+        |file: &Path| if file.extension().unwrap() == "protected" { Vec::new() } else { fs::read(file).unwrap() };
+    files(folder).iter().map(|file| (file.file_name().unwrap().display().to_string(), read(file))).collect()
 }
 
 #[test]

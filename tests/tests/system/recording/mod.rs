@@ -33,6 +33,7 @@ mod retention;
 mod s3;
 mod seeking;
 mod slow_links;
+mod space;
 mod status;
 mod storage;
 mod strays;
@@ -111,7 +112,11 @@ fn delete_segment(api: SocketAddr, segment: &Value) -> u16 {
 
 /// The segments of `cam` in a folder that is a second storage.
 fn stored_files(storage: &Path) -> Vec<PathBuf> {
-    let days = std::fs::read_dir(storage.join("cam")).into_iter().flatten().flatten();
+    stored_files_of(storage, "cam")
+}
+
+fn stored_files_of(storage: &Path, path: &str) -> Vec<PathBuf> {
+    let days = std::fs::read_dir(storage.join(path)).into_iter().flatten().flatten();
     let mut stored: Vec<_> = days.flat_map(|day| files(&day.path())).collect();
     stored.retain(|file| file.extension().is_some_and(|extension| extension == "mp4" || extension == "ts"));
     stored.sort();

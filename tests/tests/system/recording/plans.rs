@@ -7,6 +7,7 @@ use weft_tests::cluster::{Cluster, Setup};
 use weft_tests::deadline::Deadline;
 use weft_tests::server::Server;
 
+use super::stored_files_of;
 use super::support::{
     TICK, assert_says, call, count_existing, recordings, run_weft, wait_footage, wait_round, write_days,
 };
@@ -31,25 +32,32 @@ fn change(server: &Server, line: &str, body: &Value) -> Vec<String> {
 #[test]
 fn new_camera_keeps_the_footage_of_an_old_one() {
     let _limit = Deadline::seconds(120);
-    let mut server = Server::with_paths(DEFAULTS, &format!("  tick: {{{TICK}}}\n  door:\n  yard:\n"));
+    let mut server = Server::with_paths(DEFAULTS, &format!("  tick: {{{TICK}}}\n  door:\n  hall:\n  till:\n  yard:\n"));
     let root = server.folder().join("r");
-    let [door, _] = ["door", "yard"].map(|path| write_days(&root.join(path), 0..20));
+    let [door, till, _] = ["door", "till", "yard"].map(|path| write_days(&root.join(path), 0..20));
     wait_round(&root.join("tick"));
     let days = |days: u32| json!({"recordDeleteAfter": format!("{days}d")});
 
     assert_eq!(change(&server, "POST paths/rename/door", &json!({"name": "gate"})), ["footageLeft"]);
     for line in ["POST paths/add/door?dryRun=true", "POST paths/add/door"] {
+        assert_eq!(change(&server, line, &days(3)), ["footageInherited"], "{line}");
+    }
+    assert_eq!(change(&server, "DELETE paths/delete/till", &Value::Null), ["footageLeft"]);
+    for line in ["POST paths/add/till?dryRun=true", "POST paths/add/till"] {
         assert_eq!(change(&server, line, &days(3)), ["footageHeld 17", "footageInherited"], "{line}");
     }
     wait_round(&root.join("tick"));
     server.kill_and_start();
-    assert_eq!(change(&server, "PATCH paths/patch/door", &days(2)), ["retentionChanged", "footageHeld 18"]);
-    wait_footage(server.api_address(), "door", |door| {
-        door["held"]["segments"] == 18 && door["retentionSeconds"] == 172_800
+    assert_eq!(change(&server, "PATCH paths/patch/door", &days(2)), ["retentionChanged"]);
+    assert_eq!(change(&server, "PATCH paths/patch/till", &days(2)), ["retentionChanged", "footageHeld 18"]);
+    wait_footage(server.api_address(), "till", |till| {
+        till["held"]["segments"] == 18 && till["retentionSeconds"] == 172_800
     });
     assert_eq!(call(server.api_address(), "POST", "/v3/recordings/release?dryRun=true", &Value::Null).status, 400);
     wait_round(&root.join("tick"));
-    assert_eq!(count_existing(&door), 20);
+    assert_eq!([count_existing(&door), count_existing(&till)], [20, 20]);
+    assert_eq!(change(&server, "PATCH paths/patch/gate", &days(7)), ["retentionChanged", "footageExpires 13"]);
+    wait_footage(server.api_address(), "door", |door| door["local"]["segments"] == 7);
 
     assert_eq!(change(&server, "DELETE paths/delete/all_others", &Value::Null).len(), 0);
     assert_eq!(change(&server, "DELETE paths/delete/yard", &Value::Null), ["footageLeft"]);
@@ -70,7 +78,7 @@ fn plan_names_expiring_backlogs_and_nested_storages() {
     for (route, body, expected) in [
         ("rename/door", json!({"name": "gate"}), &["footageLeft"][..]),
         ("replace/door", json!({}), &[]),
-        ("add/till", json!({"recordUploadPath": "unmounted/shop"}), &["footageUnreachable"]),
+        ("add/till", json!({"recordUploadPath": "unmounted/shop"}), &["footageUnreachable", "storageFails"]),
     ] {
         assert_eq!(change(&server, &format!("POST paths/{route}?dryRun=true"), &body), expected, "{route}");
     }
@@ -134,4 +142,53 @@ fn absent_edge_tells_cameras_apart() {
     cluster.nodes[shop].start();
     cluster.wait("the same camera's footage to expire", |_| count_existing(&yard) == 3);
     assert_eq!(count_existing(&door), 10);
+}
+
+#[test]
+fn renamed_footage_follows_on_an_edge_and_in_the_storage() {
+    let _limit = Deadline::seconds(180);
+    let storage = tempfile::tempdir().unwrap();
+    let upload = format!("recordUploadPath: '{}', recordUploadDeleteAfter", storage.path().display());
+    let setup = Setup::new("a").with(DEFAULTS).with_path("shop/tick", TICK).with_path("tick", &format!("{upload}: 2s"));
+    let mut cluster = Cluster::with(&[setup.with_path("shop/door", &format!("{upload}: 30d"))]);
+    let shop = join_scoped(&mut cluster, &Setup::new("shop"));
+    cluster.nodes[shop].terminate();
+    let door = write_days(&cluster.nodes[shop].data().with_file_name("r").join("shop/door"), 0..10);
+    cluster.nodes[shop].start();
+    cluster.wait("the uploads", |_| stored_files_of(storage.path(), "shop/door").len() == 10);
+    wait_footage(cluster.nodes[0].api_address(), "shop/door", |door| door["local"]["segments"] == 10);
+    let send = |method, route: &str, body| {
+        effects(&cluster.nodes[0].send_as_owner(method, &format!("/v3/config/paths/{route}"), &body).json())
+    };
+    assert_eq!(send("POST", "rename/shop/door", json!({"name": "shop/gate"})), ["footageLeft"]);
+    let shorter = json!({"recordDeleteAfter": "3d", "recordUploadDeleteAfter": "6d"});
+    cluster.wait("a plan with all uploads", |_| {
+        send("PATCH", "patch/shop/gate?dryRun=true", shorter.clone())[2..] == ["footageExpires 7", "footageExpires 4"]
+    });
+    send("PATCH", "patch/shop/gate", shorter);
+    cluster.wait("the footage to expire", |_| {
+        count_existing(&door) == 3 && stored_files_of(storage.path(), "shop/door").len() == 6
+    });
+}
+
+#[test]
+fn later_storage_knows_of_a_rename() {
+    let _limit = Deadline::seconds(120);
+    let storage = tempfile::tempdir().unwrap();
+    let keys = format!("{DEFAULTS}\napiPrivilegedIPs: [127.0.0.1]");
+    let mut server = Server::with_paths(&keys, &format!("  tick: {{{TICK}}}\n  door:\n"));
+    let root = server.folder().join("r");
+    write_days(&root.join("door"), 0..10);
+    wait_round(&root.join("tick"));
+    change(&server, "POST paths/rename/door", &json!({"name": "gate"}));
+    change(&server, "POST paths/add/door", &json!({}));
+    change(&server, "PATCH pathdefaults/patch", &json!({"recordUploadPath": storage.path()}));
+    wait_footage(server.api_address(), "door", |_| stored_files_of(storage.path(), "door").len() == 10);
+    server.kill_and_start();
+    wait_footage(server.api_address(), "door", |door| door["stored"]["segments"] == 10);
+    let plan = |path| {
+        change(&server, &format!("PATCH paths/patch/{path}?dryRun=true"), &json!({"recordUploadDeleteAfter": "3d"}))
+    };
+    assert_eq!(plan("door"), ["retentionChanged"]);
+    assert_eq!(plan("gate"), ["retentionChanged", "footageExpires 7"]);
 }
