@@ -12,7 +12,7 @@ import { PAGE_ROWS, nothing, pager, searchBox, table } from './lists.js';
 import { Loaded } from './loaded.js';
 import { RECORDED } from './playback.js';
 import { ProtectionList } from './protection.js';
-import { diskAllowance, editRecordingDefaults, keptFor } from './retention.js';
+import { diskAllowance, editRecordingDefaults, keptFor, roughly } from './retention.js';
 import { nodeLink, pathLink, route, toQuery } from './route.js';
 
 /** Milliseconds between two requests. The nodes count their files for each. */
@@ -87,6 +87,7 @@ function content(status, frame, viewer, key) {
       { title: 'Recordings', kind: 'number', cell: ({ recordedBytes }) => bytes(recordedBytes) },
       { title: 'Per day', kind: 'number', cell: ({ bytesPerDay }) => bytes(bytesPerDay) },
       { title: 'Days that fit', kind: 'number', cell: ({ days }) => (days === null ? '–' : number(Number(days.toFixed(days < 10 ? 1 : 0)))) },
+      { title: 'Recording stops in', kind: 'number', cell: ({ stopsInSeconds }) => (stopsInSeconds === null ? '–' : h('b.problem', {}, roughly(stopsInSeconds))) },
     ])),
     storages.length > 0 && panel('Second storage', null, table(storages, ({ location }) => location, [
       { title: 'Location', kind: 'wide', cell: ({ location }) => location },

@@ -31,14 +31,22 @@ export function keptFor(/** @type {number} */ seconds) {
   return seconds ? count(amount, UNIT_NAMES[unit]) : 'ever';
 }
 
+/** A forecast time in words. */
+export function roughly(/** @type {number} */ seconds) {
+  if (seconds > 730 * UNITS.d) return 'over 2 years';
+  const unit = /** @type {const} */ (['d', 'h']).find((name) => seconds >= 2 * UNITS[name]) || 'm';
+  return count(Math.floor(seconds / UNITS[unit]), UNIT_NAMES[unit]);
+}
+
 /** How much footage fits on a camera's disk at the present rate of all cameras. It stands out if that is less than the retention. */
 export function diskAllowance(/** @type {RecordingStatus} */ { paths, disks }, /** @type {string} */ name) {
   const path = paths.find((one) => one.name === name);
   // The status does not tell which of a node's disks a path is on, so the fullest counts.
-  const days = Math.min(...disks.filter(({ node }) => !path?.node || node === path.node).map((disk) => disk.days ?? Infinity));
-  if (!path || days === Infinity) return null;
-  const text = days > 730 ? 'over 2 years' : days >= 2 ? count(Math.floor(days), 'day') : count(Math.floor(days * 24), 'hour');
-  return days * UNITS.d < (path.retentionSeconds ?? 0) ? h('b.problem', {}, `only ${text}`) : text;
+  const own = disks.filter(({ node }) => !path?.node || node === path.node);
+  const seconds = Math.min(...own.map((disk) => (disk.shortPaths.includes(name) ? disk.shortSeconds : (disk.days ?? Infinity) * UNITS.d)));
+  if (!path || seconds === Infinity) return null;
+  if (own.some((disk) => disk.stopsInSeconds !== null)) return h('b.problem', {}, `only ${roughly(seconds)}, then recording stops`);
+  return seconds < (path.retentionSeconds ?? 0) ? h('b.problem', {}, `only ${roughly(seconds)}`) : roughly(seconds);
 }
 
 export function retentionFields(/** @type {Keys} */ { record, recordDeleteAfter }) {

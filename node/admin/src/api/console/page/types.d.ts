@@ -41,7 +41,7 @@ export interface PathFootage {
 
 export interface RecordingStatus {
   paths: PathFootage[]; problems: RecordingProblem[]; missingNodes: string[];
-  disks: { node: string; folder: string; freeBytes: number; minFreeBytes: number; recordedBytes: number; bytesPerDay: number; days: number | null }[];
+  disks: { node: string; folder: string; freeBytes: number; minFreeBytes: number; recordedBytes: number; bytesPerDay: number; days: number | null; stopsInSeconds: number | null; shortPaths: string[]; shortSeconds: number }[];
   storages: { location: string; state: string; stored: Amount | null }[];
 }
 
