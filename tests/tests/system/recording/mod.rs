@@ -29,6 +29,7 @@ mod plans;
 mod playback;
 pub(crate) mod playlists;
 mod recovery;
+mod released_footage;
 mod retention;
 mod s3;
 mod seeking;
