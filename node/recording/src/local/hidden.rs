@@ -15,7 +15,7 @@ use super::LocalFiles;
 use super::disks::{folder_of, mount_point};
 use super::memory::SampleSegment;
 
-/// What has become of a remembered segment.
+/// The present state of a remembered segment.
 enum SampleState {
     Visible,
     /// It lies below this mount point.

@@ -20,7 +20,7 @@ use crate::files::NOTES_FILE;
 use crate::local::{PlaceUsers, Places, Series};
 use crate::problems::DISKS;
 
-/// What one survey hands to the next.
+/// The state that one survey hands to the next.
 pub(super) struct SurveyState {
     pub(super) previous: Arc<Config>,
     /// The notes of each root, and whether its file lacks them.

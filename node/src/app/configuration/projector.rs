@@ -61,7 +61,8 @@ impl ProjectorState {
         }
         let Some(shared) = &self.document.whole else { return Some(EdgeSettings::new(0, Vec::new())) };
         let projection = EdgeProjection { shared, site: &site, key: &key?.0, salt, hashes: &self.hashes };
-        let (whole, records) = (Some(projection.derive()), projection.own_records(&self.document.records));
+        let whole = Some(projection.derive());
+        let records = projection.own_records(&self.document.records);
         let items = Document { whole, records, ..Document::default() }.changed_items(None, &BTreeSet::new());
         Some(EdgeSettings::new(
             self.revision,
