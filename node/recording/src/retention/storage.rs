@@ -11,7 +11,7 @@ use weft_proto::id::PathName;
 
 use super::clock::ClockView;
 use super::findings::{Deletions, RoundFindings};
-use super::follow::PathRemoval;
+use super::follow::{Follower, PathRemoval};
 use super::memory::{FOREVER, RetentionMemory, RetentionSetting, Tier};
 use super::notes::{AppliedRules, ConfigHistory, RetentionNotes};
 use super::rules::{DeletionOptions, RenamedFootage, SegmentFacts, SegmentFate, SeriesRules};
@@ -158,13 +158,32 @@ impl StorageRound<'_> {
             let target = config.paths.record(path).and_then(|(_, it)| it.upload());
             target.is_some_and(|target| target.identity() == self.bucket.target.identity())
         };
-        if !notes.paths.contains_key(path.as_str())
-            && let Some(rules) = self.rules_from_disk(path).or_else(|| self.rules_from_registry(path))
-            && (!is_assigned(history.config) || !rules.renamed.is_empty())
-        {
-            notes.paths.insert(path.to_string(), [(PATTERN.to_owned(), rules)].into());
+        if !notes.paths.contains_key(path.as_str()) {
+            let follower = Follower {
+                config: history.config,
+                tier: Tier::Storage,
+                revision: self.revision,
+                is_lost: notes.is_lost,
+            };
+            let rules = match is_assigned(history.config) {
+                true => self.rules_with_renames(path, follower),
+                false => self.rules_from_disk(path).or_else(|| self.rules_from_registry(path)),
+            };
+            notes.paths.extend(rules.map(|rules| (path.to_string(), [(PATTERN.to_owned(), rules)].into())));
         }
         notes.apply((path, PATTERN), Tier::Storage, history, is_assigned)
+    }
+
+    /// The first rules for a name under which this node also has the footage of a renamed path.
+    fn rules_with_renames(&self, path: &PathName, follower: Follower<'_>) -> Option<SeriesRules> {
+        let own = follower.begin(path)?;
+        let mut renamed: Vec<_> = self.retention.remembered(path).into_iter().flat_map(|rules| rules.renamed).collect();
+        renamed.sort_by_key(|footage| footage.before_micros);
+        for footage in &mut renamed {
+            let followed = PathName::new(&footage.to).ok().and_then(|to| follower.begin(&to));
+            footage.rules = followed.unwrap_or_else(|| own.clone());
+        }
+        (!renamed.is_empty()).then_some(SeriesRules { renamed, ..own })
     }
 
     /// The rules that this node's files of a path remember for the storage, which may not have noted the path in time.

@@ -182,9 +182,14 @@ fn later_storage_knows_of_a_rename() {
     wait_round(&root.join("tick"));
     change(&server, "POST paths/rename/door", &json!({"name": "gate"}));
     change(&server, "POST paths/add/door", &json!({}));
-    change(&server, "PATCH pathdefaults/patch", &json!({"recordUploadPath": storage.path()}));
+    wait_round(&root.join("tick"));
+    // The storage notes the name before the renamed path uses it.
+    let upload = json!({"recordUploadPath": storage.path(), "recordUploadDeleteAfter": "90d"});
+    change(&server, "PATCH paths/patch/door", &upload);
     wait_footage(server.api_address(), "door", |_| stored_files_of(storage.path(), "door").len() == 10);
     server.kill_and_start();
+    wait_footage(server.api_address(), "door", |_| storage.path().join(".weft-retention.json").exists());
+    change(&server, "PATCH paths/patch/gate", &upload);
     wait_footage(server.api_address(), "door", |door| door["stored"]["segments"] == 10);
     let plan = |path| {
         change(&server, &format!("PATCH paths/patch/{path}?dryRun=true"), &json!({"recordUploadDeleteAfter": "3d"}))
