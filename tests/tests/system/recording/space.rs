@@ -80,6 +80,7 @@ fn hard_links_do_not_cost_the_archive() {
             assert!(count_existing(files) >= 22, "{}", server.process.log());
 
             links.iter().for_each(|link| fs::remove_file(link).unwrap());
+            wait_end(api, "spaceNotFreed");
             wait_codes(api, &[]);
         });
     });
@@ -109,6 +110,7 @@ fn forecast_warns_before_the_disk_is_full() {
             let deleting = json!({"recordWhenFull": "deleteOldest"});
             assert_eq!(planned(api, &deleting, "recordingWillStop"), None);
             change(api, "PATCH", CAM, &deleting);
+            wait_end(api, "recordingWillStop");
             wait_codes(api, &[]);
             assert!(planned(api, &json!({"recordWhenFull": "stop"}), "recordingWillStop").is_some());
 
