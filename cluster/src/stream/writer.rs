@@ -220,14 +220,16 @@ impl Writer {
         }
     }
 
-    /// Returns an upper bound for the numbers of any earlier path.
+    /// Returns an upper bound for the segment and part numbers of any earlier path.
     fn highest(&self, now: Now) -> Numbers {
         let shortest = self.cadence.part.clamp(Duration::from_millis(1), PART_MIN);
         let longest = self.wall_estimator.wall(now).unix_micros().saturating_sub(EARLIEST.unix_micros());
         // The path's age is the fallback if the wall clock is unset.
         let longest = u128::try_from(longest).unwrap_or(0).max(self.origin.age(now).as_micros());
         let highest = u64::try_from(longest / shortest.as_micros()).unwrap_or(0);
-        Numbers { segment: highest, part: highest, discontinuities: highest, ..FIRST_NUMBERS }
+        // Discontinuities restart, because hls.js 1.7.0 to 1.7.4 walk an array of that length at each reload. A window
+        // that survives continues its own count.
+        Numbers { segment: highest, part: highest, ..FIRST_NUMBERS }
     }
 
     /// The progress from which another node can continue, or `None` before the first unit.
@@ -417,7 +419,7 @@ mod tests {
         lost.begin(tracks());
         let first = lost.admit(unit(0, 0, true, 10), at(181)).unwrap();
         let segment = first.marks.and_then(|marks| marks.segment).unwrap();
-        assert_eq!((segment.number, segment.discontinuities, segment.discontinuity), (72, 73, true));
+        assert_eq!((segment.number, segment.discontinuities, segment.discontinuity), (72, 1, true));
         assert_eq!(first.dts_micros, 7_240_000, "timestamps follow the path's age");
         // Known numbers simply continue.
         lost.resume_without_progress(at(225));
@@ -457,9 +459,8 @@ mod tests {
         let before = segments(&mut begun(0), 0..3_000);
         assert!(!before[0].discontinuity, "a new path has no discontinuity");
         let after = segments(&mut begun(3_000), 3_000..3_100);
-        assert!(
-            after[0].number > before[before.len() - 1].number && after[0].discontinuities > before[0].discontinuities
-        );
+        assert!(after[0].number > before[before.len() - 1].number);
+        assert_eq!([before[0].discontinuities, after[0].discontinuities], [0, 0]);
     }
 
     #[test]
