@@ -211,11 +211,10 @@ pub(super) fn render(
         line += &format!(",CODECS=\"{}\"", choice.codecs().join(","));
         if let Some(video) = &choice.info.video {
             put_video_attributes(&mut line, video);
-            line += &if captions.is_empty() {
-                ",CLOSED-CAPTIONS=NONE".to_owned()
-            } else {
-                format!(",CLOSED-CAPTIONS=\"{CAPTIONS}\"")
-            };
+            // `NONE` would switch off the decoder of hls.js, although captions may start later.
+            if !captions.is_empty() {
+                line += &format!(",CLOSED-CAPTIONS=\"{CAPTIONS}\"");
+            }
         }
         if let Some((group, _)) = choice.audio {
             line += &format!(",AUDIO=\"{group}\"");

@@ -215,7 +215,7 @@ fn uncommon_audio_codec_gets_fallback_variant() {
 #[test]
 fn multivariant_lists_captions_and_video_range() {
     let (text, _) = variants(&tracks([h264(), aac()]));
-    assert!(text.contains(",CLOSED-CAPTIONS=NONE\n") && !text.contains("VIDEO-RANGE"), "{text}");
+    assert!(!text.contains("CLOSED-CAPTIONS") && !text.contains("VIDEO-RANGE"), "{text}");
     // Line 21 captions in an SEI message, as encoders write them.
     let mut entries = log(3, 9, 1);
     let message = b"\x06\x04\x0d\xb5\x00\x31GA94\x03\x41\xff\xfc\x94\x20\x80";
