@@ -177,8 +177,10 @@ pub(super) fn put_segment_head(
 
 fn put_segment(text: &mut PlaylistTemplate, playlist: &MediaPlaylist<'_>, segment: &Segment, with_parts: bool) {
     let rendition = playlist.renditions[playlist.index];
-    let gap = segment.is_gap(playlist.index);
-    if with_parts && !gap {
+    // Parts that cover only the start of a gap would shift a player's timeline.
+    let parts_micros: i64 = segment.parts.iter().map(|part| part.duration_micros).sum();
+    let lacks_parts = segment.broken && parts_micros != segment.length_micros();
+    if with_parts && !lacks_parts {
         for part in &segment.parts {
             let file = MediaFile { id: segment.part_id(part), rendition, kind: FileKind::Part(part.mark.number) };
             let rest = match (part.bodies.get(playlist.index), part.mark.independent) {

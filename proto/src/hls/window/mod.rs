@@ -139,7 +139,16 @@ impl Window {
         let segments = self.segments.range(self.common_from()..).take_while(is_listed).map(|segment| {
             let DiscontinuityCount { discontinuities, breaks } = segment.place;
             let mark = SegmentMark { discontinuities, discontinuity: breaks > 0, ..segment.mark };
-            Segment { mark, place: DiscontinuityCount::default(), guessed: false, given_up: false, ..segment.clone() }
+            // A gap is never fetched, so the other node must not list its parts.
+            let parts = if segment.broken { Vec::new() } else { segment.parts.clone() };
+            Segment {
+                mark,
+                parts,
+                place: DiscontinuityCount::default(),
+                guessed: false,
+                given_up: false,
+                ..segment.clone()
+            }
         });
         WindowSnapshot {
             segments: segments.collect(),

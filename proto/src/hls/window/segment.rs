@@ -159,15 +159,20 @@ impl Segment {
 
     /// Whether the segment should be fetched from another node.
     pub(super) fn is_wanted(&self) -> bool {
-        let is_away = || self.bodies().any(|body| matches!(body, PartBody::Away(_)));
-        self.duration_micros.is_some() && !self.given_up && !self.open_end && (self.broken || is_away())
+        self.duration_micros.is_some() && !self.given_up && !self.open_end && (self.broken || self.is_away())
     }
 
-    /// Turns the segment into a permanent gap.
+    fn is_away(&self) -> bool {
+        self.bodies().any(|body| matches!(body, PartBody::Away(_)))
+    }
+
+    /// Turns the segment into a permanent gap. Its local parts stay, because players may have seen them listed.
     pub(super) fn give_up(&mut self) {
         self.broken = true;
         self.given_up = true;
-        self.parts.clear();
+        if self.is_away() {
+            self.parts.clear();
+        }
     }
 
     /// Whether this is a complete segment of `epoch` at or after `mark`, which therefore need not be cut again.

@@ -141,7 +141,8 @@ export function parseMedia(text, base) {
       segment.parts.push({ url: url(values.URI), duration: Number(values.DURATION), independent: values.INDEPENDENT === 'YES', gap: values.GAP === 'YES' });
     } else if (line.startsWith('#EXT-X-PRELOAD-HINT:')) list.hint = url(values.URI);
     else if (line && !line.startsWith('#')) {
-      list.segments.push({ ...segment, number, map, url: url(line) });
+      // Playback must not start in the parts of a gap.
+      list.segments.push({ ...segment, parts: segment.gap ? [] : segment.parts, number, map, url: url(line) });
       number += 1;
       segment = blank();
     }

@@ -65,8 +65,7 @@ export class Track {
     for (;;) {
       const { url, segment, isPart } = await this.upcoming();
       if (segment.map && segment.map.pathname !== this.map) await this.change(feeder, segment);
-      const bytes = await this.loadIfListed(url);
-      if (!bytes) continue;
+      const bytes = new Uint8Array(await this.load(url));
       blank(bytes, this.leftOut.map(({ id }) => id));
       const ahead = feeder.end;
       await (this.hasSwitched ? this.appendAfterSwitch(feeder, bytes) : feeder.append(bytes));
@@ -163,21 +162,6 @@ export class Track {
     }
     if (part) return { url: part.url, segment, isPart: true };
     return segment.url && { url: segment.url, segment, isPart: false };
-  }
-
-  /**
-   * Returns null if the file has left the playlist meanwhile, as the last parts of a stopped rendition do.
-   * @param {URL} url
-   */
-  async loadIfListed(url) {
-    try {
-      return new Uint8Array(await this.load(url));
-    } catch (error) {
-      if (!(error instanceof Trouble && error.kind === 'nobody')) throw error;
-      await this.reload(false);
-      if (this.next()?.url.pathname === url.pathname) throw error;
-      return null;
-    }
   }
 
   /**
