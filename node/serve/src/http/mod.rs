@@ -73,9 +73,12 @@ pub fn prefix(headers: &HeaderMap) -> &str {
 /// Adds the CORS and `nosniff` headers to a response. Returns whether `origin` is allowed.
 pub fn finish(headers: &mut HeaderMap, allowed: &[String], origin: Option<&HeaderValue>) -> bool {
     headers.insert(X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
+    // Also without an allowed origin, or a cache would pass this response on to pages that need the headers.
+    if !allowed.iter().any(|pattern| pattern == "*") {
+        headers.append(VARY, HeaderValue::from_static("Origin"));
+    }
     let Some(origin) = allow_origin(allowed, origin) else { return false };
     if origin != "*" {
-        headers.insert(VARY, HeaderValue::from_static("Origin"));
         headers.insert(ACCESS_CONTROL_ALLOW_CREDENTIALS, HeaderValue::from_static("true"));
     }
     headers.insert(ACCESS_CONTROL_ALLOW_ORIGIN, origin);
