@@ -60,6 +60,21 @@ pub fn publish_growing(server: &Server, path: &str, short_seconds: u32) -> Proce
     Process::start(format!("ffmpeg publishing {path}"), ffmpeg)
 }
 
+/// The width of the video of [`publish_tiny`].
+pub const TINY_WIDTH: u64 = 96;
+
+/// Publishes 10 frames a second at up to 100 kbit/s, and AAC, to an RTSP URL. Players need little CPU time for it.
+pub fn publish_tiny(url: &str, gop_frames: u32) -> Process {
+    let arguments = format!(
+        "-hide_banner -loglevel error -nostdin -re -f lavfi -i testsrc2=size={TINY_WIDTH}x54:rate=10 \
+         -re -f lavfi -i sine=sample_rate=24000 -c:v libx264 -threads 1 -preset ultrafast -tune zerolatency -b:v 100k \
+         -g {gop_frames} -sc_threshold 0 -c:a aac -aac_coder fast -b:a 24k -muxdelay 0 -f rtsp -rtsp_transport tcp {url}"
+    );
+    let mut ffmpeg = Command::new(tools::ffmpeg());
+    ffmpeg.args(arguments.split_whitespace());
+    Process::start(format!("ffmpeg publishing {url}"), ffmpeg)
+}
+
 fn encoder(gop_seconds: u32) -> Command {
     let gop = (25 * gop_seconds).to_string();
     let mut ffmpeg = Command::new(tools::ffmpeg());

@@ -13,7 +13,7 @@ use weft_serve::view::VideoCost;
 use weft_serve::view::choose::{self, VariantFacts};
 
 use super::head::RequestHead;
-use super::respond::{HttpError, HttpResponse, NO_CACHE, redirect, refusal};
+use super::respond::{HttpError, HttpResponse, redirect, refusal};
 use super::segments::{AudioOffer, has_stalled, member_of, open_segment, session_info};
 use super::server::HlsServer;
 use super::viewer::HlsViewer;
@@ -51,7 +51,6 @@ impl RequestHead {
             true => None,
             false => server.muxers.groups.describe(&path).await,
         };
-        let is_video = |member: GroupMember| !Rendition::Member(member).is_audio();
         let facts = facts.map(|facts| offered(facts, offer, chooses, only));
         let videos = facts.iter().flat_map(|facts| &facts.members).filter(|facts| is_video(facts.member)).count();
         let Some(mut facts) = facts.filter(|_| videos > 0) else {
@@ -74,7 +73,16 @@ impl RequestHead {
         };
         let listed = if renditions.iter().all(is_listed) || only.is_some() { "all" } else { "some" };
         retain_useful_variants(&mut facts, self.is_apple_player && !viewer.is_cdn);
-        let mut response = viewer.respond(&group_playlist(&facts, variant), NO_CACHE);
+        // Players misjudge a link by parts, and hls.js then freezes instead of switching down.
+        let can_switch = facts.members.iter().filter(|facts| is_video(facts.member)).count() > 1;
+        if can_switch && variant == Variant::LowLatency {
+            viewer.set_whole_segments();
+        }
+        if can_switch && (self.by_script || viewer.is_cdn) {
+            order_frame_rates(&mut facts);
+            repeat_lowest_variant(&mut facts);
+        }
+        let mut response = viewer.group_playlist(&group_playlist(&facts, variant));
         response.headers_mut().insert(RENDITIONS, HeaderValue::from_static(listed));
         Ok(Some(response))
     }
@@ -123,6 +131,10 @@ impl RequestHead {
     }
 }
 
+fn is_video(member: GroupMember) -> bool {
+    !Rendition::Member(member).is_audio()
+}
+
 /// Leaves out the audio that this viewer is not offered, and all video but `only`.
 fn offered(mut facts: GroupFacts, offer: AudioOffer, chooses: bool, only: Option<GroupMember>) -> GroupFacts {
     let converts = facts.members.iter().any(|it| it.member == GroupMember::Aac);
@@ -139,6 +151,32 @@ fn retain_useful_variants(facts: &mut GroupFacts, needs_alignment: bool) {
     let videos: Vec<_> = facts.members.iter().map_while(variant_facts).collect();
     let mut is_offered = choose::variants(&videos, needs_alignment).into_iter();
     facts.members.retain(|_| is_offered.next().unwrap_or(true));
+}
+
+/// Raises each video's frame rate to that of any with a lower bitrate.
+///
+/// hls.js never switches between two variants if the smaller has the higher frame rate, even by a measuring error.
+fn order_frame_rates(facts: &mut GroupFacts) {
+    let mut videos: Vec<_> = facts.members.iter_mut().filter(|it| is_video(it.member)).collect();
+    videos.sort_by_key(|it| it.rates.average);
+    let mut highest = 0;
+    for video in videos {
+        highest = video.rates.units.max(highest);
+        video.rates.units = highest;
+    }
+}
+
+/// Lists the video with the lowest bitrate twice.
+///
+/// hls.js abandons a slow download for any variant but its lowest, and otherwise measures only complete segments. If a
+/// segment leaves the playlist before it has loaded, hls.js requests the same variant again, and stays frozen.
+fn repeat_lowest_variant(facts: &mut GroupFacts) {
+    let videos = facts.members.iter().take_while(|it| is_video(it.member));
+    let Some((index, lowest)) = videos.enumerate().min_by_key(|(_, it)| it.rates.average) else { return };
+    let mut repeated = lowest.clone();
+    // It would merge equal entries.
+    repeated.rates.peak = repeated.rates.peak.saturating_add(1);
+    facts.members.insert(index + 1, repeated);
 }
 
 fn variant_facts(facts: &MemberFacts) -> Option<VariantFacts<'_>> {

@@ -8,6 +8,7 @@ mod api;
 mod config;
 mod duplicates;
 mod group;
+mod gzip;
 mod head;
 mod limits;
 mod page;

@@ -5,7 +5,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::SystemTime;
 
-use axum::http::header::{HeaderName, HeaderValue};
+use axum::http::header::{HeaderName, HeaderValue, VARY};
 use axum::http::{Method, Request};
 use weft_cluster::trace::ViewerStep;
 use weft_media::egress::reader_start::ClientLibrary;
@@ -20,10 +20,10 @@ use weft_web::shown_query;
 use super::head::RequestHead;
 use super::page;
 use super::respond::{
-    CACHE_BRIEFLY, CACHE_PRIVATE, CACHE_PUBLIC, HttpError, HttpResponse, NO_CACHE, done, gzip, moved, ok, preflight,
+    CACHE_BRIEFLY, CACHE_PRIVATE, CACHE_PUBLIC, HttpError, HttpResponse, NO_CACHE, done, moved, ok, preflight,
     redirect, refusal,
 };
-use super::segments::{AudioOffer, BrowserPlayer, Muxer, MuxerKey, MuxerResponse, OpenError};
+use super::segments::{AudioOffer, Muxer, MuxerKey, MuxerResponse, OpenError};
 use super::server::{HlsServer, LocalServer};
 
 /// The requested resource.
@@ -67,8 +67,11 @@ pub(super) fn answer<B>(
             &local_server.server.settings.load().rules.allow_origins,
             head.origin.as_ref(),
         );
-        if head.is_apple_player && head.accepts_gzip && response.status().is_success() && head.path.ends_with(".m3u8") {
-            return Box::pin(gzip(response)).await;
+        if head.path.ends_with(".m3u8") {
+            // One line for both, because nginx 1.22 obeys only the last.
+            let vary =
+                if response.headers().contains_key(VARY) { "Origin, Accept-Encoding" } else { "Accept-Encoding" };
+            response.headers_mut().insert(VARY, HeaderValue::from_static(vary));
         }
         response
     }
@@ -143,39 +146,67 @@ impl RequestHead {
                 }
                 response.or_else(|failure| self.fall_back(server, &path, failure))
             }
-            Route::Playlist(path, rendition) => {
-                let reload =
-                    BlockingReload::parse(&self.query).map_err(|error| HttpError::Bad(error.to_string().into()))?;
-                let viewer = self.viewer(server, &path).await?;
-                let step = ViewerStep::begin(viewer.session.record.id, "first playlist").map(Box::new);
-                let muxer = open(local_server, &viewer.muxer_key(rendition)?).await?;
-                viewer.session.requests_playlist(&server.services, &viewer.target, rendition);
-                let playlist = made(match self.browser_player() {
-                    Some(player) => {
-                        Box::pin(muxer.browser_playlist(rendition, reload, player, || viewer.session.next_part())).await
-                    }
-                    // One that blocks has its playlist from an older node, and must keep that kind.
-                    None if self.is_apple_player && !viewer.is_cdn && reload.segment.is_none() => {
-                        Box::pin(muxer.apple_playlist(rendition)).await
-                    }
-                    None => muxer.playlist(rendition, reload, self.is_apple_player && !muxer.has_ended()).await,
-                })?;
-                if let Some(step) = step {
-                    step.served();
-                }
-                let cache = match (viewer.is_cdn, reload.segment) {
-                    (true, Some(_)) => CACHE_BRIEFLY,
-                    _ => NO_CACHE,
-                };
-                let mut response = viewer.playlist(&muxer, &playlist, cache);
-                if muxer.has_ended() {
-                    // Our own page reports this to the viewer; other players keep waiting.
-                    response.headers_mut().insert(PUBLISHER, HeaderValue::from_static("gone"));
-                }
-                Ok(response)
-            }
+            Route::Playlist(path, rendition) => self.media_playlist(local_server, path, rendition).await,
             Route::File(path, file) => self.file(local_server, path, file).await,
         }
+    }
+
+    async fn media_playlist(
+        &self,
+        local_server: &Rc<LocalServer>,
+        path: PathName,
+        rendition: Rendition,
+    ) -> Result<HttpResponse, HttpError> {
+        let server = &local_server.server;
+        let requested = BlockingReload::parse(&self.query).map_err(|error| HttpError::Bad(error.to_string().into()))?;
+        let viewer = self.viewer(server, &path).await?;
+        let step = ViewerStep::begin(viewer.session.record.id, "first playlist").map(Box::new);
+        let muxer = open(local_server, &viewer.muxer_key(rendition)?).await?;
+        viewer.session.requests_playlist(&server.services, &viewer.target, rendition);
+
+        // video.js 8 appends a new initialization segment before every part, which drops video, until one reload delivers
+        // two parts. So it waits for odd parts. The order of its directives also gives it its own entries in a cache.
+        let is_video_js = self.query.contains("_HLS_skip=YES&_HLS_msn=");
+        let mut reload = requested;
+        if is_video_js {
+            reload.part = requested.part.map(|part| part | 1);
+        }
+
+        // A player that blocks has had a playlist with parts, perhaps from an older node, and must keep that kind.
+        let blocks = reload.segment.is_some();
+        let joined = parameter(&self.query, "joined").and_then(|number| number.parse().ok());
+        let mut playlist = made(match joined {
+            None if !blocks && self.is_apple_player && !viewer.is_cdn => {
+                Box::pin(muxer.apple_playlist(rendition)).await
+            }
+            _ if !blocks && parameter(&self.query, "parts") == Some("no") => {
+                Box::pin(muxer.playlist_without_parts(rendition, joined.is_some())).await
+            }
+            Some(joined) => {
+                let next_part = || if is_video_js { None } else { viewer.session.next_part() };
+                Box::pin(muxer.browser_playlist(rendition, reload, joined, next_part)).await
+            }
+            None => muxer.playlist(rendition, reload).await,
+        })?;
+        if let Some(step) = step {
+            step.served();
+        }
+        if muxer.has_ended() && server.muxers.has_expired(&muxer.key()) {
+            playlist = Arc::new(playlist.ended());
+        }
+
+        let cache = match blocks {
+            false => viewer.playlist_cache(),
+            true if viewer.is_cdn && playlist.satisfies(requested) => CACHE_BRIEFLY,
+            // After a stall, the player repeats this URL until the part is there.
+            true => NO_CACHE,
+        };
+        let mut response = viewer.playlist(&muxer, &playlist, cache);
+        if muxer.has_ended() {
+            // Our own page reports this to the viewer; other players keep waiting.
+            response.headers_mut().insert(PUBLISHER, HeaderValue::from_static("gone"));
+        }
+        Ok(response)
     }
 
     /// Redirects a viewer that found no stream, if the path has a redirect target.
@@ -221,7 +252,8 @@ impl RequestHead {
             // It may have been listed before the publisher left.
             found = rest.file(&file).await;
         }
-        let mut pieces = made(found)?;
+        let mut pieces = made(found)
+            .or_else(|error| local_server.server.muxers.file_of_idle_member(&key.path, &file).ok_or(error))?;
         if self.is_vlc()
             && !viewer.is_cdn
             && let Some(first) = mp4::with_all_start_times(&pieces)
@@ -277,13 +309,7 @@ impl RequestHead {
         if self.by_script && !viewer.is_cdn {
             viewer.set_joined(muxer.join().await);
         }
-        Ok(viewer.playlist(&muxer, &playlist, NO_CACHE))
-    }
-
-    fn browser_player(&self) -> Option<BrowserPlayer> {
-        let joined = parameter(&self.query, "joined")?.parse().ok()?;
-        // Only video.js orders its directives so.
-        Some(BrowserPlayer { joined, needs_two_parts: self.query.contains("_HLS_skip=YES&_HLS_msn=") })
+        Ok(viewer.playlist(&muxer, &playlist, viewer.playlist_cache()))
     }
 }
 

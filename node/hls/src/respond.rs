@@ -1,14 +1,10 @@
 //! HTTP responses and their common headers.
 
-use std::io::Write as _;
-
 use axum::http::header::{
-    ACCESS_CONTROL_ALLOW_HEADERS, ACCESS_CONTROL_ALLOW_METHODS, ALLOW, CACHE_CONTROL, CONTENT_ENCODING, CONTENT_TYPE,
-    LOCATION, RETRY_AFTER, VARY,
+    ACCESS_CONTROL_ALLOW_HEADERS, ACCESS_CONTROL_ALLOW_METHODS, ALLOW, CACHE_CONTROL, CONTENT_TYPE, LOCATION,
+    RETRY_AFTER,
 };
 use axum::http::{HeaderName, HeaderValue, Response, StatusCode};
-use flate2::Compression;
-use flate2::write::GzEncoder;
 use weft_cluster::SubscribeError;
 use weft_serve::auth::AuthError;
 use weft_serve::http::{Body, ErrorCode, add_left_out};
@@ -79,8 +75,10 @@ pub(super) const NO_CACHE: &str = "no-cache";
 pub(super) const CACHE_PRIVATE: &str = "private, max-age=3600";
 /// Media files served to a CDN may be cached publicly.
 pub(super) const CACHE_PUBLIC: &str = "public, max-age=3600";
-/// The response to a blocking reload is final for its URL (RFC 8216bis section B.1).
+/// The response to a satisfied blocking reload is final for its URL (RFC 8216bis section B.1).
 pub(super) const CACHE_BRIEFLY: &str = "public, max-age=6";
+/// A CDN's other playlists have the shortest possible life, to which a browser's cache must not add.
+pub(super) const CACHE_ONE_SECOND: &str = "public, s-maxage=1, max-age=0";
 
 /// 200 OK.
 pub(super) fn ok(content_type: &'static str, cache: &'static str, body: Body) -> HttpResponse {
@@ -89,19 +87,6 @@ pub(super) fn ok(content_type: &'static str, cache: &'static str, body: Body) ->
     headers.insert(CONTENT_TYPE, HeaderValue::from_static(content_type));
     headers.insert(CACHE_CONTROL, HeaderValue::from_static(cache));
     response
-}
-
-/// Compresses a playlist, as Apple requires (rule 10.1).
-pub(super) async fn gzip(response: HttpResponse) -> HttpResponse {
-    let (mut head, body) = response.into_parts();
-    let text = axum::body::to_bytes(axum::body::Body::new(body), usize::MAX).await.unwrap_or_default();
-    let mut encoder = GzEncoder::new(Vec::new(), Compression::fast());
-    let Ok(compressed) = encoder.write_all(&text).and_then(|()| encoder.finish()) else {
-        return Response::from_parts(head, Body::pieces([text]));
-    };
-    head.headers.insert(CONTENT_ENCODING, HeaderValue::from_static("gzip"));
-    head.headers.append(VARY, HeaderValue::from_static("Accept-Encoding"));
-    Response::from_parts(head, Body::pieces([compressed.into()]))
 }
 
 /// 204 No Content.

@@ -126,6 +126,7 @@ impl ProtocolServer for HlsServer {
             loop {
                 tokio::time::sleep(SWEEP_INTERVAL).await;
                 self.sessions.sweep();
+                self.muxers.sweep();
             }
         });
     }

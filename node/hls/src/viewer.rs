@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::{Instant, SystemTime};
 
-use axum::http::header::{HeaderValue, SET_COOKIE};
+use axum::http::header::{CONTENT_ENCODING, HeaderValue, SET_COOKIE};
 use futures_util::future::LocalBoxFuture;
 use uuid::Uuid;
 use weft_cluster::trace::viewer_authenticated;
@@ -19,8 +19,9 @@ use weft_serve::session::token::{TokenClaims, TokenSubject};
 use weft_serve::view::ReadTarget;
 use weft_web::shown_query;
 
+use super::gzip::gzip;
 use super::head::RequestHead;
-use super::respond::{HttpError, HttpResponse, ok, redirect, refusal};
+use super::respond::{CACHE_ONE_SECOND, HttpError, HttpResponse, NO_CACHE, ok, redirect, refusal};
 use super::segments::{Muxer, MuxerKey};
 use super::server::HlsServer;
 use super::session::{Details, KIND, Session, SessionLookup};
@@ -38,6 +39,7 @@ pub(super) struct HlsViewer {
     /// A new token to set as a cookie.
     cookie: Option<String>,
     pub(super) is_cdn: bool,
+    accepts_gzip: bool,
 }
 
 impl RequestHead {
@@ -48,7 +50,7 @@ impl RequestHead {
         let token = self.new_token(server, id, &permit).await;
         server.services.check_capacity().map_err(refusal)?;
         let session = self.attend(server, id, permit, false).await?;
-        Ok(HlsViewer::new(session, self.target(server, path)?).with_token(token, self.takes_cookie(), true))
+        Ok(HlsViewer::new(self, session, self.target(server, path)?).with_token(token, self.takes_cookie(), true))
     }
 
     /// Resolves `?rendition=`. The error lists the renditions, so authenticate the client first.
@@ -153,7 +155,7 @@ impl RequestHead {
         let token =
             if renews { server.services.signer.token(&subject, address, path.as_str(), now) } else { token.to_owned() };
         let gets_cookie = !by_cookie && renews_uris && self.takes_cookie();
-        Ok(HlsViewer::new(session, target).with_token(token, by_cookie || gets_cookie, renews || gets_cookie))
+        Ok(HlsViewer::new(self, session, target).with_token(token, by_cookie || gets_cookie, renews || gets_cookie))
     }
 
     async fn network(&self, server: &HlsServer, path: &PathName) -> Result<HlsViewer, HttpError> {
@@ -170,7 +172,7 @@ impl RequestHead {
                 self.attend_again(server, Uuid::new_v4(), permit()).await?
             }
         };
-        Ok(HlsViewer { is_cdn: true, ..HlsViewer::new(session, target) })
+        Ok(HlsViewer { is_cdn: true, ..HlsViewer::new(self, session, target) })
     }
 
     /// Keeps the old session while there is no publisher and the ended muxer is still served.
@@ -261,11 +263,11 @@ impl RequestHead {
 }
 
 impl HlsViewer {
-    fn new(session: Arc<Session>, target: ReadTarget) -> Self {
+    fn new(head: &RequestHead, session: Arc<Session>, target: ReadTarget) -> Self {
         // The URIs of the requested path's own tracks differ by name.
         let elsewhere = target.rendition.as_ref().filter(|rendition| rendition.path != target.requested);
         let uri_query = elsewhere.map(|rendition| format!("?rendition={}", rendition.name)).unwrap_or_default();
-        Self { session, target, uri_query, cookie: None, is_cdn: false }
+        Self { session, target, uri_query, cookie: None, is_cdn: false, accepts_gzip: head.accepts_gzip }
     }
 
     /// Makes the viewer send `token` in each URI or as a cookie. `is_new` means that it lacks the token so far.
@@ -279,6 +281,11 @@ impl HlsViewer {
     /// Adds the viewer's first segment to its URIs, so that any node can read it from a reload.
     pub(super) fn set_joined(&mut self, segment: u64) {
         self.add_parameter("joined", &segment.to_string());
+    }
+
+    /// Refers the viewer to media playlists without parts.
+    pub(super) fn set_whole_segments(&mut self) {
+        self.add_parameter("parts", "no");
     }
 
     fn add_parameter(&mut self, name: &str, value: &str) {
@@ -300,16 +307,37 @@ impl HlsViewer {
         self.session.count_sent(bytes);
     }
 
+    /// The `Cache-Control` of a playlist that was requested without blocking.
+    pub(super) const fn playlist_cache(&self) -> &'static str {
+        if self.is_cdn { CACHE_ONE_SECOND } else { NO_CACHE }
+    }
+
     pub(super) fn playlist(&self, muxer: &Muxer, playlist: &PlaylistTemplate, cache: &'static str) -> HttpResponse {
-        let response = self.respond(playlist, cache);
+        let response = self.respond(playlist, cache, || muxer.compressor.compress(playlist, &self.uri_query).ok());
         self.count(muxer, response.body().len());
         response
     }
 
-    /// Like [`Self::playlist`], without counting its bytes.
-    pub(super) fn respond(&self, playlist: &PlaylistTemplate, cache: &'static str) -> HttpResponse {
-        let body = Body::from(playlist.fill(&self.uri_query));
-        let mut response = ok(PLAYLIST, cache, body);
+    /// Like [`Self::playlist`], for the multivariant playlist of a group, which belongs to no muxer.
+    pub(super) fn group_playlist(&self, playlist: &PlaylistTemplate) -> HttpResponse {
+        self.respond(playlist, self.playlist_cache(), || gzip(&playlist.fill(&self.uri_query)).ok())
+    }
+
+    fn respond(
+        &self,
+        playlist: &PlaylistTemplate,
+        cache: &'static str,
+        compress: impl FnOnce() -> Option<Vec<u8>>,
+    ) -> HttpResponse {
+        let mut response = ok(PLAYLIST, cache, Body::default());
+        if self.accepts_gzip
+            && let Some(compressed) = compress()
+        {
+            response.headers_mut().insert(CONTENT_ENCODING, HeaderValue::from_static("gzip"));
+            *response.body_mut() = compressed.into();
+        } else {
+            *response.body_mut() = playlist.fill(&self.uri_query).into();
+        }
         if let Some(token) = &self.cookie {
             set_cookie(&mut response, &format!("hlsSession={token}"));
         }

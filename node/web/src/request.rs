@@ -141,7 +141,7 @@ impl WebRequest {
 
 /// Returns the query without the server's own parameters, as the API shows it.
 pub fn shown_query(query: &str) -> String {
-    let own = ["cookieCheck=", "session=", "joined=", "_HLS_"];
+    let own = ["cookieCheck=", "session=", "joined=", "parts=no", "_HLS_"];
     let others = query.split('&').filter(|pair| !own.iter().any(|word| pair.starts_with(word)));
     others.collect::<Vec<_>>().join("&")
 }

@@ -17,6 +17,7 @@ use core::ops::Range;
 use super::file::{BlockingReload, MediaFile};
 use super::media::{put_map, put_sequence};
 use super::template::PlaylistTemplate;
+use super::window::PlaylistEdge;
 
 /// A JavaScript player's playlist request and position.
 #[derive(Clone, Copy, Debug, Default)]
@@ -35,6 +36,8 @@ pub(super) struct Outline {
     /// The tags with the first segment's sequence numbers.
     pub(super) sequence: Range<usize>,
     pub(super) segments: Vec<SegmentOutline>,
+    /// The end of a playlist with parts.
+    pub(super) edge: PlaylistEdge,
 }
 
 /// One segment of an [`Outline`].
@@ -69,7 +72,7 @@ pub fn browser_playlist(
         0 if !asked.outline.segments.iter().any(differs) => return None,
         0 => (asked, &asked.outline.segments[..], 0),
         at => {
-            let Outline { sequence, segments } = &full.outline;
+            let Outline { sequence, segments, .. } = &full.outline;
             let first = &segments[at];
             text.copy(full, 0..sequence.start);
             put_sequence(&mut text, first.number, first.discontinuities);

@@ -141,7 +141,7 @@ fn silent_member_lists_gaps_within_two_seconds_and_returns() {
 fn late_member_is_listed_once_it_starts() {
     let (mut window, _) = cut(&log(6, 1_000, 1), SubStream { is_sent: |number| number >= 60, ..SUB });
     assert_eq!(Vec::from_iter(complete(&window).iter().map(|it| it.is_gap(0))), [true, true, true, false, false]);
-    window.drop_leading_gaps(0);
+    assert!(window.start_at_first(|segment| !segment.is_gap(0)));
     assert_eq!(
         Vec::from_iter(complete(&window).iter().map(|it| (it.mark.number, it.is_gap(0)))),
         [(3, false), (4, false)]

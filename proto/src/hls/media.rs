@@ -78,6 +78,7 @@ pub fn media_playlist(playlist: &MediaPlaylist<'_>) -> PlaylistTemplate {
     }
     if low_latency {
         put_tail(&mut text, playlist, listed.last().copied());
+        text.outline.edge = window.live_edge();
     }
     text
 }

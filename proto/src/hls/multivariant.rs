@@ -200,8 +200,9 @@ pub(super) fn render(
     }
     for choice in &choices {
         // A video-only variant gets the highest bandwidth of its video, so that no player drops audio to save some.
+        // A member may be listed twice, with different rates.
         let is_member = matches!(choice.rendition, Rendition::Member(_));
-        let alike = || choices.iter().filter(|other| !is_member || other.rendition == choice.rendition);
+        let alike = || choices.iter().filter(|other| !is_member || core::ptr::eq(other.info, choice.info));
         let rate = |of: fn(&RenditionInfo) -> u64| match choice.audio {
             Some(_) => choice.rate(of),
             None => alike().map(|other| other.rate(of)).max().unwrap_or(0),

@@ -4,6 +4,7 @@ use core::fmt::{self, Write};
 use core::ops::Range;
 
 use super::browser::Outline;
+use super::file::BlockingReload;
 
 /// A rendered playlist and the offsets at which a viewer's query string is inserted.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -32,6 +33,34 @@ impl PlaylistTemplate {
         }
         filled.push_str(self.text.get(done..).unwrap_or_default());
         filled
+    }
+
+    /// The offset at which the first query string is inserted, if the playlist has a URI.
+    pub fn first_query_offset(&self) -> Option<usize> {
+        self.places.first().map(|place| *place as usize)
+    }
+
+    /// Whether this is a shared playlist that lists the segment or part that a blocking reload waits for.
+    pub fn satisfies(&self, reload: BlockingReload) -> bool {
+        let Outline { edge, segments, .. } = &self.outline;
+        let Some(number) = reload.segment else { return false };
+        let Some(part) = reload.part else { return number < edge.segment };
+        if number >= edge.segment {
+            return number == edge.segment && part < edge.parts;
+        }
+        // A part beyond the end of a segment means the first part of the next (section 6.2.5.2).
+        let is_listed =
+            segments.iter().any(|it| it.number == number && u64::from(part) < it.parts.end - it.parts.start);
+        is_listed || edge.parts > 0 || number + 1 < edge.segment
+    }
+
+    /// Returns the final version of a media playlist, which must not have a preload hint (section 4.4.5.3).
+    #[must_use]
+    pub fn ended(&self) -> Self {
+        let mut ended = Self::default();
+        ended.copy(self, 0..self.text.find("#EXT-X-PRELOAD-HINT").unwrap_or(self.text.len()));
+        ended.line(format_args!("#EXT-X-ENDLIST"));
+        ended
     }
 
     /// Returns the URIs in the playlist.

@@ -16,3 +16,8 @@ test('a switch starts at the last keyframe', () => {
   const list = parseMedia([...head, part, `${part},INDEPENDENT=YES`, '#EXTINF:0.4,', 's.mp4', part].join('\n'), BASE);
   assert.deepEqual([keyframeBefore(list, 7, 0), keyframeBefore(list, 8, 0)], [null, { number: 7, part: 1, behind: 1 }]);
 });
+
+test('a repeated variant is offered once', () => {
+  const text = ['high', 'low', 'low'].map((name) => `#EXT-X-STREAM-INF:BANDWIDTH=1\n${name}.m3u8\n`).join('');
+  assert.equal(parseMultivariant(text, BASE).variants.length, 2);
+});

@@ -30,6 +30,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use arc_swap::ArcSwap;
+use bytes::Bytes;
 use parking_lot::Mutex;
 use weft_cluster::SubscribeError;
 use weft_cluster::path::{Identity, ReaderRole, SessionInfo};
@@ -38,14 +39,13 @@ use weft_cluster::task::spawn_local;
 use weft_config::audio::AudioTarget;
 use weft_media::convert;
 use weft_media::convert::converted_tracks;
-use weft_proto::hls::{GroupMember, Rendition, Variant, WindowLimits, left_out, renditions};
+use weft_proto::hls::{GroupMember, MediaFile, Rendition, Variant, WindowLimits, left_out, renditions};
 use weft_proto::id::PathName;
 use weft_proto::media::{Codec, Tracks, VideoSet};
 use weft_serve::io::worker::Worker;
 use weft_serve::session::Services;
 use weft_serve::view::{hint_if_without_video, with_transcode_hint};
 
-pub(crate) use browser::BrowserPlayer;
 pub(crate) use converted::AudioOffer;
 pub(crate) use key::{MuxerKey, member_of};
 pub(crate) use muxer::{Muxer, MuxerResponse};
@@ -100,11 +100,20 @@ pub(crate) struct Muxers {
     running: Mutex<HashMap<MuxerKey, Arc<Muxer>>>,
     /// Muxers whose publisher has left, with the time they ended.
     rests: Mutex<HashMap<MuxerKey, (Arc<Muxer>, Instant)>>,
+    /// Members that stopped for lack of requests, with the time they did. Only their files are still served.
+    idle_members: Mutex<Vec<(Arc<Muxer>, Instant)>>,
 }
 
-/// How long an ended muxer is still served. Listed segments must stay available (RFC 8216bis section 6.2.1), and
+/// How long an ended muxer waits for its publisher. Listed segments must stay available (RFC 8216bis section 6.2.1), and
 /// players resume on their own when the publisher returns, whereas many never retry after an error.
-const ENDED_RETENTION: Duration = Duration::from_secs(60);
+const PUBLISHER_WAIT: Duration = Duration::from_secs(60);
+
+/// How long an ended muxer is served in all. The additional time lets every player see `EXT-X-ENDLIST`.
+const ENDED_RETENTION: Duration = PUBLISHER_WAIT.saturating_add(Duration::from_secs(30));
+
+/// How long an idle member's files stay. A player that returns to it may request one from its old playlist first, and
+/// hls.js never chooses a variant again after a 404.
+const IDLE_MEMBER_RETENTION: Duration = Duration::from_secs(60);
 
 /// Players waiting for a publisher poll at least this often.
 const PLAYER_POLL_MAX: Duration = Duration::from_secs(5);
@@ -113,7 +122,14 @@ impl Muxers {
     /// Creates an empty set.
     pub(crate) fn new(config: MuxerConfig, services: Arc<Services>) -> Self {
         let (config, groups) = (ArcSwap::from_pointee(config), Groups::new(services.clone()));
-        Self { config, services, groups, running: Mutex::default(), rests: Mutex::default() }
+        Self {
+            config,
+            services,
+            groups,
+            running: Mutex::default(),
+            rests: Mutex::default(),
+            idle_members: Mutex::default(),
+        }
     }
 
     /// The running muxer of a path.
@@ -128,9 +144,26 @@ impl Muxers {
         rests.get(key).map(|(muxer, _)| muxer.clone())
     }
 
+    /// Whether an ended muxer no longer waits for its publisher.
+    pub(crate) fn has_expired(&self, key: &MuxerKey) -> bool {
+        self.rests.lock().get(key).is_some_and(|(_, since)| since.elapsed() >= PUBLISHER_WAIT)
+    }
+
     /// Whether any of a path's ended muxers is still served.
     pub(crate) fn has_rest(&self, path: &PathName) -> bool {
         self.rests.lock().iter().any(|(key, (_, since))| key.path == *path && since.elapsed() < ENDED_RETENTION)
+    }
+
+    /// Returns a file that a member listed before it went idle.
+    pub(crate) fn file_of_idle_member(&self, path: &PathName, file: &MediaFile) -> Option<Vec<Bytes>> {
+        let members = self.idle_members.lock();
+        members.iter().filter(|(muxer, _)| muxer.path() == path).find_map(|(muxer, _)| muxer.file_here(file))
+    }
+
+    /// Frees the ended muxers that are no longer served.
+    pub(crate) fn sweep(&self) {
+        self.rests.lock().retain(|_, (_, since)| since.elapsed() < ENDED_RETENTION);
+        self.idle_members.lock().retain(|(_, since)| since.elapsed() < IDLE_MEMBER_RETENTION);
     }
 
     /// All running muxers.
@@ -283,12 +316,11 @@ impl Muxers {
 
     /// Removes an ended muxer unless it has been replaced. If `rests` is set, its publisher left and it stays servable.
     fn forget(&self, muxer: &Arc<Muxer>, rests: bool) {
-        let mut left = self.rests.lock();
-        left.retain(|_, (_, since)| since.elapsed() < ENDED_RETENTION);
         if rests && muxer.has_playlists() {
-            left.insert(muxer.key(), (muxer.clone(), Instant::now()));
+            self.rests.lock().insert(muxer.key(), (muxer.clone(), Instant::now()));
+        } else if muxer.key().member().is_some() {
+            self.idle_members.lock().push((muxer.clone(), Instant::now()));
         }
-        drop(left);
         let mut running = self.running.lock();
         if running.get(&muxer.key()).is_some_and(|other| Arc::ptr_eq(other, muxer)) {
             running.remove(&muxer.key());

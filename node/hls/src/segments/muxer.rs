@@ -11,9 +11,9 @@ use tokio::time::timeout;
 use weft_cluster::Clock;
 use weft_cluster::stream::{Holder, Stream};
 use weft_proto::hls::{
-    BlockingReload, FileLookup, GroupMember, MediaFile, MediaPlaylist, PlaylistEdge, PlaylistTemplate, ReloadDecision,
-    Rendition, SegmenterEvent, Variant, Window, WindowSnapshot, apple_playlist, media_playlist, multivariant_playlist,
-    multivariant_playlist_with,
+    BlockingReload, BrowserRequest, FileLookup, GroupMember, MediaFile, MediaPlaylist, PlaylistEdge, PlaylistTemplate,
+    ReloadDecision, Rendition, Segment, SegmenterEvent, Variant, Window, WindowSnapshot, apple_playlist,
+    browser_playlist, media_playlist, multivariant_playlist, multivariant_playlist_with,
 };
 use weft_proto::id::PathName;
 use weft_proto::time::Now;
@@ -21,6 +21,7 @@ use weft_proto::time::Now;
 use super::fetch::RemoteFileCache;
 use super::peers::PeerClient;
 use super::{MuxerConfig, MuxerKey};
+use crate::gzip::PlaylistCompressor;
 use crate::limits::{HLS_RELOAD_WAIT_MAX, HLS_WAIT_MIN, HLS_WAITING_MAX};
 
 /// The result of a request to the muxer.
@@ -61,6 +62,10 @@ pub(crate) struct Muxer {
     pub(super) peers: PeerClient,
     /// Cache of files fetched from other nodes.
     pub(super) remote_files: RemoteFileCache,
+    /// Compresses its playlists.
+    pub(crate) compressor: PlaylistCompressor,
+    /// Whether it continues the window of another muxer.
+    is_continued: bool,
 }
 
 #[derive(Debug)]
@@ -118,6 +123,8 @@ impl Muxer {
             held: AtomicUsize::new(0),
             peers,
             remote_files: RemoteFileCache::default(),
+            compressor: PlaylistCompressor::default(),
+            is_continued: settling,
         });
         let holder: Weak<Self> = Arc::downgrade(&this);
         this.stream.budget().register(holder);
@@ -213,18 +220,16 @@ impl Muxer {
     }
 
     /// Returns a media playlist once it satisfies `reload`. If the stream stalls, returns the current playlist instead:
-    /// hls.js abandons a request after 0.8 target durations and backs off after a few of those. `exact` disables this
-    /// fallback, as the standard requires.
+    /// hls.js abandons a request after 0.8 target durations and backs off after a few of those.
     pub(crate) async fn playlist(
         &self,
         rendition: Rendition,
         reload: BlockingReload,
-        exact: bool,
     ) -> MuxerResponse<Arc<PlaylistTemplate>> {
         let Some(index) = self.index(rendition) else { return MuxerResponse::NotFound };
         let newest = Box::pin(self.newest_playlist(index, reload));
         let target = self.read_state(|state| state.is_ready.then(|| state.window.target_seconds()));
-        let Some(target) = target.filter(|_| !exact) else { return newest.await };
+        let Some(target) = target else { return newest.await };
         let answer = match timeout(STALLED_RELOAD_WAIT * target, newest).await {
             Ok(MuxerResponse::NotFound) if self.has_ended() => {
                 // An ended muxer never wakes its waiters, and the next request may find the publisher back.
@@ -238,12 +243,38 @@ impl Muxer {
         answer.unwrap_or_else(|| MuxerResponse::Here(self.state.read().playlists[index][0].clone()))
     }
 
-    /// Returns the media playlist for Apple's players. It is rendered on request, because they ask only once per segment.
+    /// Returns the media playlist for Apple's players.
     pub(crate) async fn apple_playlist(&self, rendition: Rendition) -> MuxerResponse<Arc<PlaylistTemplate>> {
+        self.render_on_request(rendition, apple_playlist).await
+    }
+
+    /// Returns a media playlist that lists only whole segments.
+    pub(crate) async fn playlist_without_parts(
+        &self,
+        rendition: Rendition,
+        is_for_browser: bool,
+    ) -> MuxerResponse<Arc<PlaylistTemplate>> {
+        let variant = if self.variant == Variant::LowLatency { Variant::Fmp4 } else { self.variant };
+        self.render_on_request(rendition, |outline| {
+            let shared = media_playlist(&MediaPlaylist { variant, ..*outline });
+            if !is_for_browser {
+                return shared;
+            }
+            browser_playlist(&shared, &shared, BrowserRequest::default()).unwrap_or(shared)
+        })
+        .await
+    }
+
+    /// For the playlists that a player requests only once per segment.
+    async fn render_on_request(
+        &self,
+        rendition: Rendition,
+        render: impl Fn(&MediaPlaylist<'_>) -> PlaylistTemplate,
+    ) -> MuxerResponse<Arc<PlaylistTemplate>> {
         let Some(index) = self.index(rendition) else { return MuxerResponse::NotFound };
         self.wait(|state| {
             let is_final = state.is_ready && (state.window.held_back().is_none() || self.has_ended());
-            is_final.then(|| MuxerResponse::Here(Arc::new(apple_playlist(&self.outline(&state.window, index)))))
+            is_final.then(|| MuxerResponse::Here(Arc::new(render(&self.outline(&state.window, index)))))
         })
         .await
     }
@@ -353,20 +384,26 @@ impl Muxer {
 
     /// Regenerates the playlists, unless a segment is held back: listed entries must never change.
     fn rewrite(&self, state: &mut State) {
-        // A member may begin with gaps. Neither hls.js nor Shaka Player starts from a playlist that has only those, and
-        // hls.js hangs if its start position falls into one.
-        let has_media = || state.window.listed().any(|it| it.duration_micros.is_some() && !it.is_gap(0));
-        let is_new_member = !state.is_ready && matches!(self.listed[0], Rendition::Member(_));
-        let can_start = !is_new_member || has_media();
-        if can_start && state.window.is_ready() && !state.settling && state.window.held_back().is_none() {
-            if is_new_member {
-                state.window.drop_leading_gaps(0);
-            }
+        let is_final = state.window.is_ready() && !state.settling && state.window.held_back().is_none();
+        if is_final && (state.is_ready || self.choose_start(&mut state.window)) {
             state.is_ready = true;
             state.published_edge = state.window.live_edge();
             state.multivariant = Arc::new(multivariant_playlist(&state.window, self.renditions(), self.variant));
             state.playlists = (0..self.own_count).map(|index| self.write(&state.window, index)).collect();
         }
+    }
+
+    /// Drops the segments that a member's first playlist must not begin with. Returns false while it has only those.
+    fn choose_start(&self, window: &mut Window) -> bool {
+        let rendition @ Rendition::Member(_) = self.listed[0] else { return true };
+        // Neither hls.js nor Shaka Player starts in a gap.
+        let has_media = |segment: &Segment| !segment.is_gap(0);
+        if rendition.is_audio() || self.is_continued {
+            return window.start_at_first(has_media);
+        }
+        // hls.js takes video before the first keyframe for a gap. A sub stream's keyframes may never start a segment.
+        window.start_at_first(|it| has_media(it) && it.mark.independent)
+            || window.start_at_first(|it| has_media(it) && it.parts.iter().any(|part| part.mark.independent))
     }
 
     fn outline<'a>(&'a self, window: &'a Window, index: usize) -> MediaPlaylist<'a> {

@@ -111,11 +111,17 @@ impl Window {
         }
     }
 
-    /// Drops the gaps that the playlist would begin with. Only valid before the first playlist is served.
-    pub fn drop_leading_gaps(&mut self, index: usize) {
-        if let Some(last) = self.listed().take_while(|segment| segment.is_gap(index)).last() {
-            self.begin_behind(last.mark.number);
+    /// Starts the playlist at the first complete segment that `can_start` accepts, and returns whether there is one.
+    /// Only valid before the first playlist is served.
+    pub fn start_at_first(&mut self, can_start: impl Fn(&Segment) -> bool) -> bool {
+        let Some(index) = self.listed().position(|it| it.duration_micros.is_some() && can_start(it)) else {
+            return false;
+        };
+        if index > 0 {
+            let unlisted = self.segments.len() - self.listed().len();
+            self.segments.drain(..unlisted + index);
         }
+        true
     }
 
     fn position(&self, number: u64) -> Option<usize> {

@@ -82,7 +82,9 @@ fn assert_low_variant_is_served_alone(cluster: &Cluster) {
     }
     let (relayed, published) = (received_bytes(near, PATH), received_bytes(&cluster.nodes[0], PATH));
     assert!(relayed > 0 && relayed < published / 4, "{relayed} of {published} bytes crossed the link");
-    assert!(text(near, &low.uri).contains(&format!("REPORT:URI=\"{}\"", high.uri)));
+    assert!(!text(near, &low.uri).contains("#EXT-X-PART"), "players that switch get whole segments");
+    let with_parts = |variant: &ListedVariant| variant.uri.replace("&parts=no", "");
+    assert!(text(near, &with_parts(low)).contains(&format!("REPORT:URI=\"{}\"", with_parts(high))));
     wait::until("the high variant too", 30, || fetch(near, &segments(near, &high.uri).pop()?.0));
 }
 

@@ -3,8 +3,10 @@
 use std::time::Instant;
 
 use serde_json::Value;
+use weft_tests::assert_timing;
 use weft_tests::browser::number;
 use weft_tests::deadline::Deadline;
+use weft_tests::ffmpeg::{TINY_WIDTH, publish_tiny};
 use weft_tests::figures::print_figure;
 use weft_tests::throttled_proxy::ThrottledProxy;
 
@@ -136,6 +138,42 @@ fn hls_js_goes_down_with_default_settings() {
     let cluster = start_cluster(Timers::Patient, SUB_STREAM, "");
     let _publishers = publish_two_paths(&cluster, [0, 0]);
     let viewer = HlsViewer::open(Some("hls-js"), &cluster.nodes[1], 4 * FAST_LINK);
+    viewer.wait_playing("the best rendition", |width| width == HIGH);
+    viewer.link.limit(SLOW_LINK);
+    viewer.wait_playing("the sub stream", |width| width == LOW);
+}
+
+#[test]
+fn hls_js_plays_on_at_300_kilobits() {
+    let _limit = Deadline::seconds(240);
+    let cluster = Cluster::with(&[Setup::new("a").with_all_protocols().with_path(PATH, SUB_STREAM)]);
+    let node = &cluster.nodes[0];
+    let _publishers = [publish(&node.rtsp(PATH), &[HIGH_VIDEO, AUDIO]), publish_tiny(&node.rtsp(SUB_PATH), 20)];
+    cluster.wait("both variants", |_| hls_group::variants(node).len() == 2);
+    let viewer = HlsViewer::open(Some("hls-js"), node, 4 * FAST_LINK);
+    viewer.wait_playing("the best rendition", |width| width == HIGH);
+    viewer.link.limit(300_000);
+    viewer.wait_playing("the sub stream", |width| width == TINY_WIDTH);
+
+    let frames = number(&viewer.wait_for("a state", |_| true), "frames");
+    let since = Instant::now();
+    let state = viewer.wait_for("20 s of video", |state| {
+        assert!(state["width"] == TINY_WIDTH && state["failed"] == "", "{state}");
+        number(state, "frames") >= frames + 200.0
+    });
+    assert_timing!(since.elapsed().as_secs() < 23, "20 s of video took {:?}: {state}", since.elapsed());
+}
+
+/// The camera has no audio, and its main stream has a slightly lower frame rate.
+#[test]
+fn hls_js_goes_down_to_a_higher_frame_rate() {
+    let _limit = Deadline::seconds(240);
+    let cluster = Cluster::with(&[Setup::new("a").with_all_protocols().with_path(PATH, SUB_STREAM)]);
+    let node = &cluster.nodes[0];
+    let _main = publish_with(&node.rtsp(PATH), &[HIGH_VIDEO], &["-itsscale", "1.01"]);
+    let _sub = publish(&node.rtsp(SUB_PATH), &[LOW_VIDEO]);
+    cluster.wait("both variants", |_| hls_group::variants(node).len() == 2);
+    let viewer = HlsViewer::open(Some("hls-js"), node, 4 * FAST_LINK);
     viewer.wait_playing("the best rendition", |width| width == HIGH);
     viewer.link.limit(SLOW_LINK);
     viewer.wait_playing("the sub stream", |width| width == LOW);

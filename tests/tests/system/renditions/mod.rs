@@ -60,7 +60,12 @@ fn media() -> PathBuf {
 
 /// Publishes these streams of [`media`] in a loop, over RTSP or multitrack RTMP.
 fn publish(url: &str, streams: &[&str]) -> Process {
+    publish_with(url, streams, &[])
+}
+
+fn publish_with(url: &str, streams: &[&str], input_options: &[&str]) -> Process {
     let mut ffmpeg = Command::new(tools::ffmpeg9());
+    ffmpeg.args(input_options);
     ffmpeg.args(["-hide_banner", "-loglevel", "error", "-nostdin", "-re", "-stream_loop", "-1", "-i"]).arg(media());
     ffmpeg.args(streams.iter().flat_map(|stream| ["-map", stream])).args(["-c", "copy"]);
     let format: &[&str] =

@@ -61,7 +61,10 @@ export function parseMultivariant(text, base) {
       const [width, height] = (values.RESOLUTION || '0x0').split('x').map(Number);
       const rates = { bandwidth: Number(values.BANDWIDTH), average: Number(values['AVERAGE-BANDWIDTH'] || values.BANDWIDTH) };
       const codecs = (values.CODECS || '').split(',').filter(Boolean);
-      variants.push({ url: new URL(lines[at + 1], base), codecs, group: values.AUDIO, width, height, ...rates });
+      const url = new URL(lines[at + 1], base);
+      // The lowest variant is listed twice, for hls.js.
+      if (variants.some((one) => one.url.href === url.href && one.group === values.AUDIO)) return;
+      variants.push({ url, codecs, group: values.AUDIO, width, height, ...rates });
     } else if (line.startsWith('#EXT-X-MEDIA:') && values.TYPE === 'AUDIO' && values.URI) {
       sounds.push({ url: new URL(values.URI, base), group: values['GROUP-ID'] || '', isDefault: values.DEFAULT === 'YES' });
     }

@@ -34,6 +34,8 @@ export async function get(url, signal, headers = {}) {
  */
 export async function loadPlaylist(base, signal, awaited) {
   const url = new URL(base);
+  // With renditions, the URIs select whole segments. This player can judge a link by parts too.
+  url.searchParams.delete('parts');
   if (awaited && awaited.list.blocking) {
     url.searchParams.set('_HLS_msn', String(awaited.number));
     url.searchParams.set('_HLS_part', String(awaited.part));
