@@ -5,12 +5,13 @@
 'use strict';
 
 (() => {
-  const { Hls, flvjs, mpegts, shaka, videojs, watchFreezes } = /** @type {any} */ (window);
+  const { libraries, watchFreezes } = /** @type {any} */ (window);
 
   /**
    * A running player.
    * @typedef {object} Open
    * @property {HTMLVideoElement} video The video element.
+   * @property {any} library The global object of the player's library.
    * @property {string} failed An error that the application would have to handle.
    * @property {Record<string, number>} noted Counts of the errors that the player handles itself.
    * @property {() => number | null} dated The current frame's program date-time in Unix milliseconds, if the player exposes it.
@@ -30,9 +31,9 @@
       abr: { droppedFrames: false, switchInterval: 2, advanced: { fastHalfLife: 0.3, slowHalfLife: 0.6 } },
     }),
     'video-js': openVideojs,
-    'flv-js': (open, url) => openTransmuxer(open, flvjs, { type: 'flv', url }),
-    'mpegts-js-flv': (open, url) => openTransmuxer(open, mpegts, { type: 'flv', url }),
-    'mpegts-js': (open, url) => openTransmuxer(open, mpegts, { type: 'mpegts', url }),
+    'flv-js': (open, url) => openTransmuxer(open, { type: 'flv', url }),
+    'mpegts-js-flv': (open, url) => openTransmuxer(open, { type: 'flv', url }),
+    'mpegts-js': (open, url) => openTransmuxer(open, { type: 'mpegts', url }),
     'mp4-over-websocket': openWebSocket,
     'video-element': (open, url) => Object.assign(open.video, { crossOrigin: 'anonymous', src: url }),
   };
@@ -44,6 +45,7 @@
 
   /** @param {Open} open @param {string} url @param {boolean} lowLatencyMode */
   function openHls(open, url, lowLatencyMode, settings = {}) {
+    const Hls = open.library;
     const hls = new Hls({ lowLatencyMode, ...settings });
     hls.on(Hls.Events.ERROR, (/** @type {string} */ _, /** @type {any} */ data) => {
       const what = `${data.details} ${data.response ? data.response.code : ''}`.trim();
@@ -58,6 +60,7 @@
 
   /** @param {Open} open @param {string} url */
   function openShaka(open, url, settings = {}) {
+    const shaka = open.library;
     const player = new shaka.Player();
     player.configure(settings);
     const error = async (/** @type {any} */ error) => {
@@ -78,7 +81,7 @@
 
   /** @param {Open} open @param {string} url */
   function openVideojs(open, url) {
-    const player = videojs(open.video, { autoplay: 'muted', controls: false, width: 160, height: 90 });
+    const player = open.library(open.video, { autoplay: 'muted', controls: false, width: 160, height: 90 });
     player.on('error', () => {
       const error = player.error();
       if (error) open.failed ||= `${error.code} ${error.message}`;
@@ -87,8 +90,9 @@
     player.src({ src: url, type: 'application/x-mpegURL' });
   }
 
-  /** flv.js and mpegts.js have the same interface. @param {Open} open @param {any} library @param {object} source */
-  function openTransmuxer(open, library, source) {
+  /** flv.js and mpegts.js have the same interface. @param {Open} open @param {object} source */
+  function openTransmuxer(open, source) {
+    const { library } = open;
     const player = library.createPlayer({ ...source, isLive: true }, { enableStashBuffer: false });
     player.on(library.Events.ERROR, (/** @type {string[]} */ ...details) => (open.failed ||= details.join(' ')));
     open.close = () => player.destroy();
@@ -171,8 +175,10 @@
         Object.assign(video, { muted: true, autoplay: true, playsInline: true, width: 160, height: 90 });
         document.body.append(video);
         /** @type {Open} */
-        const open = { video, failed: '', noted: {}, dated: () => null, freezes: watchFreezes(video), close: () => {} };
-        const timer = setTimeout(PLAYERS[name], index * APART, open, url);
+        const open = {
+          video, library: libraries[name], failed: '', noted: {}, dated: () => null, freezes: watchFreezes(video), close: () => {},
+        };
+        const timer = setTimeout(PLAYERS[name.split('@')[0]], index * APART, open, url);
         open.close = () => clearTimeout(timer);
         return [name, open];
       }));

@@ -4,6 +4,7 @@
 //
 //     node players.mjs PLAYER=URL … SCREENSHOT    until it is killed; the players are those of `players-page.js`
 //
+// A name such as `hls-js@1.4` selects an older version, which `package.json` installs as `hls.js-1.4`.
 // SIGUSR1 takes a screenshot. SIGUSR2 opens the players, replacing any open ones; `opened` counts these restarts.
 
 import { createReadStream } from 'node:fs';
@@ -16,21 +17,32 @@ const players = process.argv.slice(2, -1).map((one) => {
   return { name: one.slice(0, at), url: one.slice(at + 1) };
 });
 
-/** The page's scripts, by URL path. */
-const FILES = {
-  '/hls.js': 'node_modules/hls.js/dist/hls.min.js',
-  '/shaka.js': 'node_modules/shaka-player/dist/shaka-player.compiled.js',
-  '/video.js': 'node_modules/video.js/dist/video.min.js',
-  '/flv.js': 'node_modules/flv.js/dist/flv.min.js',
-  '/mpegts.js': 'node_modules/mpegts.js/dist/mpegts.js',
-  '/freezes.js': 'freezes.js',
-  '/page.js': 'players-page.js',
+/** Each library's package, script and global variable, by the start of its players' names. */
+const LIBRARIES = {
+  'hls-js': ['hls.js', 'hls.min.js', 'Hls'],
+  shaka: ['shaka-player', 'shaka-player.compiled.js', 'shaka'],
+  'video-js': ['video.js', 'video.min.js', 'videojs'],
+  'flv-js': ['flv.js', 'flv.min.js', 'flvjs'],
+  'mpegts-js': ['mpegts.js', 'mpegts.js', 'mpegts'],
 };
-const scripts = Object.keys(FILES).map((path) => `<script src="${path}"></script>`).join('');
+
+/** The page's scripts, by URL path. @type {Record<string, string>} */
+const files = { '/freezes.js': 'freezes.js', '/page.js': 'players-page.js' };
+let scripts = '<script src="/freezes.js"></script><script>window.libraries = {}</script>';
+for (const { name } of players) {
+  const library = Object.entries(LIBRARIES).find(([start]) => name.startsWith(start));
+  if (!library) continue;
+  const [folder, file, variable] = library[1];
+  const version = name.split('@')[1];
+  files[`/${name}.js`] = `node_modules/${folder}${version ? `-${version}` : ''}/dist/${file}`;
+  // The next version overwrites the variable.
+  scripts += `<script src="/${name}.js"></script><script>libraries['${name}'] = ${variable}</script>`;
+}
+scripts += '<script src="/page.js"></script>';
 
 // Serve the page from a separate origin, as a site that embeds a player would.
 const site = createServer((request, response) => {
-  const file = FILES[/** @type {keyof typeof FILES} */ (request.url)];
+  const file = files[request.url ?? ''];
   response.setHeader('Content-Type', file ? 'text/javascript' : 'text/html');
   if (file) createReadStream(new URL(file, import.meta.url)).pipe(response);
   else response.end(`<!doctype html><meta charset="utf-8"><title>Players</title>${scripts}`);

@@ -104,12 +104,16 @@ pub(crate) fn start_nginx(server: &Server, playback: SocketAddr, directives: &st
         ("api", server.api_address()),
     ];
     let locations = upstreams.map(|(name, to)| format!("location /{name}/ {{ proxy_pass http://{to}/; }}")).concat();
+    let http = format!("access_log off; server {{ listen {address}; proxy_bind 127.0.0.2; {directives} {locations} }}");
+    (run_nginx(server, address, &http), address)
+}
+
+/// Runs nginx in the server's folder with this content of its `http` block, and waits until it listens on `address`.
+pub(crate) fn run_nginx(server: &Server, address: SocketAddr, http: &str) -> Process {
     let folders =
         ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"].map(|kind| format!("{kind}_temp_path .;")).concat();
-    let configuration = format!(
-        "daemon off; master_process off; user root; pid nginx.pid; events {{}} http {{ access_log off; {folders} \
-         server {{ listen {address}; proxy_bind 127.0.0.2; {directives} {locations} }} }}"
-    );
+    let configuration =
+        format!("daemon off; master_process off; user root; pid nginx.pid; events {{}} http {{ {folders} {http} }}");
     std::fs::write(server.folder().join("nginx.conf"), configuration).unwrap();
     let mut command = Command::new("/usr/sbin/nginx");
     command.args(["-e", "stderr", "-c", "nginx.conf", "-p"]).arg(server.folder());
@@ -118,7 +122,7 @@ pub(crate) fn start_nginx(server: &Server, playback: SocketAddr, directives: &st
         nginx.assert_running();
         TcpStream::connect(address).ok()
     });
-    (nginx, address)
+    nginx
 }
 
 fn status(nginx: SocketAddr, target: &str, (source, header): (&str, &str)) -> String {

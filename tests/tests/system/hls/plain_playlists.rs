@@ -1,0 +1,167 @@
+//! The properties of playlists that any player relies on, from the start of a stream to its end.
+
+use std::net::SocketAddr;
+use std::process::Command;
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
+use weft_tests::deadline::Deadline;
+use weft_tests::ffmpeg::publish_tiny;
+use weft_tests::figures::print_figure;
+use weft_tests::hls::Playlist;
+use weft_tests::http::fetch;
+use weft_tests::process::Process;
+use weft_tests::server::Server;
+use weft_tests::{tools, wait};
+
+const SUB_STREAM: &str = "  cam: {renditions: [sub]}\n  sub:\n";
+
+/// Publishes to `path` with a keyframe every `gop_seconds`.
+pub(super) fn publish(server: &Server, path: &str, gop_seconds: u32) -> Process {
+    let publisher = publish_tiny(&server.rtsp(path), gop_seconds * 10);
+    server.wait_ready(path);
+    publisher
+}
+
+/// Requests a file of the path `cam`, which must exist.
+pub(super) fn get(address: SocketAddr, uri: &str) -> String {
+    let response = fetch(address, "GET", &format!("/cam/{uri}"), "", 40).expect("a response");
+    assert_eq!(response.status, 200, "{uri}: {}", response.text());
+    response.text()
+}
+
+/// The directives of a reload that waits for the next part.
+pub(super) fn next_part(list: &Playlist) -> String {
+    format!("_HLS_msn={}&_HLS_part={}", list.sequence + list.segments.len() as u64, list.open.parts.len())
+}
+
+fn multivariant(server: &Server) -> String {
+    get(server.hls_address(), "index.m3u8?cookieCheck=1")
+}
+
+/// The URI of the last variant, with parts.
+fn join(server: &Server) -> String {
+    multivariant(server).lines().last().expect("a URI").replace("&parts=no", "")
+}
+
+fn reload_until(server: &Server, uri: &str, what: &str, is_wanted: impl Fn(&Playlist) -> bool) -> Playlist {
+    let reload = || Playlist::parse(&get(server.hls_address(), uri));
+    wait::polling(Duration::from_millis(100), what, 80, || Some(reload()).filter(&is_wanted))
+}
+
+#[test]
+fn discontinuities_count_up_from_zero() {
+    let _limit = Deadline::seconds(90);
+    let server = Server::with("pathDefaults: {readerHold: 0s}");
+    let mut publisher = publish(&server, "cam", 1);
+    let uri = join(&server);
+    assert_eq!(Playlist::parse(&get(server.hls_address(), &uri)).discontinuities, 0);
+    for _ in 0..2 {
+        drop(publisher);
+        let since = Instant::now();
+        let old = reload_until(&server, &uri, "the muxer to end", |_| since.elapsed().as_secs() >= 4);
+        let last = old.segments.last().expect("a segment");
+        publisher = publish(&server, "cam", 1);
+        let new = reload_until(&server, &uri, "a new segment", |list| {
+            list.segments.last().is_some_and(|segment| segment.uri != last.uri)
+        });
+        assert!(new.open.timeline > last.timeline, "{} after {}", new.text, old.text);
+    }
+}
+
+#[test]
+fn captions_are_not_ruled_out() {
+    let _limit = Deadline::seconds(60);
+    let server = Server::start();
+    let _publisher = publish(&server, "cam", 1);
+    assert!(!multivariant(&server).contains("CLOSED-CAPTIONS"));
+}
+
+/// Separate playlists for video and audio, with parts and tokens, and without delta updates.
+#[test]
+fn playlists_take_under_60_kilobits() {
+    let _limit = Deadline::seconds(120);
+    let server = Server::with_paths("", SUB_STREAM);
+    let _publishers = ["cam", "sub"].map(|path| publish(&server, path, 2));
+    let video = join(&server);
+    let audio = format!("shared1_stream.m3u8?{}", video.split_once('?').expect("a token").1);
+    reload_until(&server, &video, "full playlists", |list| {
+        Playlist::parse(&get(server.hls_address(), &audio)).segments.len().min(list.segments.len()) >= 7
+    });
+    // Each is reloaded ten times in the two seconds of a segment.
+    let mut bytes = 0;
+    for uri in [&video, &audio].repeat(10) {
+        let url = format!("http://{}/cam/{uri}", server.hls_address());
+        let output = tools::run(Command::new("curl").args([
+            "-fsS",
+            "--noproxy",
+            "*",
+            "--compressed",
+            "-w",
+            "%{size_download}",
+            &url,
+        ]));
+        let (text, size) = output.rsplit_once('\n').expect("a size");
+        get(server.hls_address(), &Playlist::parse(text).segments[3].uri);
+        bytes += size.parse::<u64>().expect("a size");
+        sleep(Duration::from_millis(100));
+    }
+    let bits_per_second = bytes * 8 / 2;
+    print_figure(&format!("two playlists take {bits_per_second} bit/s"));
+    assert!(bits_per_second < 60_000, "{bits_per_second}");
+}
+
+#[test]
+fn rendition_starts_with_a_keyframe() {
+    let _limit = Deadline::seconds(90);
+    let server = Server::with_paths("", SUB_STREAM);
+    let _sub = publish(&server, "sub", 10);
+    // The sub stream's first keyframe is older than any segment.
+    sleep(Duration::from_secs(1));
+    let _main = publish(&server, "cam", 1);
+    let list = Playlist::parse(&get(server.hls_address(), &join(&server)));
+    assert!(list.segments[0].uri.contains("_path"), "{}", list.text);
+    assert!(list.segments[0].parts.iter().any(|part| part.independent), "{}", list.text);
+}
+
+#[test]
+fn parts_outlast_a_stopped_rendition() {
+    let _limit = Deadline::seconds(90);
+    let server = Server::with_paths("", SUB_STREAM);
+    let _main = publish(&server, "cam", 3);
+    let sub = publish(&server, "sub", 1);
+    let uri = join(&server);
+    let old = reload_until(&server, &uri, "a young segment", |list| (1..4).contains(&list.open.parts.len()));
+    drop(sub);
+    let new = reload_until(&server, &uri, "a gap", |list| list.segments.last().is_some_and(|last| last.gap));
+    for part in old.open.parts.iter().filter(|part| !part.gap) {
+        get(server.hls_address(), &part.uri);
+        assert!(new.text.contains(&part.uri), "{} after {}", new.text, old.text);
+    }
+}
+
+#[test]
+fn segments_outlast_an_idle_rendition() {
+    let _limit = Deadline::seconds(90);
+    let server = Server::with_paths("", SUB_STREAM);
+    let _publishers = ["cam", "sub"].map(|path| publish(&server, path, 1));
+    let list = Playlist::parse(&get(server.hls_address(), &join(&server)));
+    sleep(Duration::from_secs(6));
+    server.wait_log(&["HLS muxer stopped"]);
+    get(server.hls_address(), &list.segments[0].uri);
+}
+
+#[test]
+fn playlist_ends_when_the_window_expires() {
+    let _limit = Deadline::seconds(150);
+    let server = Server::with("pathDefaults: {readerHold: 0s}");
+    let publisher = publish(&server, "cam", 1);
+    let uri = join(&server);
+    let since = Instant::now();
+    drop(publisher);
+    let list = reload_until(&server, &uri, "the end", |list| list.text.ends_with("#EXT-X-ENDLIST\n"));
+    assert!(since.elapsed().as_secs() >= 60, "the publisher might still have returned");
+    assert!(!list.text.contains("PRELOAD-HINT"), "{}", list.text);
+    assert_eq!(get(server.hls_address(), &format!("{uri}&{}", next_part(&list))), list.text);
+    get(server.hls_address(), &list.segments[0].uri);
+}
