@@ -9,7 +9,7 @@ use axum::http::header::{HeaderName, HeaderValue, VARY};
 use axum::http::{Method, Request};
 use weft_cluster::trace::ViewerStep;
 use weft_media::egress::reader_start::ClientLibrary;
-use weft_proto::hls::{BlockingReload, FileKind, MediaFile, Rendition};
+use weft_proto::hls::{BlockingReload, FileKind, MediaFile, PlaylistTemplate, Rendition};
 use weft_proto::id::PathName;
 use weft_proto::mp4;
 use weft_proto::query::parameter;
@@ -164,13 +164,9 @@ impl RequestHead {
         let muxer = open(local_server, &viewer.muxer_key(rendition)?).await?;
         viewer.session.requests_playlist(&server.services, &viewer.target, rendition);
 
-        // video.js 8 appends a new initialization segment before every part, which drops video, until one reload delivers
-        // two parts. So it waits for odd parts. The order of its directives also gives it its own entries in a cache.
+        // Only video.js orders its directives so, which also gives it its own entries in a cache.
         let is_video_js = self.query.contains("_HLS_skip=YES&_HLS_msn=");
-        let mut reload = requested;
-        if is_video_js {
-            reload.part = requested.part.map(|part| part | 1);
-        }
+        let reload = if is_video_js { muxer.reload_for_two_parts(requested) } else { requested };
 
         // A player that blocks has had a playlist with parts, perhaps from an older node, and must keep that kind.
         let blocks = reload.segment.is_some();
@@ -197,6 +193,8 @@ impl RequestHead {
 
         let cache = match blocks {
             false => viewer.playlist_cache(),
+            // video.js repeats its URL if the open segment has no part yet.
+            true if is_video_js && ends_with_segment(&playlist, requested.segment) => NO_CACHE,
             true if viewer.is_cdn && playlist.satisfies(requested) => CACHE_BRIEFLY,
             // After a stall, the player repeats this URL until the part is there.
             true => NO_CACHE,
@@ -311,6 +309,12 @@ impl RequestHead {
         }
         Ok(viewer.playlist(&muxer, &playlist, viewer.playlist_cache()))
     }
+}
+
+/// Whether a playlist lists all of this segment, and nothing of the next.
+fn ends_with_segment(playlist: &PlaylistTemplate, segment: Option<u64>) -> bool {
+    let whole = BlockingReload { segment, part: None, skip: false };
+    playlist.satisfies(whole) && !playlist.satisfies(BlockingReload { part: Some(u32::MAX), ..whole })
 }
 
 /// Response header that marks a playlist whose publisher has left.

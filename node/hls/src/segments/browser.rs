@@ -25,6 +25,16 @@ impl Muxer {
         segment
     }
 
+    /// Makes a reload wait for a pair of parts. Until one reload delivers two, video.js 8 appends a new initialization
+    /// segment before every part, and the browser drops video up to the next keyframe.
+    pub(crate) fn reload_for_two_parts(&self, reload: BlockingReload) -> BlockingReload {
+        let open = Some(self.read_state(|state| state.window.live_edge().segment));
+        if reload.segment < open {
+            return BlockingReload { segment: open, part: Some(1), ..reload };
+        }
+        BlockingReload { part: reload.part.map(|part| part | 1), ..reload }
+    }
+
     /// [`Self::playlist`] for a JavaScript player, for which [`Self::join`] returned `joined`. `next_part` returns the part
     /// that it will request next, if any.
     pub(crate) async fn browser_playlist(

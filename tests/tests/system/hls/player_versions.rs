@@ -1,6 +1,7 @@
 //! Old and new releases of hls.js, Shaka Player and video.js play with their defaults, directly and through a cache.
 
 use serde_json::Value;
+use weft_tests::assert_timing;
 use weft_tests::browser::{Browser, number, screenshot};
 use weft_tests::deadline::Deadline;
 use weft_tests::figures::print_figure;
@@ -11,6 +12,9 @@ use super::plain_playlists::{get, publish};
 
 /// Sixteen seconds, which is more than the first playlist holds.
 const FRAMES: f64 = 160.0;
+
+/// Two segments, in seconds. A stale playlist in the cache would last longer.
+const FREEZE_MAX: f64 = 4.0;
 
 /// A browser opens six connections to a host, and each player needs two. So a page has at most three players.
 fn assert_all_play(names: &[&str]) {
@@ -29,7 +33,10 @@ fn assert_all_play(names: &[&str]) {
         };
         let state = browser.wait_for(&format!("all to play {route}"), 35, has_played);
         for name in names {
-            print_figure(&format!("{name} {route}: freezes of {} ms", state["players"][name]["freezes"]));
+            let freezes = state["players"][name]["freezes"].as_array().expect("a list");
+            let longest = freezes.iter().filter_map(Value::as_f64).fold(0.0, f64::max) / 1_000.0;
+            print_figure(&format!("{name} {route}: longest freeze {longest:.1} s"));
+            assert_timing!(longest < FREEZE_MAX + number(&state, "held"), "{name} {route}: {state}");
         }
     }
 }
