@@ -155,7 +155,7 @@ fn retain_useful_variants(facts: &mut GroupFacts, needs_alignment: bool) {
 
 /// Raises each video's frame rate to that of any with a lower bitrate.
 ///
-/// hls.js never switches between two variants if the smaller has the higher frame rate, even by a measuring error.
+/// hls.js never switches up to a lower frame rate, even if the difference is a measuring error.
 fn order_frame_rates(facts: &mut GroupFacts) {
     let mut videos: Vec<_> = facts.members.iter_mut().filter(|it| is_video(it.member)).collect();
     videos.sort_by_key(|it| it.rates.average);

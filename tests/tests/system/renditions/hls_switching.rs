@@ -166,17 +166,15 @@ fn hls_js_plays_on_at_300_kilobits() {
 
 /// The camera has no audio, and its main stream has a slightly lower frame rate.
 #[test]
-fn hls_js_goes_down_to_a_higher_frame_rate() {
+fn hls_js_returns_to_a_lower_frame_rate() {
     let _limit = Deadline::seconds(240);
-    let cluster = Cluster::with(&[Setup::new("a").with_all_protocols().with_path(PATH, SUB_STREAM)]);
+    let cluster =
+        Cluster::with(&[Setup::new("a").with_all_protocols().with(WHOLE_SEGMENTS).with_path(PATH, SUB_STREAM)]);
     let node = &cluster.nodes[0];
     let _main = publish_with(&node.rtsp(PATH), &[HIGH_VIDEO], &["-itsscale", "1.01"]);
     let _sub = publish(&node.rtsp(SUB_PATH), &[LOW_VIDEO]);
     cluster.wait("both variants", |_| hls_group::variants(node).len() == 2);
-    let viewer = HlsViewer::open(Some("hls-js"), node, 4 * FAST_LINK);
-    viewer.wait_playing("the best rendition", |width| width == HIGH);
-    viewer.link.limit(SLOW_LINK);
-    viewer.wait_playing("the sub stream", |width| width == LOW);
+    HlsViewer::open(HLS_JS, node, FAST_LINK).go_down_and_return();
 }
 
 /// The sub stream's owner dies under a viewer on a slow link, and then the main stream's under one on a fast link.
