@@ -169,6 +169,14 @@ impl Retention {
                     noted.entry(template).or_default().insert(path);
                 }
             }
+            // The paths of a pattern have no note yet if they began to record after the last survey.
+            let is_pattern = |entry: &str| !PathName::new(entry).is_ok_and(|name| previous.paths.has_name(&name));
+            let patterns = previous.paths.records().filter(|(entry, record)| record.enabled && is_pattern(entry));
+            let templates = patterns.filter_map(|(_, record)| Some(record.template.as_ref().ok()?.for_search()));
+            let given_up: BTreeSet<_> = templates.filter(|template| narrow.contains(template)).collect();
+            for place in places.all.iter().filter(|place| given_up.contains(&place.template)) {
+                noted.entry(place.template.clone()).or_default().extend(self.files.paths_in(places, place));
+            }
         }
         *self.files.noted.lock() = noted;
     }

@@ -101,6 +101,18 @@ fn keys_apply_without_reconnecting() {
 }
 
 #[test]
+fn first_footage_of_a_pattern_follows_a_new_place() {
+    let server = Server::with(&format!("apiPrivilegedIPs: [127.0.0.1]\npathDefaults: {{{SHORT}}}"));
+    let change = |keys| super::support::change(server.api_address(), "PATCH", "pathdefaults/patch", &keys);
+    let publisher = weft_tests::publisher::Publisher::start(server.rtsp_address(), "cam").unwrap();
+    let folder = server.folder().join("recordings/cam");
+    wait_files(&folder, 1);
+    drop(publisher);
+    change(serde_json::json!({"recordPath": "other/%path/%s", "recordDeleteAfter": "1s"}));
+    wait::until("the earlier place to follow", 30, || (!folder.exists()).then_some(()));
+}
+
+#[test]
 fn recorder_does_not_count_as_reader() {
     let demand = crate::hooks::scripts::publish_file();
     let keys = format!("{SHORT}, maxReaders: 1, runOnDemand: '{demand}', runOnDemandCloseAfter: 100ms");
