@@ -107,6 +107,8 @@ pub struct TrackReceiver {
     inspector: Inspector,
     /// The track has its own RTCP channel.
     has_own_channel: bool,
+    /// When the first frame stops waiting for the next packet.
+    confirm_at: Option<Now>,
     dropped: u32,
     lost: u32,
     in_error: u64,
@@ -126,6 +128,7 @@ impl TrackReceiver {
             unpacker: Unpacker::new(&track.codec, track.clock_rate, format),
             inspector: Inspector::new(track.codec.clone()),
             has_own_channel: false,
+            confirm_at: None,
             dropped: 0,
             lost: 0,
             in_error: 0,
@@ -188,6 +191,7 @@ impl TrackReceiver {
         }
         self.reorder.push(packet, now, &mut |ordered| pipeline.push(&ordered, out));
         self.dropped += self.unpacker.take_dropped();
+        self.confirm_at = self.unpacker.unconfirmed().map(|_| now.after(CONFIRM_WAIT));
         PacketOutcome::Taken
     }
 
@@ -197,8 +201,8 @@ impl TrackReceiver {
     }
 
     /// Returns the time at which to call [`Self::handle_timeout`].
-    pub const fn next_timeout(&self) -> Option<Now> {
-        self.reorder.next_timeout()
+    pub fn next_timeout(&self) -> Option<Now> {
+        self.reorder.next_timeout().into_iter().chain(self.confirm_at).min()
     }
 
     /// Stops waiting for overdue packets.
@@ -211,6 +215,11 @@ impl TrackReceiver {
             lost: &mut self.lost,
         };
         self.reorder.handle_timeout(now, &mut |ordered| pipeline.push(&ordered, out));
+        if self.confirm_at.take_if(|at| *at <= now).is_some()
+            && let Some(unit) = self.unpacker.unconfirmed().and_then(Option::take)
+        {
+            inspect(&mut self.inspector, *unit, out);
+        }
         self.dropped += self.unpacker.take_dropped();
     }
 
@@ -282,6 +291,23 @@ impl TrackReceiver {
     }
 }
 
+/// How long a stream's first frame waits for a further slice. A test publisher may send no second frame.
+const CONFIRM_WAIT: Duration = Duration::from_millis(500);
+
+fn inspect(inspector: &mut Inspector, unit: UnpackedUnit, out: &mut impl FnMut(ReceivedUnit)) {
+    let UnpackedUnit { ticks, payload, marker } = unit;
+    if let Some(inspected) = inspector.inspect(payload) {
+        out(ReceivedUnit {
+            ticks,
+            payload: inspected.payload,
+            random_access: inspected.random_access,
+            discardable: inspected.discardable,
+            marker,
+            codec_changed: inspected.codec_changed,
+        });
+    }
+}
+
 /// The stages after reordering, borrowed separately from the reorder buffer.
 struct UnpackPipeline<'a> {
     timeline: &'a mut Timeline,
@@ -299,19 +325,7 @@ impl UnpackPipeline<'_> {
         if let Some(codec) = self.unpacker.correct_codec(ordered) {
             inspector.set_codec(codec);
         }
-        let pushed = self.unpacker.push(ordered, ticks, &mut |unpacked: UnpackedUnit| {
-            let UnpackedUnit { ticks, payload, marker } = unpacked;
-            if let Some(inspected) = inspector.inspect(payload) {
-                out(ReceivedUnit {
-                    ticks,
-                    payload: inspected.payload,
-                    random_access: inspected.random_access,
-                    discardable: inspected.discardable,
-                    marker,
-                    codec_changed: inspected.codec_changed,
-                });
-            }
-        });
+        let pushed = self.unpacker.push(ordered, ticks, &mut |unit| inspect(inspector, unit, out));
         *self.in_error += u64::from(pushed.is_err());
     }
 }

@@ -105,7 +105,7 @@ impl RtpIngress {
     #[must_use]
     pub fn with_separate_rtcp(mut self) -> Self {
         self.inputs =
-            self.inputs.into_iter().map(|input| IngressTrack { receiver: input.receiver.alone(), ..input }).collect();
+            self.inputs.drain(..).map(|input| IngressTrack { receiver: input.receiver.alone(), ..input }).collect();
         self
     }
 
@@ -214,13 +214,17 @@ impl RtpIngress {
 
     /// Stops waiting for missing packets.
     pub fn handle_timeout(&mut self, now: Now) -> Result<(), Replaced> {
+        self.release_overdue(now, now);
+        self.flush(now)
+    }
+
+    fn release_overdue(&mut self, now: Now, arrived: Now) {
         for index in 0..self.inputs.len() {
             let (track, first, held) = (TrackId(index as u8), self.held.len(), &mut self.held);
-            let hold = &mut |received| held.push(UnalignedUnit { track, received, arrived: now, lost_before: false });
+            let hold = &mut |received| held.push(UnalignedUnit { track, received, arrived, lost_before: false });
             self.inputs[index].receiver.handle_timeout(now, hold);
             self.settle(track, first);
         }
-        self.flush(now)
     }
 
     /// Receiver reports for the publisher: track and packet.
@@ -316,6 +320,19 @@ impl RtpIngress {
             payload: received.payload,
         });
         Ok(())
+    }
+}
+
+impl Drop for RtpIngress {
+    /// Publishes the units that still wait for a packet or a sender report.
+    fn drop(&mut self) {
+        const AFTER_ALL_WAITS: Duration = Duration::from_secs(60);
+        if !std::thread::panicking() {
+            let end = self.last_media.after(AFTER_ALL_WAITS);
+            self.release_overdue(end, self.last_media);
+            // If the publisher has been replaced, nobody needs them.
+            let _ = self.flush(end);
+        }
     }
 }
 

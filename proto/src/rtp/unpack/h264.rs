@@ -14,7 +14,7 @@ use crate::rtp::OrderedPacket;
 
 #[derive(Debug, Default)]
 pub(super) struct H264Unpacker {
-    unit: NalAssembler,
+    pub(super) unit: NalAssembler,
     non_vcl: NonVclFragments,
 }
 

@@ -13,7 +13,7 @@ use crate::rtp::OrderedPacket;
 
 #[derive(Debug, Default)]
 pub(super) struct H265Unpacker {
-    unit: NalAssembler,
+    pub(super) unit: NalAssembler,
     non_vcl: NonVclFragments,
 }
 

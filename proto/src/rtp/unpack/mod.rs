@@ -159,6 +159,16 @@ impl Unpacker {
         pushed.map_err(|reason| UnpackError { sequence: ordered.packet.sequence, reason })
     }
 
+    /// The first unit of H.264 or H.265, while it waits for the next packet to show that it is a whole frame.
+    pub(super) fn unconfirmed(&mut self) -> Option<&mut Option<Box<UnpackedUnit>>> {
+        let assembler = match &mut self.inner {
+            CodecUnpacker::H264(inner) => &mut inner.unit,
+            CodecUnpacker::H265(inner) => &mut inner.unit,
+            _ => return None,
+        };
+        Some(assembler.unconfirmed()).filter(|unit| unit.is_some())
+    }
+
     /// Returns the true codec if the packet shows that the declared one is wrong. Call it before [`Self::push`].
     pub fn correct_codec(&mut self, ordered: &OrderedPacket) -> Option<Codec> {
         let CodecUnpacker::Aac(inner) = &mut self.inner else { return None };

@@ -74,7 +74,8 @@ impl NalAssembler {
     /// Ends the unit if the marker is set and can be trusted.
     ///
     /// Some cameras mark every slice. Their first slice must not pass for a keyframe, which new readers and snapshots
-    /// would start from, so the first marker of a stream delays its unit until the next one begins.
+    /// would start from, so the first marker of a stream delays its unit until the next one begins, or the
+    /// receiver stops waiting.
     pub(super) fn finish(&mut self, marker: bool, out: &mut impl FnMut(UnpackedUnit)) {
         if let Some(unit) = self.unconfirmed.take_if(|_| self.has_slice) {
             out(*unit);
@@ -84,6 +85,10 @@ impl NalAssembler {
             self.unit.end(true, &mut |unit| if is_first { self.unconfirmed = Some(Box::new(unit)) } else { out(unit) });
             self.has_slice = false;
         }
+    }
+
+    pub(super) const fn unconfirmed(&mut self) -> &mut Option<Box<UnpackedUnit>> {
+        &mut self.unconfirmed
     }
 
     pub(super) fn refuse(&mut self, reason: UnpackReason) -> Result<(), UnpackReason> {
