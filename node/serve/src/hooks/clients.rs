@@ -6,6 +6,7 @@ use std::sync::Arc;
 use weft_config::hooks::HookKind;
 use weft_proto::id::PathName;
 
+use super::local_readers::{LocalReaderKey, SessionStopper};
 use super::subject::HookSubject;
 use super::{ActiveHook, HookClient, Hooks, ReaderDemand};
 
@@ -15,12 +16,14 @@ pub(crate) struct SessionHooks {
     reading: Option<(Option<Box<ActiveHook>>, Option<ReaderDemand>)>,
     /// The session's key in the table of potential publishers.
     publisher_id: Option<String>,
+    local_reader: Option<LocalReaderKey>,
+    stop: SessionStopper,
 }
 
 impl SessionHooks {
     /// Creates the hooks for a session that has no path yet.
-    pub(crate) const fn new(hooks: Arc<Hooks>) -> Self {
-        Self { hooks, reading: None, publisher_id: None }
+    pub(crate) const fn new(hooks: Arc<Hooks>, stop: SessionStopper) -> Self {
+        Self { hooks, reading: None, publisher_id: None, local_reader: None, stop }
     }
 
     /// Call when the session gets a permit or changes its role. The fabric reports a publisher before the session has
@@ -28,13 +31,22 @@ impl SessionHooks {
     pub(crate) fn update(&mut self, path: PathName, client: HookClient, is_reader: bool) {
         if !is_reader {
             self.reading = None;
+            self.forget_reader();
             self.publisher_id = Some(client.id.clone());
             self.hooks.publishers.lock().insert(client.id.clone(), client);
         } else if self.reading.is_none() {
             self.forget_publisher();
+            self.local_reader =
+                client.peer.and_then(|peer| self.hooks.runner.readers.add(&path, peer, self.stop.clone()));
             let demand = self.hooks.demand(&path, &client.query, &client.user);
             self.reading =
                 Some((self.hooks.begin_if_used(HookSubject::new(HookKind::Read, Some(path), client)), demand));
+        }
+    }
+
+    fn forget_reader(&mut self) {
+        if let Some(key) = self.local_reader.take() {
+            self.hooks.runner.readers.remove(&key);
         }
     }
 
@@ -47,6 +59,7 @@ impl SessionHooks {
 
 impl Drop for SessionHooks {
     fn drop(&mut self) {
+        self.forget_reader();
         self.forget_publisher();
     }
 }

@@ -17,6 +17,7 @@ mod access;
 mod clients;
 mod command_line;
 mod demand;
+mod local_readers;
 mod paths;
 mod runner;
 mod segments;

@@ -26,6 +26,7 @@ use weft_config::hooks::{HookConfig, HookKind};
 use weft_proto::id::PathName;
 
 use super::command_line::arguments;
+use super::local_readers::LocalReaders;
 use super::subject::HookSubject;
 use crate::limits::{COMMANDS_WAITING_MAX, CONNECTION_COMMANDS_MAX, PATH_COMMANDS_MAX, READER_COMMANDS_MAX};
 
@@ -42,6 +43,7 @@ const SHORTEST_TURN: Duration = Duration::from_secs(1);
 pub(super) struct CommandRunner {
     config: Arc<ArcSwap<Config>>,
     thread: ArbiterHandle,
+    pub(super) readers: LocalReaders,
     /// Separate pools for connections, readers and paths, so that a flood of clients cannot block a publisher's start.
     pools: [CommandPool; 3],
     /// The last command of each hook and path or client. The channel closes when its turn is over.
@@ -95,7 +97,7 @@ impl CommandRunner {
             admitted: Arc::new(Semaphore::new(size + COMMANDS_WAITING_MAX)),
         });
         let (turns, started, failed, dropped, warned_at) = Default::default();
-        Self { config, thread, pools, turns, started, failed, dropped, warned_at }
+        Self { config, thread, readers: LocalReaders::default(), pools, turns, started, failed, dropped, warned_at }
     }
 
     /// Runs a hook's command until the handle is dropped. `None` if there is no command or the queue is full.
@@ -197,7 +199,8 @@ impl CommandTask {
                     () = &mut stopped => true,
                 };
                 *current.lock() = None;
-                if !group.stop(STOP_GRACE).await {
+                let hold = if is_stopped { self.end_sessions(group.id()).await } else { Duration::ZERO };
+                if !group.stop(STOP_GRACE + hold).await {
                     self.runner.warn(
                         &self.subject,
                         self.key,
@@ -217,6 +220,20 @@ impl CommandTask {
                 () = sleep(RESTART_PAUSE) => {}
             }
         }
+    }
+
+    /// Ends the command's reading sessions. Returns how long it may still be held by one that was not recognized, as over SRT.
+    async fn end_sessions(&self, group: ProcessGroupId) -> Duration {
+        let Some(path) = &self.subject.path else { return Duration::ZERO };
+        let config = self.runner.config.load_full();
+        if !self.subject.kind.is_per_client() {
+            self.runner.readers.end(path, group, &config).await;
+        }
+        // Only these hooks end when the hold begins.
+        if !matches!(self.subject.kind, HookKind::Available | HookKind::Online) {
+            return Duration::ZERO;
+        }
+        config.path(path).map_or(Duration::ZERO, |(_, path)| path.reader_hold)
     }
 
     async fn run_once(self, mut turn: CommandTurn) {

@@ -4,14 +4,16 @@ use std::sync::Arc;
 
 use weft_proto::id::PathName;
 
-use super::{SessionRecord, SessionStatus};
+use super::{SessionRecord, SessionStatus, StopReason};
 use crate::hooks::{ActiveHook, HookClient, Hooks, SessionHooks};
 use crate::session::permit::Role;
 
 impl<D: ?Sized> SessionRecord<D> {
     /// Reports the session's path and role to the hooks, from now until the record is dropped.
     pub fn attach_hooks(&self, hooks: &Arc<Hooks>) {
-        *self.hooks.lock() = Some(SessionHooks::new(hooks.clone()));
+        let signal = self.stop.clone();
+        let stop = Arc::new(move || signal.raise(StopReason::CommandStopped));
+        *self.hooks.lock() = Some(SessionHooks::new(hooks.clone(), stop));
         self.update_hooks();
     }
 

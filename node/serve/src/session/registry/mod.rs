@@ -91,6 +91,8 @@ pub enum StopReason {
     Deleted,
     /// It has published too much.
     OverBitrate,
+    /// It belongs to the command of a hook, which is being stopped.
+    CommandStopped,
 }
 
 #[derive(Debug, Default)]
@@ -243,6 +245,7 @@ impl StopReason {
             Self::Kicked => EndReason::Kicked.as_str(),
             Self::Revoked => "permission revoked",
             Self::OverBitrate => "it sends more than the path's `maxPublishBitrate`: lower the encoder's bitrate",
+            Self::CommandStopped => "its hook has ended",
             Self::Deleted => "ended by the client",
         }
     }
