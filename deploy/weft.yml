@@ -525,15 +525,15 @@ pathDefaults:
   forwardExclusive: yes
   # How long readers wait for the publisher to come back.
   # readerHold: 10s
-  # Where RTSP, RTMP and SRT readers start: at the latest keyframe, catching up to live, or at the next keyframe.
+  # Where readers start, except over HLS: at the latest keyframe, catching up to live, or at the next keyframe.
   # readerStart: automatic
   # Convert audio to AAC or Opus for readers that cannot take the original.
   convertAudio: yes
-  # The audio codec for readers that can take it. `?audio=` in a reader's URL overrides it.
+  # The audio codec for readers that can take it. `?audio=` in a reader's URL overrides it, except for `none`.
   readerAudio: automatic
   # The only video track to record, by its name in `renditions`. A change applies when the next recording starts.
   recordRendition: ''
-  # The audio codec of recordings. A change applies when the next recording starts.
+  # The audio codec of recordings. `none` applies at the next keyframe, and a codec when the next recording starts.
   recordAudio: original
   # A second publisher waits until the active one fails, instead of replacing it.
   standby: no

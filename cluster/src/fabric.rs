@@ -4,6 +4,7 @@
 mod claiming_test;
 mod description;
 mod drain;
+mod hold;
 mod ownership_events;
 mod peek;
 mod relays;
@@ -245,11 +246,13 @@ impl Fabric {
     /// Returns the tracks that a reader of a local or remote path would get now. If the stream has to be pulled or
     /// relayed first, waits for it as a reader would.
     pub async fn tracks(&self, path: &PathName, info: SessionInfo) -> Result<Tracks, SubscribeError> {
-        let live = self.inner.directory.find(path).filter(|shared| shared.publisher.lock().is_some());
+        let live = self.inner.directory.find(path).filter(|shared| self.has_publisher(shared));
         if let Some(tracks) = live.and_then(|shared| shared.stream.tracks()) {
             return Ok(tracks);
         }
-        self.place(path.clone(), info, ReaderRole::Asking).await?.stream().tracks().ok_or(SubscribeError::NoStream)
+        let handle = self.place(path.clone(), info, ReaderRole::Asking).await?;
+        self.await_publisher(path).await?;
+        handle.stream().tracks().ok_or(SubscribeError::NoStream)
     }
 
     async fn read(
@@ -336,6 +339,17 @@ impl Fabric {
             }
             publisher.is_some() || reader.is_some()
         })
+    }
+
+    /// Makes a path's viewers, and its other readers of these kinds, reconnect because they get other tracks now.
+    pub fn restart_readers(&self, path: &PathName, kinds: &[&str]) {
+        let Some(shared) = self.inner.directory.find(path) else { return };
+        for slot in
+            shared.readers.lock().values().filter(|slot| slot.role.is_viewer() || kinds.contains(&slot.info.kind))
+        {
+            let _ = slot.ended.set(EndReason::TracksChanged);
+        }
+        shared.stream.wakers().wake();
     }
 
     /// Starts pulling a source that another node is pulling, and takes over the path once it is published here. Returns

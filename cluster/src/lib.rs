@@ -22,7 +22,6 @@
 #![deny(unsafe_code)]
 #![cfg_attr(not(windows), forbid(unsafe_code))]
 
-mod absent_audio;
 mod clock;
 mod congestion;
 mod fabric;

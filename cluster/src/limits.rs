@@ -253,3 +253,6 @@ pub const RELAY_PACKET_BYTES_MAX: u16 = 6400;
 
 /// A disk is hung once a write has taken this long.
 pub const DISK_HUNG_AFTER: Duration = Duration::from_secs(4);
+
+/// Video has stalled after this long without a frame, while other tracks continue. Slow video gets longer.
+pub(crate) const VIDEO_STALL: Duration = Duration::from_secs(5);

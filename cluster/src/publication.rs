@@ -3,20 +3,23 @@
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::task::{Context, Poll};
+use std::time::Duration;
 
 use tokio::sync::mpsc;
 use weft_proto::id::{Epoch, PathName};
-use weft_proto::media::{Codec, TrackId, Tracks, Unit};
+use weft_proto::media::{Codec, Kind, TrackId, Tracks, Unit};
 use weft_proto::time::Now;
-use weft_proto::wire::FLEET_LEVEL;
+use weft_proto::wire::{AUDIO_LEVEL, FLEET_LEVEL};
 
-use crate::absent_audio::AbsentAudio;
 use crate::path::{
     AcceptedPublisher, PathShared, PublishError, PublishRequest, PublisherEvent, PublisherSlot, RegistryHandle,
     RelayRequest, SessionInfo, Watchers,
 };
 use crate::stream::{ArrivalEstimator, RelayedUnit, Replaced, Stream};
 use crate::trace::{FirstFrame, Trace, Waiter, failover, publisher_arrived};
+
+/// How often a publisher checks whether nodes of an earlier release remain.
+const LEVEL_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The handle through which a publisher pushes units.
 #[derive(Debug)]
@@ -26,8 +29,8 @@ pub struct Publication {
     slot: Arc<PublisherSlot>,
     tracks: Tracks,
     staged: Vec<Unit>,
-    /// `None` for a transcoded output, whose audio is that of its original.
-    absent_audio: Option<AbsentAudio>,
+    video_may_pause: bool,
+    level_check_at: Now,
     arrival_window: Option<RangeInclusive<Now>>,
     arrivals: ArrivalEstimator,
     first_frame: Option<FirstFrame>,
@@ -42,10 +45,6 @@ impl Publication {
         publisher_arrived(path, info.kind);
         let span = Trace::Path(path).span("publish").session(info.kind, &info.id).waiting_as(Waiter::Publisher, path);
         let key = span.key();
-        let mut absent_audio = (!path.is_transcoded()).then(AbsentAudio::default);
-        if let Some(absent_audio) = &mut absent_audio {
-            absent_audio.set_tracks(&tracks);
-        }
         let handle = move |registry, (shared, AcceptedPublisher { slot, events })| Self {
             registry,
             shared,
@@ -54,7 +53,8 @@ impl Publication {
             arrivals: ArrivalEstimator::new(&tracks),
             tracks,
             staged: Vec::new(),
-            absent_audio,
+            video_may_pause: false,
+            level_check_at: Now::default(),
             first_frame: key.map(FirstFrame::after),
             events,
         };
@@ -125,8 +125,12 @@ impl Publication {
         }
         let (now, wall) = self.registry.clocks();
         self.slot.stall_detector.note_activity(self.arrival_window.as_ref().map_or(now, |window| *window.end()));
-        if let Some(absent_audio) = &mut self.absent_audio {
-            absent_audio.fill(&mut self.staged, &self.tracks, now);
+        if self.keeps_video_alive() {
+            self.slot.video_detector.note_activity(now);
+        }
+        if now >= self.level_check_at {
+            self.level_check_at = now.after(LEVEL_CHECK_INTERVAL);
+            self.stream().set_older_peers(!self.registry.all_support(AUDIO_LEVEL));
         }
         // Hold the lock so that a promotion or demotion waits until the batch is appended.
         let target = self.slot.target.lock();
@@ -137,6 +141,17 @@ impl Publication {
         }
         self.arrivals.note(at.min(now));
         target.stream.append(target.generation, &mut self.staged, |_| at.min(now))
+    }
+
+    /// Whether the staged units have video, or none is expected.
+    fn keeps_video_alive(&self) -> bool {
+        let is_video = |unit: &Unit| self.tracks.get(unit.track).is_some_and(|track| track.kind() == Kind::Video);
+        self.video_may_pause || self.staged.iter().any(is_video) || self.tracks.video().next().is_none()
+    }
+
+    /// Declares that video which stops while the audio continues is no fault, as with a shared screen.
+    pub const fn allow_video_pauses(&mut self) {
+        self.video_may_pause = true;
     }
 
     /// Those who need this publisher's units at once. Without any, its input may be read in batches.
@@ -177,9 +192,6 @@ impl Publication {
     pub fn set_tracks(&mut self, tracks: Tracks) -> Result<(), Replaced> {
         self.flush()?;
         self.arrivals.reset_tracks(&tracks);
-        if let Some(absent_audio) = &mut self.absent_audio {
-            absent_audio.set_tracks(&tracks);
-        }
         self.tracks = tracks;
         let target = self.slot.target.lock();
         target.stream.set_tracks(target.generation, self.tracks.clone())

@@ -9,8 +9,10 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use tokio::sync::watch;
 use weft_proto::id::{PathName, Position};
 use weft_proto::media::{TrackId, Tracks, VideoSet};
+use weft_proto::wire::relay::LiveEdge;
 
 use crate::metrics::{LatencySample, METRICS, SAMPLE_EVERY};
 use crate::path::{
@@ -18,7 +20,8 @@ use crate::path::{
     SubscribeRequest, VideoNeed, ViewerSeat,
 };
 use crate::stream::{
-    Bookmark, Cursor, Delivery, Entry, Join, ReadState, Start, StartLimits, Stream, StreamKey, Times, WorkerWaker,
+    Bookmark, Cursor, Delivery, Entry, Join, ReadState, Start, StartLimits, StartMode, Stream, StreamKey, Times,
+    WorkerWaker,
 };
 use crate::trace::{FirstFrame, SpanKey, TraceSpan, ViewerStep};
 use crate::track_watch::{TrackTolerance, TrackWatch};
@@ -71,6 +74,11 @@ impl ReaderHandle {
     /// Returns the stream being read.
     pub fn stream(&self) -> &Arc<Stream> {
         &self.shared.stream
+    }
+
+    /// Watches where the path's publishers leave.
+    pub(crate) fn departures(&self) -> watch::Receiver<Option<LiveEdge>> {
+        self.shared.left_at.subscribe()
     }
 
     /// The video tracks that the reader needs, besides those of its subscriptions.
@@ -152,6 +160,7 @@ impl Subscription {
             handle.set_videos(VideoSet::NONE);
         }
         handle.stream().wakers().add(waker);
+        let left_micros = handle.shared.left_at.borrow().map(|end| end.micros);
         let first_frame = handle.span_key.map(FirstFrame::after);
         let first_keyframe = ViewerStep::begin(&handle.slot.info.id, "first keyframe").map(Box::new);
         Self {
@@ -161,7 +170,7 @@ impl Subscription {
             tracks: TrackWatch::new(joined, newest(handle.stream(), &handle)),
             handle,
             waker: waker.clone(),
-            cursor: cursor.of_videos(videos),
+            cursor: cursor.of_videos(videos).after_publisher(left_micros),
             _need: need,
             until_sample: 0,
             latency_sample: None,
@@ -229,6 +238,18 @@ impl Subscription {
     /// [`Publication::watchers`]: crate::Publication::watchers
     pub fn tolerate_delay(&self) {
         self.handle.slot.tolerates_delay.store(true, Ordering::Relaxed);
+    }
+
+    /// Overrides the path's start mode for this reader. Call it before the first read.
+    pub const fn set_start_mode(&mut self, mode: StartMode) {
+        self.cursor.set_start_mode(mode);
+    }
+
+    /// Also reads [covered audio](weft_proto::media::Unit::is_covered_audio), whose timestamps go back behind the silence.
+    #[must_use]
+    pub const fn with_covered_audio(mut self) -> Self {
+        self.cursor.take_covered_audio();
+        self
     }
 
     /// Declares which changes of a publisher's tracks the reader can follow.

@@ -81,6 +81,17 @@ impl Fabric {
         directory.find(path).is_some_and(|shared| directory.is_available(&shared))
     }
 
+    /// The paths whose publisher on this node has stopped sending video, but not its other tracks.
+    pub fn with_stalled_video(&self) -> Vec<PathName> {
+        let now = self.clock().now();
+        let has_stalled =
+            |slot: Arc<PublisherSlot>| slot.video_detector.has_failed(now) && !slot.stall_detector.has_failed(now);
+        let paths = self.inner.directory.paths.read();
+        let stalled =
+            paths.iter().filter(|(path, shared)| !path.is_companion() && shared.active().is_some_and(has_stalled));
+        stalled.map(|(path, _)| path.clone()).collect()
+    }
+
     /// The stream of a live path, without becoming its reader.
     pub fn stream(&self, path: &PathName) -> Option<Arc<Stream>> {
         self.inner.directory.find(path).map(|shared| shared.stream.clone())

@@ -233,6 +233,7 @@ impl PathActor {
             ended: Default::default(),
             reader_joined: Default::default(),
             stall_detector: StallDetector::begin(self.clock.now()),
+            video_detector: StallDetector::for_video(self.clock.now()),
             relayed: role == PublisherRole::Relayed,
             is_filler: role == PublisherRole::Filler,
             rank: role.rank(),
@@ -409,7 +410,11 @@ impl Handler<SessionGone> for PathActor {
         match message {
             SessionGone::Publisher(id) => {
                 self.report_ready(ctx);
+                let was_active = self.core.publisher() == Some(id) && !self.core.relayed;
                 self.feed(Event::PublisherGone { id }, ctx);
+                if was_active && self.core.publisher().is_none() {
+                    self.shared.left_at.send_replace(self.shared.stream.live(self.clock.now()));
+                }
                 if self.core.publisher().is_none() && self.is_elsewhere() {
                     self.feed(Event::Elsewhere, ctx);
                 } else if self.core.publisher().is_none() {

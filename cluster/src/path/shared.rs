@@ -7,9 +7,10 @@ use std::task::{Context, Poll};
 
 use futures_util::task::AtomicWaker;
 use parking_lot::Mutex;
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 use weft_proto::id::Epoch;
 use weft_proto::time::{Now, WallClock};
+use weft_proto::wire::relay::LiveEdge;
 
 use super::core::{Identity, ReaderRole, SessionId};
 use super::directory::PathPolicy;
@@ -96,6 +97,8 @@ pub(crate) struct PublisherSlot {
     /// Wakes a publisher that is being read in batches.
     pub(crate) reader_joined: AtomicWaker,
     pub(crate) stall_detector: StallDetector,
+    /// Unused for a relay.
+    pub(crate) video_detector: StallDetector,
     /// Whether this is a relay of another node's publisher.
     pub(crate) relayed: bool,
     /// Whether this is a filler, which yields to any other publisher.
@@ -170,6 +173,8 @@ pub(crate) struct PathShared {
     pub(super) reported: Mutex<Option<SessionId>>,
     /// The publisher or filler last reported to them.
     pub(super) reported_feed: Mutex<Option<SessionId>>,
+    /// Where the stream ended when a publisher last left without a successor, here or at the owner.
+    pub(crate) left_at: watch::Sender<Option<LiveEdge>>,
     /// The standbys on this node.
     pub(crate) standbys: Mutex<Vec<Arc<PublisherSlot>>>,
     pub(crate) readers: Mutex<HashMap<SessionId, Arc<ReaderSlot>>>,
@@ -194,6 +199,7 @@ impl PathShared {
             publisher: Mutex::default(),
             reported: Mutex::default(),
             reported_feed: Mutex::default(),
+            left_at: watch::Sender::default(),
             standbys: Mutex::default(),
             readers: Mutex::default(),
             pending: AtomicUsize::new(0),

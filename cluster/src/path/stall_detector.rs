@@ -5,6 +5,8 @@ use std::time::Duration;
 
 use weft_proto::time::Now;
 
+use crate::limits::VIDEO_STALL;
+
 /// The shortest silence that counts as a stall.
 const STALL_MIN: Duration = Duration::from_millis(500);
 
@@ -24,6 +26,7 @@ const DECAY: u64 = 64;
 /// A publisher's last activity and usual interval. Written by its session, read by other threads.
 #[derive(Debug)]
 pub(crate) struct StallDetector {
+    stall_min: Duration,
     last_micros: AtomicU64,
     /// Zero until the first unit arrives.
     usual_micros: AtomicU64,
@@ -35,7 +38,17 @@ impl StallDetector {
     /// Creates a detector for a publisher that has sent nothing yet.
     pub(crate) const fn begin(now: Now) -> Self {
         let [last_micros, healthy_since_micros] = [AtomicU64::new(now.micros()), AtomicU64::new(now.micros())];
-        Self { last_micros, usual_micros: AtomicU64::new(0), healthy_since_micros }
+        Self { stall_min: STALL_MIN, last_micros, usual_micros: AtomicU64::new(0), healthy_since_micros }
+    }
+
+    /// Like [`Self::begin`], for the video alone. It has [failed](Self::has_failed) after [`VIDEO_STALL`].
+    pub(crate) fn for_video(now: Now) -> Self {
+        Self { stall_min: VIDEO_STALL / 2, ..Self::begin(now) }
+    }
+
+    /// Whether the silence is twice as long as a stall. Another publisher that has not stalled has sent meanwhile.
+    pub(crate) fn has_failed(&self, now: Now) -> bool {
+        self.silent_for(now) > self.stall_after() * 2
     }
 
     /// Records that the publisher has sent something.
@@ -68,7 +81,7 @@ impl StallDetector {
     fn stall_after(&self) -> Duration {
         match self.usual_micros.load(Ordering::Relaxed) {
             0 => FIRST_UNIT,
-            usual => (Duration::from_micros(usual) * STALL_INTERVALS).clamp(STALL_MIN, STALL_MAX),
+            usual => (Duration::from_micros(usual) * STALL_INTERVALS).clamp(self.stall_min, STALL_MAX),
         }
     }
 }

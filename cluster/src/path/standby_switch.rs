@@ -44,7 +44,13 @@ impl PublisherSlot {
 
     /// Whether this standby could take over now: it is sending and has buffered a random access point.
     pub(crate) fn is_ready(&self, now: Now) -> bool {
-        self.ended.get().is_none() && !self.stall_detector.has_stalled(now) && self.target.lock().stream.has_group()
+        let has_stalled = self.stall_detector.has_stalled(now) || self.video_detector.has_stalled(now);
+        self.ended.get().is_none() && !has_stalled && self.target.lock().stream.has_group()
+    }
+
+    /// How long it has been sending all its tracks.
+    fn healthy_for(&self, now: Now) -> Duration {
+        self.stall_detector.healthy_for(now).min(self.video_detector.healthy_for(now))
     }
 }
 
@@ -119,15 +125,18 @@ impl Handler<FailoverTick> for PathActor {
         self.report_ready(ctx);
         let now = self.clock.now();
         let Some(active) = self.shared.active() else { return };
-        if active.stall_detector.has_stalled(now) {
+        let is_silent = active.stall_detector.has_stalled(now);
+        if is_silent || active.video_detector.has_failed(now) {
             self.feed(Event::Stalled { id: active.id }, ctx);
             if self.core.publisher() != Some(active.id) {
-                let (path, silent_for) = (self.shared.stream.path(), active.stall_detector.silent_for(now));
-                warn!(%path, session = active.info.id, ?silent_for, "publisher stalled: no media received");
+                let path = self.shared.stream.path();
+                let (detector, missing) =
+                    if is_silent { (&active.stall_detector, "media") } else { (&active.video_detector, "video") };
+                let silent_for = detector.silent_for(now);
+                warn!(%path, session = active.info.id, ?silent_for, "publisher stalled: no {missing} received");
                 Trace::Path(path).span("stall").session(active.info.kind, &active.info.id).took(silent_for);
             }
-        } else if let Some(better) =
-            self.shared.ready(now).first().filter(|slot| slot.stall_detector.healthy_for(now) >= RETURN_AFTER)
+        } else if let Some(better) = self.shared.ready(now).first().filter(|slot| slot.healthy_for(now) >= RETURN_AFTER)
         {
             self.feed(Event::Recovered { id: better.id }, ctx);
         }

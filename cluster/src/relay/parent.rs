@@ -100,6 +100,11 @@ async fn subscription(
     }
     let stream = handle.stream().clone();
     let _history = stream.hold_history();
+    let mut departures = handle.departures();
+    let left_at = *departures.borrow_and_update();
+    if let Some(end) = left_at {
+        framing::write(&mut send, ToChild::Left(end).encode()).await.ok()?;
+    }
     if let Some(live) = stream.live(shard.relays.0.clock.now()) {
         framing::write(&mut send, ToChild::Live(live).encode()).await.ok()?;
     }
@@ -125,6 +130,12 @@ async fn subscription(
                 Ok(Ok(_)) => {}
                 Ok(Err(_)) | Err(_) => break,
             },
+            Ok(()) = departures.changed() => {
+                let Some(end) = *departures.borrow_and_update() else { continue };
+                if framing::write(&mut send, ToChild::Left(end).encode()).await.is_err() {
+                    break;
+                }
+            }
             Some(message) = waiting.recv() => {
                 let is_last = matches!(message, ToChild::Ended(()));
                 if framing::write(&mut send, message.encode()).await.is_err() || is_last {

@@ -157,6 +157,7 @@ impl RelayReceiver {
                 Ok(Some(ToChild::Live(live))) => {
                     self.upstream.is_live(live, connection.rtt() / 2, self.clock.now());
                 }
+                Ok(Some(ToChild::Left(end))) => self.upstream.publisher_left(end),
                 Ok(Some(ToChild::Ended(()) | ToChild::Refused(_))) | Err(_) => break,
                 // Ignore messages from a newer release.
                 Ok(_) => {}

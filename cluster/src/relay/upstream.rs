@@ -467,6 +467,10 @@ impl Upstream {
         self.wake();
     }
 
+    pub(super) fn publisher_left(&self, end: LiveEdge) {
+        self.path.left_at.send_replace(Some(end));
+    }
+
     pub(super) fn tracks(&self) -> Option<Tracks> {
         self.state.borrow().tracks.clone()
     }

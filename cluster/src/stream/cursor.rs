@@ -1,18 +1,18 @@
 //! A reader's position in a log, with the start rule, the skip rule (`skip`) and burst pacing. Pure.
 
-mod replay;
+mod probed;
 mod skip;
 
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
 use weft_proto::media::VideoSet;
 use weft_proto::time::{ClockRate, Now};
 
-use self::replay::Replay;
 use super::entry::Entry;
 use super::log::{EntryPoint, Log};
-use super::start::{BURST, Join, Start, StartLimits, TimeCompression, Times};
+use super::start::{BURST, Join, Start, StartLimits, StartMode, TimeCompression, Times};
 use crate::limits::BATCH_UNITS_MAX;
 use crate::metrics::SkipReason;
 
@@ -23,8 +23,6 @@ pub struct Delivery {
     pub entry: Arc<Entry>,
     /// The compression to apply to its timestamps, if any.
     pub squeeze: Option<TimeCompression>,
-    /// The offset added to its timestamps.
-    pub shift_micros: i64,
 }
 
 impl Delivery {
@@ -44,8 +42,7 @@ impl Delivery {
     }
 
     fn time(&self, ticks: i64, rate: ClockRate) -> i64 {
-        // The shift is constant within a group, so intervals stay exact.
-        self.squeeze.map_or(ticks, |squeeze| squeeze.ticks(ticks, rate)) + rate.from_micros(self.shift_micros)
+        self.squeeze.map_or(ticks, |squeeze| squeeze.ticks(ticks, rate))
     }
 }
 
@@ -87,12 +84,13 @@ pub struct Cursor {
     /// The time of the last join or skip. Older entries count as waiting only from then.
     joined_at: Now,
     squeeze: Option<TimeCompression>,
-    /// Set while the newest group is being replayed.
-    replay: Option<Replay>,
+    /// A group up to this path time is that of a publisher that has left.
+    left_micros: Option<i64>,
+    takes_covered_audio: bool,
     /// Audio before this path time is dropped, in microseconds.
     audio_from: i64,
-    /// The end of the delivered audio, on the reader's timeline.
-    audio_given: i64,
+    /// Audio of this time is delivered nevertheless, shifted like its video.
+    probed_audio: Range<i64>,
     /// Audio was delivered ahead of the compressed video, so it keeps its original timestamps.
     audio_is_true: bool,
     /// One bit per track that is waiting for a random access point.
@@ -108,9 +106,8 @@ pub struct Cursor {
 impl Cursor {
     /// Creates a cursor, which chooses its position at the first read.
     pub fn new(join: Join, limits: StartLimits) -> Self {
-        let is_open = matches!(join.times, Times::Replayed(how) if how.whole != Duration::MAX);
         Self {
-            join: if is_open { join.beginning(limits.beginning) } else { join },
+            join,
             limits,
             videos: VideoSet::ALL,
             backlog_max: None,
@@ -121,9 +118,10 @@ impl Cursor {
             burst_end: 0,
             joined_at: Now::from_micros(0),
             squeeze: None,
-            replay: None,
+            left_micros: None,
+            takes_covered_audio: false,
             audio_from: i64::MIN,
-            audio_given: i64::MIN,
+            probed_audio: 0..0,
             audio_is_true: false,
             waiting: 0,
             unstarted: 0,
@@ -144,6 +142,19 @@ impl Cursor {
         Self { awaits_backlog, ..self }
     }
 
+    /// Keeps the reader from starting with a group of a publisher that left at this path time.
+    pub(crate) const fn after_publisher(self, left_micros: Option<i64>) -> Self {
+        Self { left_micros, ..self }
+    }
+
+    pub(crate) const fn set_start_mode(&mut self, mode: StartMode) {
+        self.limits.beginning = mode;
+    }
+
+    pub(crate) const fn take_covered_audio(&mut self) {
+        self.takes_covered_audio = true;
+    }
+
     /// Lets the reader fall behind by this much before it skips video.
     pub(crate) const fn hold_backlog(&mut self, backlog_max: Duration) {
         self.backlog_max = Some(backlog_max);
@@ -159,10 +170,9 @@ impl Cursor {
         self.next
     }
 
-    /// Counts the unread entries before `head`. Returns `None` if `given` is part of a burst or replay, and so old by
-    /// design.
+    /// Counts the unread entries before `head`. Returns `None` if `given` is part of a burst, and so old by design.
     pub(crate) fn backlog(&self, given: &Entry, head: u64) -> Option<u64> {
-        (self.replay.is_none() && given.arrived >= self.joined_at).then(|| head.saturating_sub(self.next))
+        (given.arrived >= self.joined_at).then(|| head.saturating_sub(self.next))
     }
 
     /// Appends the next batch to `out`. `room` is the link's capacity for dependent units in bytes, if known. The unit
@@ -171,6 +181,10 @@ impl Cursor {
         let mut state = ReadState::default();
         let mut left = room;
         let units_max = out.len() + BATCH_UNITS_MAX;
+        // Recorders, forwards and muxers have no start mode.
+        if !self.begun && self.join.times != Times::True {
+            self.join = self.join.beginning(self.limits.beginning);
+        }
         if !self.begun && self.awaits_group(log, now) {
             return state;
         }
@@ -178,7 +192,6 @@ impl Cursor {
             self.begin(log, now);
             state.keyframe_wanted = self.waiting != 0;
         } else {
-            self.leave_replay(log, now);
             state.keyframe_wanted = self.skip(log, now, room.is_some(), out);
         }
         for entry in log.from(self.next) {
@@ -199,7 +212,7 @@ impl Cursor {
                 state.more = true;
                 break;
             }
-            if let Some(at) = self.hold_for_replay(entry, now).or_else(|| self.hold_for_pace(entry, now)) {
+            if let Some(at) = self.hold_for_pace(entry, now) {
                 state.resume_at = Some(at);
                 break;
             }
@@ -231,27 +244,29 @@ impl Cursor {
                 return true;
             }
             self.ahead += 1;
-            if !entry.is_dependent() && !self.is_before_burst(entry) {
+            if !entry.is_dependent() && !self.omits_audio(entry) {
                 out.push(self.delivery(entry));
             }
         }
         false
     }
 
-    fn delivery(&mut self, entry: &Arc<Entry>) -> Delivery {
+    fn delivery(&self, entry: &Arc<Entry>) -> Delivery {
         let squeeze = self.compression_of(entry).filter(|squeeze| squeeze.covers(entry.dts_micros));
-        Delivery { entry: entry.clone(), squeeze, shift_micros: self.replayed(entry) }
+        Delivery { entry: entry.clone(), squeeze }
     }
 
     /// Returns the compression that applies to an entry.
     fn compression_of(&self, entry: &Entry) -> Option<TimeCompression> {
-        self.squeeze.filter(|_| entry.is_dependent() || !self.audio_is_true)
+        self.squeeze
+            .filter(|_| entry.is_dependent() || !self.audio_is_true || self.probed_audio.contains(&entry.dts_micros))
     }
 
     /// Whether the starting group is still in transit from another node, or from the publisher.
     fn awaits_group(&self, log: &Log, now: Now) -> bool {
         let is_on_its_way = log.expected(now).is_some() || self.awaits_backlog && log.first() == log.head();
-        self.join.from == Start::NewestGroup && log.entry_point().is_none() && is_on_its_way
+        let is_incomplete = || log.entry_point().is_none_or(|point| self.lacks_probed_frames(log, point, now));
+        self.join.from == Start::NewestGroup && is_on_its_way && is_incomplete()
     }
 
     fn begin(&mut self, log: &Log, now: Now) {
@@ -274,16 +289,22 @@ impl Cursor {
 
     fn start_group(&mut self, log: &Log, now: Now) {
         match log.entry_point() {
-            Some(point) if self.fits(log, point, now) => self.start_at(log, point.index, now),
+            Some(point) if Some(point.dts_micros) > self.left_micros && self.fits(log, point, now) => {
+                self.start_at(log, point.index, now);
+            }
             _ => self.start_live(log, now),
         }
     }
 
     fn fits(&self, log: &Log, point: EntryPoint, now: Now) -> bool {
         let age = log.live_micros(now).unwrap_or(point.dts_micros) - point.dts_micros;
+        let is_long = self.is_long_group(log, point.dts_micros, now);
+        if is_long && self.join.pace.is_some() && point.bytes > probed::RECEIVE_BUFFER_BYTES {
+            return false;
+        }
         // The limits apply only to a compressed burst.
-        self.join.times != Times::Squeezed
-            || (point.bytes <= self.limits.bytes_max && age <= self.limits.age_max.as_micros() as i64)
+        let is_compressed = is_long || self.join.times == Times::Squeezed;
+        !is_compressed || point.bytes <= self.limits.bytes_max && age <= self.limits.age_max.as_micros() as i64
     }
 
     fn start_live(&mut self, log: &Log, now: Now) {
@@ -295,7 +316,7 @@ impl Cursor {
     fn wait_for_group(&mut self, log: &Log, now: Now) {
         self.burst_end = self.next;
         self.joined_at = now;
-        (self.squeeze, self.replay) = (None, None);
+        self.squeeze = None;
         self.waiting = log.from(log.head().saturating_sub(1)).next().map_or(0, |last| dependent_tracks(last));
     }
 
@@ -319,7 +340,7 @@ impl Cursor {
         self.paced_at = now;
         match (self.join.times, log.get(self.next)) {
             (Times::Squeezed, Some(first)) => self.compress_burst(log, first.dts_micros, now),
-            (Times::Replayed(how), _) => self.begin_replay(log, how, now),
+            (Times::Replayed(how), Some(first)) => self.compress_after_probe(log, first, how, now),
             _ => {}
         }
     }
@@ -363,21 +384,24 @@ impl Cursor {
             }
             self.waiting &= !bit(entry);
         }
-        if !entry.is_dependent() && self.is_before_burst(entry) {
+        if !entry.is_dependent() && self.omits_audio(entry) {
             return false;
         }
         let late = entry.is_dependent() && self.next > self.burst_end && now.since(entry.arrived) > DISCARD_LAG;
-        if late && entry.unit.discardable && self.join.times != Times::True && self.replay.is_none() {
+        if late && entry.unit.discardable && self.join.times != Times::True {
             self.skipped += SkipReason::Discardable.count(1);
             return false;
         }
         true
     }
 
-    /// Whether an audio unit is too old for this reader.
-    fn is_before_burst(&self, entry: &Entry) -> bool {
-        entry.dts_micros < self.audio_from
-            || self.compression_of(entry).is_some_and(|squeeze| entry.dts_micros < squeeze.audio_from())
+    /// Whether an audio unit is too old for this reader, or its time was filled.
+    fn omits_audio(&self, entry: &Entry) -> bool {
+        if !self.takes_covered_audio && entry.unit.is_covered_audio(&entry.tracks) {
+            return true;
+        }
+        let compressed_from = self.compression_of(entry).map_or(i64::MIN, |squeeze| squeeze.audio_from());
+        entry.dts_micros < self.audio_from.max(compressed_from) && !self.probed_audio.contains(&entry.dts_micros)
     }
 
     /// Spends pacing tokens on a unit of the burst, or returns the time when there will be enough.

@@ -304,7 +304,10 @@ mod tests {
 
     #[test]
     fn slow_derivation_resumes_at_keyframe() {
-        let (source, generation) = source();
+        let (source, _) = source();
+        // Silence for an audio track would take positions too.
+        let video = tracks().iter().take(1).map(|(_, track)| track.clone()).collect();
+        let generation = source.begin(Tracks::new(video).unwrap());
         let mut derivation = Derivation::new(&source);
         for n in 0..500 {
             let frame = unit(0, n * 3600, n % 70 == 0, 10);

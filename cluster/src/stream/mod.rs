@@ -2,6 +2,7 @@
 
 mod arrival;
 mod audience;
+mod audio_filler;
 mod budget;
 mod cursor;
 mod derived;
@@ -15,6 +16,7 @@ mod omitted;
 mod relayed;
 mod retained;
 mod splice;
+mod stalled_video;
 mod start;
 #[cfg(test)]
 pub(crate) mod testing;
@@ -286,6 +288,11 @@ impl Stream {
         self.writer.lock().lead_changes = may_change;
     }
 
+    /// Sets whether a node of an earlier release may read the log.
+    pub(crate) fn set_older_peers(&self, has_older_peers: bool) {
+        self.writer.lock().has_older_peers = has_older_peers;
+    }
+
     /// Keeps the entries that a new reader has yet to read.
     pub(crate) fn bookmark(&self) -> Bookmark {
         self.log.write().bookmark()
@@ -377,10 +384,10 @@ impl Stream {
             writer.set_skew(self.skew_micros.load(Ordering::Relaxed));
             for unit in units.drain(..) {
                 let arrived = arrival(&unit);
-                if let Some(entry) = writer.admit(unit, arrived) {
+                writer.write(unit, arrived, |entry| {
                     self.note_zero(&entry);
                     log.push(Arc::new(entry));
-                }
+                });
             }
             self.budget.note(before, log.bytes())
         };

@@ -57,12 +57,12 @@ impl Stream {
             let before = log.bytes();
             writer.set_skew(self.skew_micros.load(Ordering::Relaxed));
             for (unit, came) in group {
-                if let Some(mut entry) = writer.admit(unit, came) {
+                writer.write(unit, came, |mut entry| {
                     self.note_zero(&entry);
                     // Readers could not see these units earlier, so they must not count as late.
                     entry.arrived = now;
                     log.push(Arc::new(entry));
-                }
+                });
             }
             self.budget.note(before, log.bytes())
         };

@@ -1,10 +1,8 @@
 //! The start rule: a joining player gets the newest group at once and still ends up at the live edge.
 //!
-//! With the original timestamps, a player would show the group's first frame now and stay that far behind. There are
-//! two remedies. The burst's timestamps can be compressed into the time that the burst takes, ending at the live
-//! edge. That suits browsers, which show frames as they arrive. Clients that analyze timestamps would measure
-//! thousands of frames per second, so they get the group replayed at normal speed until the next one starts
-//! (`cursor/replay.rs`).
+//! With the original timestamps, a player would show the group's first frame now and stay that far behind. So they are
+//! compressed into the time that the burst takes, ending at the live edge. Clients that analyze timestamps would measure
+//! thousands of frames per second, so their first frames keep their spacing (`cursor/probed.rs`).
 
 use std::time::Duration;
 
@@ -41,18 +39,16 @@ pub enum Times {
     True,
     /// Compressed towards the live edge, for players that show frames as they arrive.
     Squeezed,
-    /// Delayed until the next group, for clients that rely on frame intervals or record.
+    /// Compressed only after the first frames, for clients that derive the frame rate from those.
     Replayed(ReplayOptions),
 }
 
-/// Options for replaying a group.
+/// The part of a burst that keeps its spacing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ReplayOptions {
-    /// This much is sent immediately, for libraries that probe some frames before they play. Other clients do not
-    /// tolerate early frames.
+    /// The time that the client probes, if that is longer than the usual number of frames.
     pub ahead: Duration,
-    /// A group up to this age is sent whole with its original timestamps instead. No frame is lost, and a video-only
-    /// player lags by at most this much.
+    /// A group up to this age keeps all its timestamps. A video-only player lags by that much.
     pub whole: Duration,
 }
 
@@ -116,7 +112,7 @@ impl Default for StartLimits {
 /// timestamps distinct for every player. It is far below the 300 ms that a player may lag.
 pub(crate) const BURST: Duration = Duration::from_millis(100);
 
-/// An order-preserving mapping that compresses path time before the live edge.
+/// An order-preserving mapping that compresses a span of path time before the live edge, and shifts what precedes it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TimeCompression {
     live_micros: i64,
@@ -137,6 +133,9 @@ impl TimeCompression {
         if time >= self.live_micros {
             return time;
         }
+        if time < self.live_micros - self.span_micros {
+            return time + self.span_micros - self.into_micros;
+        }
         let before = i128::from(self.live_micros - time) * i128::from(self.into_micros) / i128::from(self.span_micros);
         self.live_micros - before as i64
     }
@@ -144,6 +143,10 @@ impl TimeCompression {
     /// Maps a timestamp in track ticks.
     pub fn ticks(&self, time: i64, rate: ClockRate) -> i64 {
         let micros = rate.to_micros(time);
+        if micros < self.live_micros - self.span_micros {
+            // Intervals stay exact.
+            return time + rate.from_micros(self.span_micros - self.into_micros);
+        }
         if micros >= self.live_micros { time } else { rate.from_micros(self.micros(micros)) }
     }
 

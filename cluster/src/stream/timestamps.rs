@@ -111,9 +111,12 @@ impl TimestampMapper {
     }
 
     /// Like [`Self::place`], for timestamps that another path has mapped already. Their steps are true, whenever they arrive.
-    pub(super) fn shift(&mut self, unit: &mut Unit, rate: ClockRate, first: impl FnOnce() -> i64) {
+    pub(super) fn shift(&mut self, unit: &mut Unit, rate: ClockRate, may_go_back: bool, first: impl FnOnce() -> i64) {
         let offset = *self.offset_micros.get_or_insert_with(|| first().saturating_sub(rate.to_micros(unit.dts)));
         if let Some(track) = self.tracks.get_mut(usize::from(unit.track.0)) {
+            if may_go_back {
+                track.last_dts = None;
+            }
             track.give(unit, unit.dts.saturating_add(rate.from_micros(offset)), unit.pts.saturating_sub(unit.dts));
         }
     }

@@ -4,15 +4,17 @@ use std::time::Duration;
 
 use smallvec::SmallVec;
 use weft_proto::id::{Epoch, Position};
-use weft_proto::media::marks::{Cadence, Lead, Numbers, Stamper, Zero};
+use weft_proto::media::marks::{Cadence, Lead, Numbers, SpreadsAudio, Stamper, Zero};
 use weft_proto::media::{Kind, Marks, Track, Tracks, Unit};
 use weft_proto::time::Now;
 use weft_proto::wire::relay::PathProgress;
 
+use super::audio_filler::AudioFiller;
 use super::entry::Entry;
 use super::lead::LeadingTrack;
 use super::log::Log;
 use super::relayed::RelayedUnit;
+use super::stalled_video::{MarkRole, StalledVideo};
 use super::time_origin::{EARLIEST, TimeOrigin};
 use super::timestamps::TimestampMapper;
 use super::wall_clock::WallClockEstimator;
@@ -60,6 +62,8 @@ pub struct Writer {
     session: Option<PublisherState>,
     /// Another video track leads while the first is silent.
     pub(super) lead_changes: bool,
+    /// A node of a release before 0.5.0 may read the log, and must make the same segments of it.
+    pub(super) has_older_peers: bool,
 }
 
 /// The state of the current publisher.
@@ -67,6 +71,8 @@ pub struct Writer {
 struct PublisherState {
     tracks: Tracks,
     leading: LeadingTrack,
+    stalled_video: StalledVideo,
+    filler: AudioFiller,
     timestamps: TimestampMapper,
     /// Whether each track has had its first random access point.
     started: SmallVec<[bool; 2]>,
@@ -97,6 +103,7 @@ impl Writer {
             last_group_micros: None,
             session: None,
             lead_changes: false,
+            has_older_peers: false,
         }
     }
 
@@ -108,7 +115,11 @@ impl Writer {
         self.generation += 1;
         let leading = LeadingTrack::first_of(&tracks);
         let (timestamps, started) = (TimestampMapper::new(tracks.len()), SmallVec::from_elem(false, tracks.len()));
+        let mut filler = AudioFiller::default();
+        filler.set_tracks(&tracks);
         self.session = Some(PublisherState {
+            filler,
+            stalled_video: StalledVideo::default(),
             tracks,
             leading,
             timestamps,
@@ -275,6 +286,7 @@ impl Writer {
             continued.iter().map(|old| old.is_some_and(|old| session.started[usize::from(old.0)])).collect();
         session.timestamps.rearrange(&continued);
         session.leading = LeadingTrack::first_of(&tracks);
+        session.filler.set_tracks(&tracks);
         session.tracks = tracks;
     }
 
@@ -303,10 +315,29 @@ impl Writer {
         self.session.as_mut().map_or(0, |session| session.timestamps.take_leaps())
     }
 
-    /// Turns a unit into an entry. Returns `None` if its track has not had a random access point yet.
-    pub fn admit(&mut self, mut unit: Unit, now: Now) -> Option<Entry> {
+    /// Turns a unit into an entry, and passes that on after any silence that is due. A track's units are dropped until its
+    /// first random access point.
+    pub fn write(&mut self, mut unit: Unit, now: Now, mut push: impl FnMut(Entry)) {
+        let is_extra_keyframe = self.session.as_ref().is_some_and(|session| session.extra_keyframe == Some(unit.dts));
+        let Some(silence) = self.place(&mut unit, now) else { return };
+        for unit in silence.into_iter().chain([unit]) {
+            if let Some(entry) = self.stamp(unit, is_extra_keyframe, now) {
+                push(entry);
+            }
+        }
+    }
+
+    /// Like [`Self::write`], and returns only the unit's own entry.
+    pub fn admit(&mut self, unit: Unit, now: Now) -> Option<Entry> {
+        let mut last = None;
+        self.write(unit, now, |entry| last = Some(entry));
+        last
+    }
+
+    /// Gives a unit its path time, and returns the silence before it. `None` drops the unit.
+    fn place(&mut self, unit: &mut Unit, now: Now) -> Option<Vec<Unit>> {
         let session = self.session.as_mut()?;
-        let track = session.tracks.get(unit.track)?.clone();
+        let track = session.tracks.get(unit.track)?;
         let index = usize::from(unit.track.0);
         let dependent = track.codec.has_dependent_units();
         let own_micros = Some(track.clock_rate.to_micros(unit.dts)).filter(|_| session.keeps_time);
@@ -316,38 +347,55 @@ impl Writer {
         if overlaps || dependent && !session.started[index] && !unit.random_access {
             return None;
         }
-        let may_begin_segment = unit.random_access && session.extra_keyframe != Some(unit.dts);
         session.started[index] = true;
-        if !session.waits {
-            let latest = self.latest_micros;
-            let first = || {
-                let age = i64::try_from(self.origin.age(now).as_micros()).unwrap_or(i64::MAX);
-                let kept = own_micros.filter(|own| Some(*own) > latest);
-                kept.unwrap_or_else(|| latest.map_or(age, |latest| age.max(latest + SPLICE_GAP_MICROS)))
-            };
-            if session.keeps_time {
-                session.timestamps.shift(&mut unit, track.clock_rate, first);
-            } else {
-                session.timestamps.place(&mut unit, (track.clock_rate, track.kind() == Kind::Audio), now, first);
-            }
+        if session.waits {
+            return Some(Vec::new());
         }
+        let latest = self.latest_micros;
+        let first = || {
+            let age = i64::try_from(self.origin.age(now).as_micros()).unwrap_or(i64::MAX);
+            let kept = own_micros.filter(|own| Some(*own) > latest);
+            kept.unwrap_or_else(|| latest.map_or(age, |latest| age.max(latest + SPLICE_GAP_MICROS)))
+        };
+        if session.keeps_time {
+            // The audio comes from another path, which has filled it.
+            let is_covered = unit.is_covered_audio(&session.tracks);
+            session.timestamps.shift(unit, track.clock_rate, is_covered, first);
+            return Some(Vec::new());
+        }
+        session.timestamps.place(unit, (track.clock_rate, track.kind() == Kind::Audio), now, first);
+        session.filler.fill_before(unit, &session.tracks, now)
+    }
+
+    /// Gives a unit its position, group and marks.
+    fn stamp(&mut self, unit: Unit, is_extra_keyframe: bool, now: Now) -> Option<Entry> {
+        let session = self.session.as_mut()?;
+        let tracks = session.tracks.clone();
+        let track = tracks.get(unit.track)?;
+        let dependent = track.codec.has_dependent_units();
         let dts_micros = track.clock_rate.to_micros(unit.dts);
+        let is_covered = unit.is_covered_audio(&tracks);
+        if is_covered && self.has_older_peers {
+            // They would mux it beside the silence.
+            return None;
+        }
         if self.lead_changes && dependent {
             session.leading.follow(&unit, dts_micros);
         }
-        let leads = session.leading.is(unit.track);
-        let tracks = session.tracks.clone();
-        if let Some(epoch) = self.next_epoch.filter(|_| leads) {
+        let leads = !is_covered && session.leading.is(unit.track);
+        let first_audio = || tracks.iter().find(|(_, track)| track.kind() == Kind::Audio).map(|(id, _)| id);
+        let role = match leads {
+            true if dependent => session.stalled_video.video(dts_micros, now),
+            true => MarkRole::Leads,
+            false if !is_covered && first_audio() == Some(unit.track) => session.stalled_video.audio(dts_micros, now),
+            false => MarkRole::Follows,
+        };
+        if let Some(epoch) = self.next_epoch.filter(|_| role != MarkRole::Follows) {
             self.begin_epoch(epoch);
         }
         let group_start = leads && self.begins_group(&unit, dependent, dts_micros);
-        let lead = Lead { dts_micros, random_access: if dependent { may_begin_segment } else { group_start } };
-        let marks = if leads {
-            self.mark(lead, now)
-        } else {
-            self.stamper.note_other(dts_micros);
-            None
-        };
+        let random_access = if dependent { unit.random_access && !is_extra_keyframe } else { group_start || !leads };
+        let marks = self.mark(role, Lead { dts_micros, random_access }, now);
         self.latest_micros = Some(self.latest_micros.map_or(dts_micros, |latest| latest.max(dts_micros)));
         let position = Position { epoch: self.epoch, seq: self.next_seq };
         if group_start {
@@ -372,10 +420,16 @@ impl Writer {
         })
     }
 
-    fn mark(&mut self, lead: Lead, now: Now) -> Option<Marks> {
+    fn mark(&mut self, role: MarkRole, lead: Lead, now: Now) -> Option<Marks> {
+        if role == MarkRole::Follows {
+            self.stamper.note_other(lead.dts_micros);
+            return None;
+        }
         self.wall_estimator.saw(lead.dts_micros, now);
-        let mut marks = self.stamper.stamp(lead)?;
+        let mut marks =
+            if role == MarkRole::TakesLead { self.stamper.change_lead(lead) } else { self.stamper.stamp(lead)? };
         if let Some(segment) = &mut marks.segment {
+            segment.spreads_audio = SpreadsAudio(!self.has_older_peers);
             segment.zero = Zero::new(self.wall_estimator.stamp(lead.dts_micros));
         }
         Some(marks)

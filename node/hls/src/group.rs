@@ -140,6 +140,7 @@ fn offered(mut facts: GroupFacts, offer: AudioOffer, chooses: bool, only: Option
     let converts = facts.members.iter().any(|it| it.member == GroupMember::Aac);
     facts.members.retain(|it| match it.member {
         GroupMember::Aac => offer == AudioOffer::Converted || offer == AudioOffer::Both && chooses,
+        GroupMember::Audio(_) if offer == AudioOffer::None => false,
         GroupMember::Audio(_) => offer != AudioOffer::Converted || !converts,
         member => only.is_none_or(|only| only == member),
     });

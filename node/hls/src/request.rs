@@ -161,7 +161,7 @@ impl RequestHead {
         let requested = BlockingReload::parse(&self.query).map_err(|error| HttpError::Bad(error.to_string().into()))?;
         let viewer = self.viewer(server, &path).await?;
         let step = ViewerStep::begin(viewer.session.record.id, "first playlist").map(Box::new);
-        let muxer = open(local_server, &viewer.muxer_key(rendition)?).await?;
+        let muxer = open(local_server, &viewer.muxer_key(server, rendition)?).await?;
         viewer.session.requests_playlist(&server.services, &viewer.target, rendition);
 
         // Only video.js orders its directives so, which also gives it its own entries in a cache.
@@ -238,7 +238,7 @@ impl RequestHead {
         file: MediaFile,
     ) -> Result<HttpResponse, HttpError> {
         let viewer = self.viewer(&local_server.server, &path).await?;
-        let key = viewer.muxer_key(file.rendition)?;
+        let key = viewer.muxer_key(&local_server.server, file.rendition)?;
         let muxer = open(local_server, &key).await?;
         if let FileKind::Part(number) = file.kind {
             viewer.session.requests_part(number);
@@ -275,6 +275,8 @@ impl RequestHead {
             }
             server.services.check_capacity().map_err(refusal)?;
         }
+        // A CDN asks on behalf of new viewers, and the redirect of a login can carry a token.
+        let is_new = self.is_cookie_check() || returning.as_ref().is_none_or(|viewer| viewer.is_cdn);
         let booking = returning.is_none().then(|| server.services.capacity.book());
         let mut viewer = match returning {
             Some(viewer) => viewer,
@@ -284,7 +286,14 @@ impl RequestHead {
         drop(booking);
         let _step = ViewerStep::begin(viewer.session.record.id, "multivariant playlist");
         let path = viewer.target.path().clone();
-        let offer = server.muxers.offer(&path, &self.query);
+        if is_new && let Err(error) = server.services.fabric.await_publisher(&path).await {
+            if !viewer.is_cdn {
+                server.sessions.leave(&viewer.session.record.id);
+            }
+            return Err(refusal(error));
+        }
+        let omits_audio = server.services.omits_audio(&viewer.target, &self.query);
+        let offer = if omits_audio { AudioOffer::None } else { server.muxers.offer(&path, &self.query) };
         // libavformat would download all variants, and show each track twice.
         let agent = self.user_agent.as_deref().unwrap_or_default();
         let library = ClientLibrary::from_user_agent(agent);

@@ -295,7 +295,10 @@ impl HlsViewer {
 
     /// The muxer that makes a rendition for this viewer. The permission for a path does not reach the renditions of its
     /// renditions.
-    pub(super) fn muxer_key(&self, rendition: Rendition) -> Result<MuxerKey, HttpError> {
+    pub(super) fn muxer_key(&self, server: &HlsServer, rendition: Rendition) -> Result<MuxerKey, HttpError> {
+        if !rendition.is_without_audio() && server.services.omits_audio(&self.target, "") {
+            return Err(HttpError::NotFound(ErrorCode::NotFound, "the path has `readerAudio: none`"));
+        }
         let key = MuxerKey::of(self.target.path(), rendition);
         let is_permitted = key.member().is_none() || key.path == self.target.requested;
         is_permitted.then_some(key).ok_or(HttpError::NotFound(ErrorCode::NotFound, "not found"))

@@ -106,7 +106,7 @@ codes! {
     FileOverridden = "fileOverridden", Warning, Local, 3, "An edit of the file is not in effect";
     FileDiffers = "fileDiffers", Note, Local, 3, "The file's settings are not in effect";
     PasswordMissing = "passwordMissing", Error, Shared, 0, "An administrator has no password";
-    PermissionIgnored = "permissionIgnored", Warning, Shared, 0, "A permission's path is ignored";
+    PermissionIgnored = "permissionIgnored", Warning, Shared, 0, "A restriction is ignored";
     PathUnplaceable = "pathUnplaceable", Warning, Shared, 3, "No such node";
 
     NotRecorded = "notRecorded", Error, Local, 2, "Not being recorded";
@@ -114,6 +114,7 @@ codes! {
     SourceNotStarted = "sourceNotStarted", Error, Local, 3, "Source not started";
     SourceUnassigned = "sourceUnassigned", Error, Shared, 7, "Source without a node";
     PublisherMissing = "publisherMissing", Warning, Local, 15, "No publisher to record";
+    VideoStalled = "videoStalled", Warning, Local, 2, "Video has stalled";
     CameraEventsFailing = "cameraEventsFailing", Warning, Local, 2, "No camera events";
     ForwardFailing = "forwardFailing", Warning, Local, 3, "Forward failing";
     TranscodeFailing = "transcodeFailing", Warning, Local, 5, "Transcoding failing";

@@ -39,7 +39,7 @@ impl Session {
         // Players all identify as Flash, but those based on libavformat or librtmp do not advertise Enhanced RTMP.
         let capabilities = self.capabilities();
         let library = if capabilities.is_enhanced() { ClientLibrary::Other } else { ClientLibrary::Libavformat };
-        let join = library.join(&query, None);
+        let join = library.join(None);
         let permit = self.permit(Role::Reader, path.clone(), query);
         let (services, record, worker) = (self.connection.services.clone(), self.record.clone(), self.worker.clone());
         let work = async move {

@@ -65,7 +65,7 @@ async fn run(
         Some((*channel, sdp::payload_type(id, track)))
     };
     let reader = RtpReader::with_setup(egress, &tracks, stream.born_wall(), setup);
-    let reading = Reading::new(subscription, &forward.worker);
+    let reading = Reading::for_rtp(subscription, &forward.worker);
     let mut player = Player::new(reading, reader, MediaTransport::Interleaved, Rc::default());
     let Err(end) = send(forward, &mut client, &mut player).await;
     if matches!(end, ForwardEnd::Stopped | ForwardEnd::Fabric(_)) {

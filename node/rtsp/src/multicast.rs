@@ -20,8 +20,10 @@ use weft_proto::rtsp::machine::RtpInfo;
 use weft_proto::sdp::payload_type;
 use weft_proto::time::ClockRate;
 use weft_serve::io::worker::tcp::WriteQueue;
+use weft_serve::session::permit::Refusal;
 use weft_serve::session::reading::Reading;
 use weft_serve::session::registry::SessionCounters;
+use weft_serve::view::ReadTarget;
 
 use super::play::{MediaTransport, Player, UdpTarget};
 use super::server::LocalServer;
@@ -75,17 +77,13 @@ impl MulticastGroup {
 
 impl MulticastGroups {
     /// Returns the group of a path. If there is none yet, creates it and starts its sender on this worker.
-    pub(super) async fn join(
-        &self,
-        local: &LocalServer,
-        path: &PathName,
-    ) -> Result<Arc<MulticastGroup>, SubscribeError> {
+    pub(super) async fn join(&self, local: &LocalServer, path: &PathName) -> Result<Arc<MulticastGroup>, Refusal> {
         if let Some(group) = self.find(path) {
             return Ok(group);
         }
         let server = &local.server;
         let info = SessionInfo {
-            kind: "hidden",
+            kind: weft_serve::session::SHARED_SENDER,
             id: uuid::Uuid::new_v4().to_string(),
             identity: Identity { user: String::new(), address: None },
         };
@@ -93,7 +91,8 @@ impl MulticastGroups {
         let join = Join { from: Start::Live, times: Times::True, pace: None };
         let subscription =
             server.services.fabric.subscribe_internal(path.clone(), info, join, local.worker.gate()).await?;
-        let subscription = server.services.conversions.adapt(subscription, "", |_| true).await;
+        let target = ReadTarget { requested: path.clone(), rendition: None };
+        let subscription = server.services.with_audio(subscription, &target, "", |_| true).await?;
         if let Some(group) = self.find(path) {
             return Ok(group);
         }
@@ -151,7 +150,7 @@ fn sender(
     let reader = RtpReader::new(egress, tracks.clone(), set_up.collect(), stream.born_wall());
     let targets = (0..tracks.len()).map(|track| Some(group.target(track))).collect();
     let media_transport = MediaTransport::Udp { targets, outbox: UdpOutbox::new(udp) };
-    Some(Player::new(Reading::new(subscription, &local.worker), reader, media_transport, std::rc::Rc::default()))
+    Some(Player::new(Reading::for_rtp(subscription, &local.worker), reader, media_transport, std::rc::Rc::default()))
 }
 
 /// The delay between a join and the next sender reports, which gives the member time to open its sockets.

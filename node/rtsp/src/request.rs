@@ -163,7 +163,7 @@ impl Session {
         self.booking = self.reader_slot.is_none().then(|| self.connection.services.capacity.book());
         let fallback = self.fallback(uri, &request);
         let (path, readable) = (request.path.clone(), self.readable_tracks(request));
-        let conversions = self.connection.services.conversions.clone();
+        let services = self.connection.services.clone();
         let delivery = WriteDelivery::Unicast(unspecified(self.record.peer.ip()));
         let (srtp, clock) = (self.offers_srtp().then(|| self.srtp.clone()), self.connection.services.fabric.clock());
         let work = async move {
@@ -171,7 +171,7 @@ impl Session {
                 Err(refusal) if is_missing_stream(&refusal) => return fallback.ok_or(refusal),
                 readable => readable?,
             };
-            let tracks = conversions.tracks(target.path(), &permit.query, &target.select(&tracks));
+            let tracks = services.reader_tracks(&target, &permit.query, &tracks)?;
             if !tracks.iter().any(|(_, track)| sdp::is_described(&track.codec)) {
                 return Err(Refusal::Unsupported(format!("RTSP supports none of the tracks ({})", labels(&tracks))));
             }
@@ -211,8 +211,8 @@ impl Session {
         let (reader_slot, info) = (self.reader_slot.clone(), self.record.info());
         let work = async move {
             let (permit, target, tracks) = readable.await?;
-            let selected = target.select(&tracks).len();
-            let index = track_index(track, selected);
+            let own_tracks = local.server.services.reader_tracks(&target, &permit.query, &tracks)?;
+            let index = track_index(track, own_tracks.len());
             let reader_slot = match reader_slot {
                 Some(reader_slot) => reader_slot,
                 None => {
@@ -220,14 +220,14 @@ impl Session {
                     local.server.services.viewer(&permit, info).attend(&target).await?
                 }
             };
-            let audio_for = |query| local.server.services.conversions.tracks(target.path(), query, &tracks);
-            if is_multicast && audio_for(&permit.query) != audio_for("") {
+            if is_multicast && target.select(&tracks).len() != tracks.len() {
+                return Err(Refusal::Unsupported("multicast is shared, so it carries all video tracks".into()));
+            }
+            let shared = ReadTarget { requested: target.path().clone(), rendition: None };
+            if is_multicast && own_tracks != local.server.services.reader_tracks(&shared, "", &tracks)? {
                 return Err(Refusal::Unsupported(
                     "multicast is shared, so use `readerAudio` instead of `?audio=`".into(),
                 ));
-            }
-            if is_multicast && selected != tracks.len() {
-                return Err(Refusal::Unsupported("multicast is shared, so it carries all video tracks".into()));
             }
             let joins = is_multicast && index.is_ok();
             let group = if joins { Some(local.server.groups.join(&local, target.path()).await?) } else { None };
@@ -331,7 +331,7 @@ impl Session {
 
     fn play(&mut self, pending: PendingRequest, reader_slot: Arc<ReaderHandle>) {
         let (status, pace) = (self.record.status(), self.uses_udp().then_some(UDP_BURST_BYTES_PER_SECOND));
-        let join = ClientLibrary::from_user_agent(&status.user_agent).join(&status.query, pace);
+        let join = ClientLibrary::from_user_agent(&status.user_agent).join(pace);
         let local = self.local.clone();
         let info = self.record.info();
         let path = PathName::new(&status.path);
@@ -362,7 +362,7 @@ impl Session {
         let subscription = subscription.relying_on(reader.tracks().map(|(id, _)| id));
         let path_micros = self.path_micros(subscription.stream());
         let mut player =
-            Player::new(Reading::new(subscription, &self.local.worker), reader, media_transport, self.srtp.clone());
+            Player::new(Reading::for_rtp(subscription, &self.local.worker), reader, media_transport, self.srtp.clone());
         let rtp_info = player.begin(path_micros);
         self.activity = Activity::Playing(Box::new(player));
         self.report_soon();

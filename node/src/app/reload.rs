@@ -154,6 +154,21 @@ impl Node {
         self.levels.set(config.log.level);
     }
 
+    /// Makes readers and forwards reconnect when their audio is turned off or on.
+    fn apply_audio_change(&self, new: &EffectiveConfig) {
+        for path in self.fabric.names() {
+            if self.effective.config.withholds_audio(&path) != new.config.withholds_audio(&path) {
+                let renditions = new.config.renditions(&path).into_iter().map(|rendition| rendition.path);
+                for carrier in renditions.chain([path]) {
+                    self.fabric.restart_readers(
+                        &carrier,
+                        &[weft_serve::forward::READER_KIND, weft_serve::session::SHARED_SENDER],
+                    );
+                }
+            }
+        }
+    }
+
     /// Passes the new configuration to the authenticator, fabric, hooks, recorders, forwards and sources.
     pub(super) fn activate(&mut self, mut effective: EffectiveConfig) {
         self.newcomer.apply(&mut effective);
@@ -164,6 +179,7 @@ impl Node {
         }
         self.policy.set(effective.config.clone());
         self.fabric.reconfigured();
+        self.apply_audio_change(&effective);
         self.hooks.reconfigure();
         self.recording.reconfigure(&effective);
         self.forwarder.reconfigure();

@@ -99,7 +99,7 @@ impl Session {
     }
 
     fn subscribe(&mut self, permit: Permit) {
-        let join = reader_join(&permit.query);
+        let join = READER_JOIN;
         let (services, info, worker) = (self.flow.services.clone(), self.record.info(), self.worker.clone());
         let subscription = async move {
             services.check_capacity()?;
@@ -149,11 +149,8 @@ impl Session {
     }
 }
 
-/// How a reader starts. The cursor does not pace the cached group, because the connection does.
-fn reader_join(query: &str) -> Join {
-    // SRT clients do not name their library. Most use libavformat, and none expects compressed timestamps.
-    ClientLibrary::Libavformat.join(query, None)
-}
+/// SRT clients do not name their library, and most use libavformat. The connection paces the cached group.
+const READER_JOIN: Join = ClientLibrary::Libavformat.join(None);
 
 const fn rejection_of(refusal: &Refusal) -> Rejection {
     match refusal {
@@ -223,7 +220,7 @@ mod tests {
         let codecs = [Codec::H264(H264Config::default()), Codec::Opus(OpusConfig { channels: 2 })];
         let tracks = Tracks::new(codecs.map(|codec| Track { codec, clock_rate: ClockRate::VIDEO }).into()).unwrap();
         let mut log = Log::new(LogLimits::default());
-        let mut cursor = Cursor::new(reader_join(""), StartLimits::default());
+        let mut cursor = Cursor::new(READER_JOIN, StartLimits::default());
         let mut delivered = Vec::new();
         for frame in 0..60 {
             push_frame(&mut log, &tracks, frame);

@@ -140,7 +140,7 @@ impl<'a> WhipSender<'a> {
                 lost: 0,
             });
         }
-        Ok((Self { forward, reading: Reading::new(subscription, &forward.worker), reader, tracks }, codecs))
+        Ok((Self { forward, reading: Reading::for_rtp(subscription, &forward.worker), reader, tracks }, codecs))
     }
 
     /// Keeps the tracks that the server has accepted, with its payload types.

@@ -143,7 +143,7 @@ impl ReadOffer<'_> {
         let handle = self.viewer.attend(target).await.map_err(Refusal::from)?;
         let accepts = |track: &_| negotiate::is_receivable(self.offer, track);
         let subscribed = self.viewer.read(handle, target, (JOIN, self.local_server.worker.gate()), accepts).await;
-        let subscription = subscribed.map_err(Refusal::from)?;
+        let subscription = subscribed?;
         let agreed = negotiate::reading(self.offer, subscription.tracks());
         if agreed.negotiated.is_empty() && agreed.data.is_empty() {
             let codecs = labels(subscription.tracks().iter().map(|(_, track)| track));
@@ -233,7 +233,7 @@ pub(super) async fn read(
     let reader = reader(local_server, &subscription, &tracks, &agreed.negotiated);
     name_sources(&mut agreed.sections, &agreed.negotiated, &reader);
     let subscription = subscription.relying_on(reader.tracks().map(|(id, _)| id));
-    let reading = Reading::new(subscription, &local_server.worker);
+    let reading = Reading::for_rtp(subscription, &local_server.worker);
     let mut player = Box::new(Player::new(reading, reader, (&agreed.negotiated, &agreed.data), reordered.clone()));
     let label = |id: &TrackId| Some((*id, tracks.get(*id)?.codec.label().to_lowercase()));
     let data = agreed.data.iter().filter_map(label).collect();

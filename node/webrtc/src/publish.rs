@@ -81,7 +81,8 @@ impl InboundTrack {
 }
 
 impl Publisher {
-    pub(super) fn new(publication: Publication, agreed: Vec<PublishTrack>, now: Now) -> Self {
+    pub(super) fn new(mut publication: Publication, agreed: Vec<PublishTrack>, now: Now) -> Self {
+        publication.allow_video_pauses();
         let expected: Vec<TrackSpec> = agreed
             .iter()
             .map(|input| TrackSpec {

@@ -8,6 +8,7 @@ pub(crate) mod aac_program;
 pub mod ac3;
 pub mod av1;
 mod captions;
+pub mod continuous_audio;
 mod display;
 mod dts;
 mod elementary;

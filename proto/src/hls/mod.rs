@@ -32,6 +32,8 @@ mod browser;
 mod file;
 mod group;
 mod mark_delay;
+#[cfg(test)]
+mod mark_delay_tests;
 mod media;
 mod multivariant;
 mod read;

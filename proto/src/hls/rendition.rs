@@ -30,6 +30,8 @@ pub enum Rendition {
     Audio(u8),
     /// Like `Main`, for a stream whose audio was converted: the video track and the first AAC track.
     Converted,
+    /// Like `Main`, for viewers that get no audio.
+    Mute,
     /// A member of the group of a path with `renditions`.
     Member(GroupMember),
 }
@@ -41,6 +43,7 @@ impl fmt::Display for Rendition {
             Self::Main => f.write_str("main"),
             Self::Video => f.write_str("video1"),
             Self::Member(member) => member.fmt(f),
+            Self::Mute => f.write_str("mute"),
             Self::Converted => f.write_str("aac"),
             Self::Audio(index) => write!(f, "audio{}", u16::from(*index) + 1),
         }
@@ -54,6 +57,7 @@ impl FromStr for Rendition {
         match name {
             "main" => Ok(Self::Main),
             "video1" => Ok(Self::Video),
+            "mute" => Ok(Self::Mute),
             "aac" => Ok(Self::Converted),
             other => {
                 let index = other.strip_prefix("audio").and_then(|number| number.parse::<u8>().ok()?.checked_sub(1));
@@ -150,6 +154,7 @@ impl Rendition {
             Self::Video | Self::Member(GroupMember::Track(_) | GroupMember::Path(_)) => (video, None, false),
             Self::Audio(index) | Self::Member(GroupMember::Audio(index)) => (None, audio(index.into()), false),
             Self::Member(GroupMember::Aac) => (None, aac(), false),
+            Self::Mute => (video, None, variant == Variant::Mpegts),
             Self::Converted => (video, aac(), variant == Variant::Mpegts),
             Self::Main if variant == Variant::Mpegts => (video, audio(0), true),
             Self::Main => {
@@ -168,6 +173,11 @@ impl Rendition {
     /// Whether its audio is converted.
     pub const fn is_converted(self) -> bool {
         matches!(self, Self::Converted | Self::Member(GroupMember::Aac))
+    }
+
+    /// Whether it has no audio, whatever the stream's tracks are.
+    pub const fn is_without_audio(self) -> bool {
+        matches!(self, Self::Video | Self::Mute | Self::Member(GroupMember::Track(_) | GroupMember::Path(_)))
     }
 
     /// Whether it is an audio playlist that variants share.

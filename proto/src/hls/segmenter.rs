@@ -89,7 +89,7 @@ pub struct Segmenter {
     is_omitted: bool,
     /// The latest initialisation segments and the tracks they were built from.
     inits: Option<(Tracks, Vec<Option<Bytes>>)>,
-    /// Set for the audio of a group.
+    /// Set if audio has playlists of its own.
     delay: Option<MarkDelay>,
 }
 
@@ -133,7 +133,7 @@ impl Segmenter {
     /// Creates a segmenter that abandons segments larger than `segment_bytes_max`.
     pub fn new(variant: Variant, renditions: Vec<Rendition>, segment_bytes_max: usize) -> Self {
         Self {
-            delay: matches!(renditions[..], [only @ Rendition::Member(_)] if only.is_audio()).then(MarkDelay::default),
+            delay: MarkDelay::new(variant, &renditions),
             variant,
             renditions,
             segment_bytes_max,
@@ -204,9 +204,11 @@ impl Segmenter {
 
     /// Processes the next unit of the log.
     pub fn push(&mut self, piece: &SegmenterInput<'_>, out: &mut Vec<SegmenterEvent>) {
+        if piece.unit.is_covered_audio(piece.tracks) {
+            return;
+        }
         let Some(delay) = &mut self.delay else { return self.add(piece, self.publication, self.is_omitted, out) };
-        let is_audio = self.renditions[0].carries(self.variant, piece.tracks, piece.unit.track);
-        let ready = delay.push(piece, self.publication, is_audio);
+        let ready = delay.push(piece, self.publication, self.is_omitted);
         self.add_delayed(&ready, out);
     }
 
@@ -215,10 +217,9 @@ impl Segmenter {
         self.add_delayed(&ready, out);
     }
 
-    /// Relays omit only video.
     fn add_delayed(&mut self, units: &[DelayedUnit], out: &mut Vec<SegmenterEvent>) {
         for unit in units {
-            self.add(&unit.input(), unit.publication, false, out);
+            self.add(&unit.input(), unit.publication, unit.is_omitted, out);
         }
     }
 

@@ -58,7 +58,14 @@ pub struct SegmentMark {
     pub target_seconds: u32,
     /// The reference for the segment's date.
     pub zero: Zero,
+    /// How the segment's audio is divided into parts.
+    pub spreads_audio: SpreadsAudio,
 }
+
+/// Whether each part of an audio playlist waits for its frames. That changes a segment's bytes, so the owner sets it only
+/// when all nodes know it. Like [`Zero`], it encodes to nothing, and the enclosing message carries it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct SpreadsAudio(pub bool);
 
 /// The wall clock at path time zero, as the owner measured it at the start of a segment. Empty if an older node
 /// stamped the mark; the path's creation time is used then.
@@ -83,24 +90,31 @@ impl Zero {
     }
 }
 
-impl Encode for Zero {
-    fn encode<E: Encoder>(&self, _: &mut E) -> Result<(), EncodeError> {
-        Ok(())
-    }
+macro_rules! encodes_to_nothing {
+    ($name:ty) => {
+        impl Encode for $name {
+            fn encode<E: Encoder>(&self, _: &mut E) -> Result<(), EncodeError> {
+                Ok(())
+            }
+        }
+
+        impl<Context> Decode<Context> for $name {
+            fn decode<D: Decoder<Context = Context>>(_: &mut D) -> Result<Self, DecodeError> {
+                Ok(Self::default())
+            }
+        }
+
+        bincode::impl_borrow_decode!($name);
+    };
 }
 
-impl<Context> Decode<Context> for Zero {
-    fn decode<D: Decoder<Context = Context>>(_: &mut D) -> Result<Self, DecodeError> {
-        Ok(Self::default())
-    }
-}
-
-bincode::impl_borrow_decode!(Zero);
+encodes_to_nothing!(Zero);
+encodes_to_nothing!(SpreadsAudio);
 
 impl SegmentMark {
-    /// Whether both marks describe the same segment. Ignores `zero`, which one of them may lack.
+    /// Whether both marks describe the same segment. Ignores the extensions, which one of them may lack.
     pub fn is_same(&self, other: &Self) -> bool {
-        *self == Self { zero: self.zero, ..*other }
+        *self == Self { zero: self.zero, spreads_audio: self.spreads_audio, ..*other }
     }
 }
 
@@ -253,6 +267,13 @@ impl Stamper {
         self.pauses.note_other(dts_micros);
     }
 
+    /// Starts a segment with the first unit of another leading track.
+    pub fn change_lead(&mut self, lead: Lead) -> Marks {
+        self.count = None;
+        self.pauses = PauseDetector::new();
+        self.begin_segment(lead, false)
+    }
+
     /// Processes the next leading unit and returns the marks that precede it.
     pub fn stamp(&mut self, lead: Lead) -> Option<Marks> {
         if lead.random_access {
@@ -348,7 +369,7 @@ impl Stamper {
             discontinuity,
             independent: lead.random_access,
             target_seconds: if self.next.settled { self.next.target_seconds } else { 0 },
-            zero: Zero::default(),
+            ..SegmentMark::default()
         };
         self.next.segment += 1;
         self.open = Some(SegmentProgress {

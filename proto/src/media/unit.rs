@@ -12,16 +12,17 @@ pub struct Unit {
     pub track: TrackId,
     /// The presentation timestamp.
     pub pts: i64,
-    /// The decoding timestamp. Never greater than `pts`, and never less than the previous unit's in this track.
+    /// The decoding timestamp. Never greater than `pts`, and never less than the previous unit's in this track,
+    /// apart from [covered audio](Self::is_covered_audio).
     pub dts: i64,
     /// The capture time, if the publisher provided it.
     pub captured: Option<WallClock>,
     /// Decoding can start here (keyframe, GDR recovery point). Always set for codecs with independent units.
     pub random_access: bool,
-    /// No other unit refers to this one, so it is dropped first when a reader is slow. Of audio, only
-    /// [filled silence](Self::is_filled_silence) is discardable.
+    /// No other unit refers to this one, so it is dropped first when a reader is slow. Audio is discardable if some readers
+    /// omit it: [filled silence](Self::is_filled_silence) and [covered audio](Self::is_covered_audio).
     pub discardable: bool,
-    /// RTP marker bit, kept for opaque tracks only.
+    /// RTP marker bit, which matters only for opaque tracks. Of discardable audio, it marks the publisher's frames.
     pub marker: bool,
     /// The encoded media.
     pub payload: Payload,
@@ -30,6 +31,16 @@ pub struct Unit {
 impl Unit {
     /// Whether the path's owner made this unit, in place of audio that the publisher did not send.
     pub fn is_filled_silence(&self, tracks: &Tracks) -> bool {
+        !self.marker && self.is_discardable_audio(tracks)
+    }
+
+    /// Whether this is audio of the publisher that came after its time had been filled with silence. A reader takes
+    /// either this or the silence.
+    pub fn is_covered_audio(&self, tracks: &Tracks) -> bool {
+        self.marker && self.is_discardable_audio(tracks)
+    }
+
+    fn is_discardable_audio(&self, tracks: &Tracks) -> bool {
         self.discardable && tracks.get(self.track).is_some_and(|track| track.kind() == Kind::Audio)
     }
 

@@ -175,6 +175,10 @@ impl Clip {
             }
             track.release_preroll(still_until, self.squeezes_preroll, selected);
         }
+        // Audio that returned very late after a long gap overlaps the silence before it.
+        if !track.is_video && Some(sample.dts.saturating_add(sample.duration.into())) <= track.last_dts {
+            return;
+        }
         if let Some(last) = track.last_dts.filter(|last| sample.dts <= *last) {
             (sample.dts, sample.pts) = (last + 1, sample.pts.max(last + 1));
         }

@@ -22,6 +22,8 @@ pub(super) struct TrackInput {
     pub(super) seen_micros: Option<i64>,
     /// The time of its first frame in the open part.
     pub(super) part_micros: Option<i64>,
+    /// Whether its last frame was filled silence.
+    pub(super) is_filled: bool,
     format: RecordingFormat,
     assembler: Option<OpaqueAssembler>,
 }
@@ -38,6 +40,7 @@ impl TrackInput {
             last_micros: None,
             seen_micros: None,
             part_micros: None,
+            is_filled: false,
             format,
             assembler,
         }

@@ -5,6 +5,7 @@
 //! | `template` | Formats and parses file names according to `recordPath` |
 //! | `windows_names` | Escapes names that Windows cannot store |
 //! | `dates` | Dates units by their arrival |
+//! | `late_audio` | Replaces filled silence with audio that was late |
 //! | `segmenter` | Cuts units into segments and parts |
 //! | `input`, `segment` | Prepare a track for the segmenter; mux one file |
 //! | `run`, `span` | Group the segments of one recorder; join the runs of all recorders |
@@ -20,6 +21,7 @@ mod clip;
 mod copies;
 mod dates;
 mod input;
+mod late_audio;
 mod playlist;
 mod run;
 mod segment;
@@ -36,6 +38,7 @@ pub use chunk::{Chunk, ChunkIndex};
 pub use clip::{Clip, ClipSample, FileRange, file_ranges};
 pub use copies::{Coverage, PublisherId, copy_name, drop_redundant_copies, is_copy, stream_id};
 pub use dates::{Arrival, DateQueue};
+pub use late_audio::LateAudioQueue;
 pub use playlist::RecordedPlaylist;
 pub use run::{Run, SegmentSummary, runs};
 pub use segment::RecordingFormat;

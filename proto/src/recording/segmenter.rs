@@ -10,6 +10,7 @@ use bytes::Bytes;
 
 use super::TRACK_LAG_MICROS_MAX;
 use super::input::TrackInput;
+use super::late_audio::LateAudioQueue;
 use super::segment::{RecordingFormat, SegmentMuxer};
 use crate::limits::{MP4_SAMPLES_MAX, RECORDING_PART_BYTES_MAX};
 use crate::media::{Kind, Track, TrackId, Tracks, Unit};
@@ -58,6 +59,8 @@ pub struct RecordingSegmenter {
     options: RecordingOptions,
     stream: [u8; 16],
     is_aligned: bool,
+    omits_audio: bool,
+    queue: LateAudioQueue<(Unit, Tracks, WallClock)>,
     next_number: u64,
     tracks: Option<Tracks>,
     /// A track keeps its input when others come and go.
@@ -101,6 +104,8 @@ impl RecordingSegmenter {
             options,
             stream,
             is_aligned: false,
+            omits_audio: false,
+            queue: LateAudioQueue::new(),
             next_number: 0,
             tracks: None,
             inputs: Vec::new(),
@@ -122,12 +127,33 @@ impl RecordingSegmenter {
         Self { is_aligned: true, ..self }
     }
 
+    /// Sets whether the files leave out all audio tracks.
+    #[must_use]
+    pub fn omitting_audio(self, omits_audio: bool) -> Self {
+        Self { omits_audio, ..self }
+    }
+
     /// Consumes the next unit with its current tracks. `zero` is the wall clock at timestamp zero.
     pub fn push(&mut self, unit: &Unit, tracks: &Tracks, zero: WallClock, out: &mut Vec<RecordingEvent>) {
+        if self.omits_audio {
+            return self.push_in_order(unit, tracks, zero, out);
+        }
+        self.queue.push(unit, tracks, (unit.clone(), tracks.clone(), zero));
+        while let Some((unit, tracks, zero)) = self.queue.pop() {
+            self.push_in_order(&unit, &tracks, zero, out);
+        }
+    }
+
+    fn push_in_order(&mut self, unit: &Unit, tracks: &Tracks, zero: WallClock, out: &mut Vec<RecordingEvent>) {
         if !self.tracks.as_ref().is_some_and(|known| known.is_same_list(tracks)) {
             self.set_tracks(tracks, out);
         }
         let Some(&index) = self.input_of.get(usize::from(unit.track.0)) else { return };
+        self.inputs[index].is_filled = unit.is_filled_silence(tracks);
+        if unit.is_covered_audio(tracks) {
+            // After a long gap, the queue has passed on silence for this time. Within a part, time cannot go back.
+            self.pending.retain(|frame| usize::from(frame.track.0) != index || frame.dts <= unit.dts);
+        }
         for frame in self.inputs[index].frames(unit) {
             self.push_frame(Unit { track: TrackId(index as u8), ..frame }, zero, out);
         }
@@ -157,6 +183,9 @@ impl RecordingSegmenter {
 
     /// Writes all pending frames and ends the open segment.
     pub fn finish(&mut self, out: &mut Vec<RecordingEvent>) {
+        for (unit, tracks, zero) in self.queue.finish() {
+            self.push_in_order(&unit, &tracks, zero, out);
+        }
         self.switch_segments(out);
         self.end_part(None, out);
         self.first_micros = None;
@@ -184,6 +213,9 @@ impl RecordingSegmenter {
                 None => self.inputs.push(TrackInput::new(self.options.format, track)),
             }
             self.inputs[index].tags = tracks.tags(id);
+            if self.omits_audio && track.kind() == Kind::Audio {
+                self.inputs[index].described = None;
+            }
         }
         for segment in self.open.iter_mut().chain(&mut self.next) {
             segment.tracks.resize(self.inputs.len(), None);
@@ -306,7 +338,12 @@ impl RecordingSegmenter {
     fn have_all_passed(&self, cut_micros: i64, now_micros: i64) -> bool {
         let is_behind = |last: i64| last < cut_micros && now_micros - last < TRACK_LAG_MICROS_MAX;
         let mut awaited = self.inputs.iter().filter(|input| input.is_awaited());
-        !awaited.any(|input| input.seen_micros.or(self.first_micros).is_some_and(is_behind))
+        // Audio that ends a long gap may belong before the cut. Short segments must keep their length.
+        let return_wait = TRACK_LAG_MICROS_MAX.min(as_micros(self.options.segment_duration) / 2);
+        let may_return = now_micros - cut_micros < return_wait;
+        !awaited.any(|input| {
+            may_return && input.is_filled || input.seen_micros.or(self.first_micros).is_some_and(is_behind)
+        })
     }
 
     fn new_segment(&mut self, start_micros: i64, zero: WallClock) -> SegmentMuxer {

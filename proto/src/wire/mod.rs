@@ -91,8 +91,9 @@ fn from_bytes_with_rest<T: bincode::Decode<()>>(bytes: &[u8]) -> Option<(T, &[u8
 /// - Level 4: configuration changes by path, and more than 64 members.
 /// - Level 5: scopes, tokens for many edges, metered lines, and 1,000 edges.
 /// - Level 6: pool nodes.
+/// - Level 7: late audio beside filled silence, and `none` for audio.
 pub fn levels() -> (u32, u32) {
-    let (lowest, highest) = (1, POOL_LEVEL);
+    let (lowest, highest) = (1, AUDIO_LEVEL);
     #[cfg(debug_assertions)]
     let highest = highest + u32::from(next_level::is_enabled());
     (lowest, highest)
@@ -115,6 +116,9 @@ pub const CAMERAS_LEVEL: u32 = FLEET_LEVEL;
 
 /// The first level with pool nodes.
 pub const POOL_LEVEL: u32 = 6;
+
+/// The first level at which all nodes know covered audio, spread audio over parts, and enforce `none` for audio.
+pub const AUDIO_LEVEL: u32 = 7;
 
 /// Defines an enum of messages with stable kind numbers.
 macro_rules! messages {

@@ -202,6 +202,7 @@ fn relay_messages() -> (Vec<ToParent>, Vec<ToChild>) {
         ToChild::Ended(()),
         ToChild::Answered(()),
         ToChild::Live(LiveEdge { micros: 70_000_000, newest: position }),
+        ToChild::Left(LiveEdge { micros: 70_000_000, newest: position }),
     ];
     let others = [
         ToParent::KeyframeWanted(()),

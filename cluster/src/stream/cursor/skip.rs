@@ -54,8 +54,7 @@ impl Cursor {
 
     /// Returns how long the next unit has waited for this reader.
     fn waited(&self, log: &Log, now: Now, is_measured: bool) -> Duration {
-        // Replayed units wait by design.
-        let may_wait = self.join.times == Times::True && self.backlog_max.is_none() || self.replay.is_some();
+        let may_wait = self.join.times == Times::True && self.backlog_max.is_none();
         let may_skip = !may_wait && (is_measured || self.next >= self.burst_end);
         let next = log.get(self.next).filter(|_| may_skip);
         next.map_or(Duration::ZERO, |entry| now.since(entry.arrived.max(self.joined_at)))

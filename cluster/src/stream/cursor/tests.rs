@@ -130,7 +130,7 @@ fn evicted_reader_resumes_at_keyframe() {
 }
 
 /// Pushes one video and one audio unit every 40 ms.
-fn both(log: &mut Log, units: std::ops::Range<u64>, gop: u64) {
+fn both(log: &mut Log, units: Range<u64>, gop: u64) {
     for n in units {
         log.push(entry_on(0, n, n % gop == 0, 1000));
         log.push(entry_on(1, n, true, 100));
@@ -347,7 +347,7 @@ fn expected_live_edge_expires() {
 }
 
 /// Reads over a link that carries one video frame in `every`. Returns the frames and whether a keyframe was requested.
-fn narrow(cursor: &mut Cursor, log: &mut Log, units: std::ops::Range<u64>, gop: u64, every: u64) -> (Vec<u64>, bool) {
+fn narrow(cursor: &mut Cursor, log: &mut Log, units: Range<u64>, gop: u64, every: u64) -> (Vec<u64>, bool) {
     let (mut out, mut requested) = (Vec::new(), false);
     for n in units {
         both(log, n..n + 1, gop);

@@ -107,6 +107,13 @@ impl Draft {
         after > before
     }
 
+    /// Whether the edit turns audio off, which releases before 0.5.0 would ignore.
+    pub fn turns_audio_off(&self, edit: &DraftEdit) -> bool {
+        let [before, after] =
+            parts([&self.contents.shared, &edit.wanted.shared], &edit.touched).map(|part| audio_off_uses(&part));
+        after > before
+    }
+
     /// Validates an edit like a file, and adds it to the draft. Returns its warnings.
     pub fn accept(&mut self, edit: DraftEdit) -> Result<Vec<Problem>, EditError> {
         let rebuild = |shared| self.base.local.rebuild(shared, (&self.config.paths, &edit.touched), &Origin::Request);
@@ -205,6 +212,21 @@ impl Draft {
 
 fn parts(sides: [&SharedConfig; 2], names: &BTreeSet<String>) -> [SharedConfig; 2] {
     sides.map(|shared| shared.only(names.iter().map(String::as_str)))
+}
+
+impl EffectiveConfig {
+    /// Whether `readerAudio` or `recordAudio` is `none` anywhere.
+    pub fn turns_audio_off(&self) -> bool {
+        audio_off_uses(&self.shared) > 0
+    }
+}
+
+fn audio_off_uses(shared: &SharedConfig) -> usize {
+    let uses = |keys: &KeyValues| {
+        let values = ["readerAudio", "recordAudio"].into_iter().filter_map(|key| keys.get(key)?.as_str());
+        values.filter(|value| value.eq_ignore_ascii_case("none")).count()
+    };
+    uses(&shared.path_defaults) + shared.paths.values().map(|keys| uses(&keys.values())).sum::<usize>()
 }
 
 fn camera_control_uses(shared: &SharedConfig) -> usize {

@@ -31,6 +31,8 @@ pub enum AudioChoice {
     Original,
     /// This codec, if the reader accepts it.
     Codec(AudioTarget),
+    /// No audio.
+    None,
 }
 
 /// A path's audio settings.
@@ -72,6 +74,7 @@ impl AudioChoice {
         let names = [
             ("automatic", Self::Automatic),
             ("original", Self::Original),
+            ("none", Self::None),
             ("aac", Self::Codec(AudioTarget::Aac)),
             ("opus", Self::Codec(AudioTarget::Opus)),
         ];

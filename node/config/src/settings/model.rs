@@ -100,6 +100,11 @@ impl Config {
         self.paths.lookup(name)
     }
 
+    /// Whether a path has `readerAudio: none`.
+    pub fn withholds_audio(&self, name: &PathName) -> bool {
+        self.path(name).is_some_and(|(_, path)| path.audio.reader == super::audio::AudioChoice::None)
+    }
+
     /// The recording settings of a path, or those of `pathDefaults` if it is not configured.
     pub fn record(&self, name: &PathName) -> &RecordConfig {
         self.paths.record(name).map_or(&self.default_record, |(_, record)| record)

@@ -36,6 +36,8 @@ pub struct RecordConfig {
     pub delete_after_source: KeySource,
     /// `recordCopies: 2`.
     pub has_copy: bool,
+    /// `recordAudio: none`.
+    pub omits_audio: bool,
     /// `recordUploadPath`, or the reason why the configuration is refused.
     upload: Result<Option<UploadTarget>, &'static str>,
     /// `recordUploadDeleteAfter`; `None` is never.
@@ -120,6 +122,7 @@ impl RecordConfig {
             delete_after: Some(after).filter(|after| deletes && !after.is_zero()),
             ignored_delete_after: Some(after).filter(|_| !deletes),
             delete_after_source: source("recordDeleteAfter"),
+            omits_audio: keys.text("recordAudio").eq_ignore_ascii_case("none"),
             has_copy: keys.int("recordCopies") > 1,
             upload: UploadTarget::parse(&keys.text("recordUploadPath")),
             upload_delete_after: Some(keys.duration("recordUploadDeleteAfter")).filter(|after| !after.is_zero()),

@@ -39,11 +39,16 @@ pub(crate) enum AudioOffer {
     Converted,
     /// The original ones, and the converted one for players that do not support them.
     Both,
+    /// Only those without audio.
+    None,
 }
 
 impl AudioOffer {
     /// Decides what a viewer with this query is offered.
     pub(crate) fn of(services: &Services, variant: Variant, path: &PathName, query: &str) -> Self {
+        if services.config.load().withholds_audio(path) {
+            return Self::None;
+        }
         let tracks = services.fabric.stream(path).and_then(|stream| stream.tracks());
         let choice = services.conversions.choice(path, query);
         let offer = tracks.map_or(Self::Original, |tracks| Self::for_tracks(variant, &tracks, choice));
@@ -90,7 +95,8 @@ pub(super) async fn convert(
     let conversion = services.conversions.start(stream, AudioTarget::Aac)?;
     let derived = conversion.between(first, last).await?;
     let is_aac = |entry: &Entry| entry.tracks.get(entry.unit.track) == Some(&AudioTarget::Aac.track());
-    let frames = derived.entries.iter().filter(|(_, entry)| is_aac(entry)).filter_map(|(source, entry)| {
+    let is_muxed = |entry: &Entry| is_aac(entry) && !entry.unit.is_covered_audio(&entry.tracks);
+    let frames = derived.entries.iter().filter(|(_, entry)| is_muxed(entry)).filter_map(|(source, entry)| {
         let data = entry.unit.payload.frames().next()?.to_bytes().to_vec();
         Some(ConvertedFrame { source: source.seq, pts: entry.unit.pts, data })
     });

@@ -13,10 +13,12 @@ use bytes::Bytes;
 use tracing::warn;
 use weft_base::sys::{self, file_names};
 use weft_cluster::task::spawn_blocking;
-use weft_proto::hls::{FileLookup, MediaFile, MediaPlaylist, Variant, media_playlist, multivariant_playlist};
+use weft_proto::hls::{
+    FileLookup, MediaFile, MediaPlaylist, Rendition, Variant, media_playlist, multivariant_playlist,
+};
 
 use super::muxer::State;
-use super::{Muxer, Muxers};
+use super::{Muxer, MuxerKey, Muxers};
 
 const INDEX: &str = "index.m3u8";
 const PLAYLIST_SUFFIX: &str = "_stream.m3u8";
@@ -62,8 +64,7 @@ pub(super) async fn mirror(muxers: Arc<Muxers>, muxer: Arc<Muxer>, root: PathBuf
             continue;
         };
         written = Some(edge);
-        // The folder has room for one muxer's files.
-        if !muxers.is_primary(&muxer) && muxers.find(&muxer.key().other()).is_some() {
+        if !writes_folder(&muxers, &muxer) {
             continue;
         }
         let job = spawn_blocking(move || (mirror.write(&listing), mirror));
@@ -76,9 +77,18 @@ pub(super) async fn mirror(muxers: Arc<Muxers>, muxer: Arc<Muxer>, root: PathBuf
         is_failing = result.is_err();
     }
     // A successor takes the folder over.
-    if muxers.find(&muxer.key()).or_else(|| muxers.find(&muxer.key().other())).is_none() {
+    let running =
+        [Rendition::Main, Rendition::Converted, Rendition::Mute].map(|it| muxers.find(&MuxerKey::of(path, it)));
+    if !running.iter().flatten().any(|successor| writes_folder(&muxers, successor)) {
         drop(spawn_blocking(move || mirror.clear()));
     }
+}
+
+/// The folder has space for one muxer's files, and has audio unless the path's readers get none.
+fn writes_folder(muxers: &Muxers, muxer: &Muxer) -> bool {
+    let is_mute = muxer.renditions() == [Rendition::Mute];
+    let is_only_one = || muxers.is_primary(muxer) || muxers.find(&muxer.key().other()).is_none();
+    is_mute == muxers.services.config.load().withholds_audio(muxer.path()) && is_only_one()
 }
 
 fn listing(muxer: &Muxer, state: &State) -> Listing {

@@ -22,6 +22,8 @@ pub(crate) enum MuxerOutput {
     Original,
     /// [`Rendition::Converted`].
     Converted,
+    /// [`Rendition::Mute`].
+    Mute,
     /// One member of the path's group.
     Member(GroupMember),
 }
@@ -31,6 +33,7 @@ impl MuxerKey {
     pub(crate) fn of(path: &PathName, rendition: Rendition) -> Self {
         let output = match rendition {
             Rendition::Converted => MuxerOutput::Converted,
+            Rendition::Mute => MuxerOutput::Mute,
             Rendition::Member(member) => MuxerOutput::Member(member),
             Rendition::Main | Rendition::Video | Rendition::Audio(_) => MuxerOutput::Original,
         };
@@ -39,17 +42,34 @@ impl MuxerKey {
 
     /// The muxer with which a viewer starts that does not switch.
     pub(crate) fn for_offer(path: &PathName, offer: AudioOffer) -> Self {
-        Self::of(path, if offer == AudioOffer::Converted { Rendition::Converted } else { Rendition::Main })
+        let rendition = match offer {
+            AudioOffer::Original | AudioOffer::Both => Rendition::Main,
+            AudioOffer::Converted => Rendition::Converted,
+            AudioOffer::None => Rendition::Mute,
+        };
+        Self::of(path, rendition)
     }
 
     /// The muxer with the other audio, for a viewer that does not switch.
     pub(crate) fn other(&self) -> Self {
+        if self.output == MuxerOutput::Mute {
+            return self.clone();
+        }
         Self::of(&self.path, if self.is_converted() { Rendition::Main } else { Rendition::Converted })
     }
 
     /// Whether its audio is converted.
     pub(crate) const fn is_converted(&self) -> bool {
         matches!(self.output, MuxerOutput::Converted | MuxerOutput::Member(GroupMember::Aac))
+    }
+
+    /// The name by which other nodes are asked for it, unless the variant's number selects it.
+    pub(crate) fn peer_name(&self) -> Option<String> {
+        match self.output {
+            MuxerOutput::Original | MuxerOutput::Converted => None,
+            MuxerOutput::Mute => Some(Rendition::Mute.to_string()),
+            MuxerOutput::Member(member) => Some(member.to_string()),
+        }
     }
 
     /// The member that it makes, if any.

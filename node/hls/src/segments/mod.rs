@@ -230,6 +230,10 @@ impl Muxers {
         };
         let own = match key.output {
             MuxerOutput::Original => renditions(variant, &tracks),
+            MuxerOutput::Mute if tracks.video().any(|(_, track)| variant.carries(&track.codec)) => {
+                vec![Rendition::Mute]
+            }
+            MuxerOutput::Mute => Vec::new(),
             MuxerOutput::Converted => vec![Rendition::Converted],
             MuxerOutput::Member(GroupMember::Audio(index)) if usize::from(index) >= tracks.len() => {
                 return Err(OpenError::NoMember);

@@ -66,8 +66,8 @@ impl PeerClient {
     /// Returns the most advanced window among the other nodes. The path's owner starts a muxer if it has none.
     pub(super) async fn window(&self) -> Option<PeerWindow> {
         let (path, variant) = (self.key.path.clone(), self.variant);
-        let request = match (WindowRequest { path, variant, begin: true }, self.key.member()) {
-            (request, Some(member)) => HlsRequest::MemberWindow((request, member.to_string())).encode(),
+        let request = match (WindowRequest { path, variant, begin: true }, self.key.peer_name()) {
+            (request, Some(name)) => HlsRequest::MemberWindow((request, name)).encode(),
             (request, None) => HlsRequest::Window(request).encode(),
         };
         let ask = |node| self.fabric.ask(node, request.clone(), WINDOW_TIMEOUT, WINDOW_BYTES_MAX);
@@ -136,8 +136,8 @@ impl PeerClient {
 
     fn segment_request(&self, number: u64) -> Vec<u8> {
         let (path, variant) = (self.key.path.clone(), self.variant);
-        match (SegmentRequest { path, variant, number }, self.key.member()) {
-            (request, Some(member)) => HlsRequest::MemberSegment((request, member.to_string())).encode(),
+        match (SegmentRequest { path, variant, number }, self.key.peer_name()) {
+            (request, Some(name)) => HlsRequest::MemberSegment((request, name)).encode(),
             (request, None) => HlsRequest::Segment(request).encode(),
         }
     }

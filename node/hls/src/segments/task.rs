@@ -46,10 +46,12 @@ pub(super) async fn run(
     muxers: Arc<Muxers>,
     config: Arc<MuxerConfig>,
     muxer: Arc<Muxer>,
-    mut subscription: Subscription,
+    subscription: Subscription,
     aligned: Option<AlignedVideo>,
     worker: Rc<Worker>,
 ) {
+    // The segmenter omits covered audio, but must learn of a loss before it.
+    let mut subscription = subscription.with_covered_audio();
     let segmenter = match aligned {
         Some(_) => Segmenter::new(config.variant, Vec::new(), usize::MAX),
         None => Segmenter::new(config.variant, muxer.renditions().to_vec(), config.segment_bytes_max),

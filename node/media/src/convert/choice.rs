@@ -65,7 +65,7 @@ pub fn converted_tracks(spec: impl Into<ConversionSpec>, tracks: &Tracks) -> Tra
 pub fn choose_target(choice: AudioChoice, tracks: &Tracks, accepts: impl Fn(&Track) -> bool) -> Option<AudioTarget> {
     let is_possible = |target: &AudioTarget| source_track(*target, tracks).is_some() && accepts(&target.track());
     match choice {
-        AudioChoice::Original => None,
+        AudioChoice::Original | AudioChoice::None => None,
         AudioChoice::Codec(target) if is_possible(&target) => Some(target),
         _ if main_audio(tracks).any(|(_, track)| accepts(track)) => None,
         _ => AudioTarget::ALL.into_iter().find(is_possible),

@@ -7,6 +7,7 @@
 mod choice;
 #[cfg_attr(not(feature = "convert-audio"), path = "no_codecs.rs")]
 mod codecs;
+mod silence;
 mod task;
 #[cfg(all(test, feature = "convert-audio"))]
 mod tests;
@@ -122,7 +123,7 @@ impl Conversions {
         let mut warned_at = self.warned_at.lock();
         if warned_at.is_none_or(|at| now.since(at) >= CHOICE_WARNING_INTERVAL) {
             *warned_at = Some(now);
-            warn!(%path, "a reader's `?audio=` is ignored: the valid values are automatic, original, aac and opus");
+            warn!(%path, "a reader's `?audio=` is ignored: the valid values are automatic, original, aac, opus and none");
         }
     }
 

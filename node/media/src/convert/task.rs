@@ -18,6 +18,7 @@ use weft_proto::media::{Tracks, Unit};
 use weft_proto::time::Now;
 
 use super::codecs::Transcoder;
+use super::silence::ConvertedSilence;
 use super::{Conversion, ConversionSpec, Conversions, TrackMapper};
 
 /// How long a conversion outlasts its last reader, who may be reconnecting. It also covers the time between two
@@ -101,6 +102,7 @@ async fn run(
         conversions: conversions.clone(),
         tracks: TrackMapper::new(key.1),
         transcoder: Transcoder::new(target),
+        silence: ConvertedSilence::new(target),
         is_caught_up: false,
         has_warned: false,
     };
@@ -147,6 +149,7 @@ struct AudioConverter {
     conversions: Arc<Conversions>,
     tracks: TrackMapper,
     transcoder: Transcoder,
+    silence: ConvertedSilence,
     is_caught_up: bool,
     has_warned: bool,
 }
@@ -160,6 +163,7 @@ impl Transform for AudioConverter {
         match converted.filter(|id| *id == entry.unit.track).and_then(|id| entry.tracks.get(id)) {
             None => out.push(entry.unit.clone()),
             Some(_) if is_stale => {}
+            Some(_) if entry.unit.is_filled_silence(&entry.tracks) => self.silence.fill(entry, out),
             Some(track) => {
                 if let Err(error) = self.transcoder.push(track, entry.generation, &entry.unit, out) {
                     self.conversions.damaged_frames.fetch_add(1, Ordering::Relaxed);
@@ -168,8 +172,7 @@ impl Transform for AudioConverter {
                         warn!(%path, codec, "audio that cannot be converted is replaced with silence: {error}");
                     }
                 }
-                // Filled silence stays recognizable.
-                out.iter_mut().for_each(|unit| unit.discardable = entry.unit.discardable);
+                self.silence.mark_covered(entry, out);
                 if let Some(warning) = self.transcoder.take_warning() {
                     warn!(path = %self.path, codec = track.codec.label(), "{warning}");
                 }

@@ -105,7 +105,7 @@ impl TsReader {
     pub fn packets(&mut self, delivery: &Delivery) -> Option<Bytes> {
         let (muxed, shared) = self.find_or_mux(&delivery.entry);
         let has_tables = muxed.is_some_and(|muxed| muxed.has_tables);
-        let is_retimed = delivery.squeeze.is_some() || delivery.shift_micros != 0;
+        let is_retimed = delivery.squeeze.is_some();
         let packets = match shared.filter(|_| !is_retimed && (has_tables || self.has_tables)) {
             Some(shared) => {
                 self.own = TsProgram::default();

@@ -144,10 +144,11 @@ pub async fn watch(
     let identity = Identity { user: String::new(), address: None };
     let info = SessionInfo { kind: "hidden", id: uuid::Uuid::new_v4().to_string(), identity };
     let (join, waker) = (Join { from: Start::Everything, times: Times::True, pace: None }, WorkerWaker::new());
-    let mut subscription = match fabric.subscribe(path.clone(), info.clone(), join, &waker).await {
+    let subscription = match fabric.subscribe(path.clone(), info.clone(), join, &waker).await {
         Err(SubscribeError::TooManyReaders) => fabric.subscribe_internal(path, info, join, &waker).await?,
         subscribed => subscribed?,
     };
+    let mut subscription = subscription.with_covered_audio();
     let stream = subscription.stream().clone();
     let leaps = || stream.counters().clock_leaps.load(Ordering::Relaxed);
     let (mut meter, mut batch) = (StreamMeter::new(subscription.tracks().clone()), Vec::new());

@@ -19,14 +19,14 @@ use weft_proto::id::PathName;
 use weft_proto::media::{Tracks, VideoSet};
 
 pub use self::measure::{StreamMeasure, VideoMeasure};
-use self::selection::Selection;
-pub use self::selection::selected_tracks;
+use self::selection::{Selection, TrackFilter};
+pub use self::selection::{selected_tracks, tracks_without_audio};
 
 /// The renditions that are read on this node.
 #[derive(Debug)]
 pub struct Renditions {
     clock: Clock,
-    selections: Mutex<HashMap<(StreamKey, u8), Weak<Selection>>>,
+    selections: Mutex<HashMap<(StreamKey, TrackFilter), Weak<Selection>>>,
     /// By the path that was requested, and a serial number.
     readers: Mutex<BTreeMap<(PathName, u64), ReaderEntry>>,
     next_reader: AtomicU64,
@@ -71,15 +71,25 @@ impl Renditions {
         if is_only_video(subscription.tracks(), track) {
             return subscription;
         }
+        let tracks = selected_tracks(subscription.tracks(), track);
+        self.filter(subscription, TrackFilter::Video(track), tracks)
+    }
+
+    /// Takes the audio out of a new subscription, also that of later publishers. `None` if it has nothing else.
+    pub fn remove_audio(&self, subscription: Subscription) -> Option<Subscription> {
+        let tracks = tracks_without_audio(subscription.tracks())?;
+        Some(self.filter(subscription, TrackFilter::NoAudio, tracks))
+    }
+
+    fn filter(&self, subscription: Subscription, filter: TrackFilter, tracks: Tracks) -> Subscription {
         let (source, mut selections) = (subscription.stream(), self.selections.lock());
-        let selection = selections.get(&(source.key(), track)).and_then(Weak::upgrade).unwrap_or_else(|| {
-            let selection = Arc::new(Selection::start(source, track, self.clock));
+        let selection = selections.get(&(source.key(), filter)).and_then(Weak::upgrade).unwrap_or_else(|| {
+            let selection = Arc::new(Selection::start(source, filter, self.clock));
             selections.retain(|_, selection| selection.strong_count() > 0);
-            selections.insert((source.key(), track), Arc::downgrade(&selection));
+            selections.insert((source.key(), filter), Arc::downgrade(&selection));
             selection
         });
         drop(selections);
-        let tracks = selected_tracks(subscription.tracks(), track);
         subscription.switched_to(selection.output.clone(), tracks, selection)
     }
 

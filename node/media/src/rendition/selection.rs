@@ -1,4 +1,4 @@
-//! A derived stream that keeps one video track, and all tracks of other kinds.
+//! A derived stream that keeps only some tracks.
 
 use std::sync::Arc;
 
@@ -15,8 +15,17 @@ pub(super) struct Selection {
     task: AbortHandle,
 }
 
+/// The tracks that a selection keeps.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(super) enum TrackFilter {
+    /// The video track at this position, and all tracks of other kinds.
+    Video(u8),
+    /// All but audio.
+    NoAudio,
+}
+
 struct TrackSelector {
-    track: u8,
+    filter: TrackFilter,
     /// The source's latest track list, and the result for it.
     lists: Option<(Tracks, Tracks)>,
     /// The publisher and the track that have had a keyframe.
@@ -25,9 +34,9 @@ struct TrackSelector {
 
 impl Selection {
     /// Copies the source's backlog, which is only references, and follows it on the current thread.
-    pub(super) fn start(source: &Arc<Stream>, track: u8, clock: Clock) -> Self {
+    pub(super) fn start(source: &Arc<Stream>, filter: TrackFilter, clock: Clock) -> Self {
         let (mut derivation, mut selector) =
-            (Derivation::new(source), TrackSelector { track, lists: None, started: None });
+            (Derivation::new(source), TrackSelector { filter, lists: None, started: None });
         while derivation.step(clock.now(), &mut selector) {}
         let output = derivation.output().clone();
         let task = spawn(async move {
@@ -55,34 +64,52 @@ impl Transform for TrackSelector {
         if self.starts_group(entry) {
             self.started = own;
         }
-        let position = kept(&entry.tracks, self.track).position(|id| id == entry.unit.track);
-        if let Some(position) = position.filter(|_| !entry.is_dependent() || self.started == own) {
+        let position = self.filter.kept(&entry.tracks).position(|id| id == entry.unit.track);
+        let awaits_keyframe = self.filter != TrackFilter::NoAudio && entry.is_dependent() && self.started != own;
+        if !awaits_keyframe && let Some(position) = position {
             out.push(Unit { track: TrackId(position as u8), ..entry.unit.clone() });
         }
         self.lists.take_if(|(source, _)| !source.is_same_list(&entry.tracks));
-        self.lists.get_or_insert_with(|| (entry.tracks.clone(), selected_tracks(&entry.tracks, self.track))).1.clone()
+        // If no track remains, no unit refers to the list.
+        let selected = || self.filter.apply(&entry.tracks).unwrap_or_else(|| entry.tracks.clone());
+        self.lists.get_or_insert_with(|| (entry.tracks.clone(), selected())).1.clone()
     }
 
     fn starts_group(&self, entry: &Entry) -> bool {
+        let TrackFilter::Video(position) = self.filter else { return entry.group_start };
         let has_keyframes = |id: &TrackId| entry.tracks.get(*id).is_some_and(|track| track.codec.has_dependent_units());
-        match entry.tracks.video_at_most(self.track).filter(has_keyframes) {
+        match entry.tracks.video_at_most(position).filter(has_keyframes) {
             Some(video) => entry.unit.track == video && entry.unit.random_access,
             None => entry.group_start,
         }
     }
 
     fn needs(&self, entry: &Entry) -> bool {
-        VideoSet::only(self.track).needs(&entry.tracks, entry.unit.track)
+        let TrackFilter::Video(position) = self.filter else { return true };
+        VideoSet::only(position).needs(&entry.tracks, entry.unit.track)
     }
 }
 
 /// The tracks that remain when the video track at position `track` is selected.
 pub fn selected_tracks(tracks: &Tracks, track: u8) -> Tracks {
-    let selected = kept(tracks, track).filter_map(|id| Some((tracks.get(id)?.clone(), tracks.tags(id))));
-    Tracks::tagged(selected).expect("the video track or all tracks remain")
+    TrackFilter::Video(track).apply(tracks).expect("the video track or all tracks remain")
 }
 
-fn kept(tracks: &Tracks, track: u8) -> impl Iterator<Item = TrackId> {
-    let video = tracks.video_at_most(track);
-    tracks.iter().filter(move |(id, track)| track.kind() != Kind::Video || Some(*id) == video).map(|(id, _)| id)
+/// The tracks that are not audio, if there are any.
+pub fn tracks_without_audio(tracks: &Tracks) -> Option<Tracks> {
+    TrackFilter::NoAudio.apply(tracks)
+}
+
+impl TrackFilter {
+    fn apply(self, tracks: &Tracks) -> Option<Tracks> {
+        Tracks::tagged(self.kept(tracks).filter_map(|id| Some((tracks.get(id)?.clone(), tracks.tags(id))))).ok()
+    }
+
+    fn kept(self, tracks: &Tracks) -> impl Iterator<Item = TrackId> {
+        let kept = tracks.iter().filter(move |(id, track)| match self {
+            Self::Video(position) => track.kind() != Kind::Video || Some(*id) == tracks.video_at_most(position),
+            Self::NoAudio => track.kind() != Kind::Audio,
+        });
+        kept.map(|(id, _)| id)
+    }
 }

@@ -154,7 +154,7 @@ impl Recorder {
             Some(track) => renditions.select(subscription, track),
             None => subscription,
         };
-        let mut subscription = conversions.apply(subscription, audio, |_| true).await;
+        let mut subscription = conversions.apply(subscription, audio, |_| true).await.with_covered_audio();
         if self.config.enabled {
             self.report_state("started");
         }
@@ -439,6 +439,9 @@ impl Recorder {
         if !tracks.iter().any(|(_, track)| format.carries(&track.codec)) {
             self.report_stop(&format!("this `recordFormat` cannot carry {}", names.join(", ")));
         }
+        if self.config.omits_audio && tracks.iter().all(|(_, track)| track.kind() == Kind::Audio) {
+            self.report_stop("the stream has only audio, and `recordAudio` is `none`");
+        }
         self.left_out = Some((tracks.clone(), names));
     }
 }
@@ -459,5 +462,6 @@ fn is_warning_due(warned_at: &mut Option<Instant>) -> bool {
 
 fn segmenter(config: &RecordConfig, publisher: &RecordedPublisher) -> RecordingSegmenter {
     let segmenter = RecordingSegmenter::new(config.options, stream_id(publisher.id, Uuid::new_v4().into_bytes()));
+    let segmenter = segmenter.omitting_audio(config.omits_audio);
     if config.has_copy { segmenter.aligned() } else { segmenter }
 }

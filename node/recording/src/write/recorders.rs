@@ -319,6 +319,7 @@ impl Recorders {
                     let old = recorder.borrow();
                     (&old.template, old.options, old.enabled) != (&wanted.template, wanted.options, wanted.enabled)
                         || old.has_copy != wanted.has_copy
+                        || old.omits_audio != wanted.omits_audio
                         || !wanted.enabled && old.pre_roll != wanted.pre_roll
                 };
                 if is_changed {

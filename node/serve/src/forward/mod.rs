@@ -23,6 +23,9 @@ pub use self::status::{FORWARDS_BY_PATH, ForwardRegistry, ForwardView};
 pub use self::supervisor::Forwarder;
 use crate::pull::SourceEnd;
 
+/// The kind of session as which a forward reads its path.
+pub const READER_KIND: &str = "forward";
+
 /// The reason an attempt ended. Forwards share their protocol clients with sources, and so their errors.
 pub type ForwardEnd = SourceEnd;
 

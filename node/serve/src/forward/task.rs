@@ -23,6 +23,7 @@ use crate::io::worker::Worker;
 use crate::pull::labels;
 use crate::retry::{Backoff, redact, without_errno};
 use crate::session::Services;
+use crate::view::audio::only_audio;
 use crate::view::with_transcode_hint;
 
 /// How long a stopped client may take to say goodbye. It sends no media meanwhile.
@@ -94,6 +95,11 @@ impl ForwardTask {
             Err(error) => return ForwardEnd::Server(format!("cannot read the path: {error}")),
         };
         let (conversions, config) = (&self.services.conversions, self.services.config.load_full());
+        let omits_audio =
+            config.withholds_audio(&self.status.path) || config.withholds_audio(subscription.stream().path());
+        let remaining =
+            if omits_audio { self.services.renditions.remove_audio(subscription) } else { Some(subscription) };
+        let Some(subscription) = remaining else { return ForwardEnd::Server(only_audio().to_string()) };
         let (audio, selector) = (conversions.choice(&self.status.path, ""), self.status.destination.audio_selector());
         let rules = TrackRules { client: &*self.client, selector, choice: audio, refused: refused_audio.get() };
         let mut plan = rules.plan(subscription.tracks());
@@ -141,7 +147,7 @@ impl ForwardTask {
     /// Opens the subscription. A forward is no viewer: no limit applies to it, and it starts no source but its rendition's.
     async fn subscribe(&self, worker: &Worker) -> Result<Subscription, SubscribeError> {
         let identity = Identity { user: String::new(), address: None };
-        let info = SessionInfo { kind: "forward", id: String::new(), identity };
+        let info = SessionInfo { kind: super::READER_KIND, id: String::new(), identity };
         let join = Join { from: Start::NewestGroup, times: Times::True, pace: Some(BURST_BYTES_PER_SECOND) };
         let (Services { fabric, renditions, config, .. }, path) = (&*self.services, &self.status.path);
         let named = self.status.destination.video.as_ref().and_then(|entry| config.load().rendition(path, entry));

@@ -44,6 +44,9 @@ use crate::hooks::Hooks;
 use crate::http::{HealthProbes, PlaybackLink, PlayerLink};
 use crate::io::worker::admission::Admission;
 
+/// The kind of internal reader that sends to a group of viewers, as for multicast.
+pub const SHARED_SENDER: &str = "sharedSender";
+
 /// The node-wide services available to every protocol server and its sessions.
 pub struct Services {
     /// Where streams are published and read.

@@ -48,6 +48,11 @@ impl Reading {
         }
     }
 
+    /// Like [`Self::new`], for a reader of RTP, which gets all the publisher's audio and no silence.
+    pub fn for_rtp(subscription: Subscription, worker: &Rc<Worker>) -> Self {
+        Self::new(subscription.with_covered_audio(), worker)
+    }
+
     /// Whether to [`read`](Self::read) now. If not, `cx` is woken for new units; `resume_at` is for the caller's timer.
     pub fn poll_readable(&self, cx: &Context<'_>) -> bool {
         !self.is_paused && self.resume_at.is_none() && self.poll_woken(cx)

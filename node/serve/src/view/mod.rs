@@ -3,6 +3,7 @@
 //! A [`Catalog`] has what this node knows of a path's renditions. [`choose`] has the rules, as pure functions of it. A
 //! [`Viewer`] applies them and subscribes, and counts for the path that it requested. `hint` words the advice in refusals.
 
+pub(crate) mod audio;
 mod catalog;
 pub mod choose;
 mod hint;

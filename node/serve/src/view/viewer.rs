@@ -3,11 +3,12 @@
 use std::sync::Arc;
 
 use weft_cluster::path::{ReaderRole, SessionInfo};
-use weft_cluster::stream::{Join, WorkerWaker};
+use weft_cluster::stream::{Join, StartMode, WorkerWaker};
 use weft_cluster::{ReaderHandle, SubscribeError, Subscription};
 use weft_config::renditions::VideoRendition;
 use weft_proto::id::PathName;
 use weft_proto::media::{Track, VideoSet};
+use weft_proto::query::parameter;
 
 use super::catalog::ReadTarget;
 use super::choose::{self, CodecSupport, FixedChoice};
@@ -71,19 +72,29 @@ impl Viewer<'_> {
             };
             let path = entry.rendition.path.clone();
             let _demand = self.services.hooks.demand(&path, &self.permit.query, &self.permit.user);
-            let handle =
-                self.services.fabric.register(path, self.info.clone(), ReaderRole::Asking, VideoSet::NONE).await;
+            let handle = self
+                .services
+                .fabric
+                .register(path.clone(), self.info.clone(), ReaderRole::Asking, VideoSet::NONE)
+                .await;
+            let handle = match handle {
+                Ok(handle) => self.services.fabric.await_publisher(&path).await.map(|()| handle),
+                refused => refused,
+            };
             entry.tracks = Some(handle.and_then(|handle| handle.stream().tracks().ok_or(SubscribeError::NoStream)));
         }
     }
 
-    /// Registers at the target's path, and waits for an on-demand source.
+    /// Registers at the target's path, and waits for a takeover or an on-demand source.
     pub async fn attend(&self, target: &ReadTarget) -> Result<Arc<ReaderHandle>, SubscribeError> {
         let videos = target.rendition.as_ref().map_or(VideoSet::ALL, |rendition| VideoSet::only(rendition.track));
-        self.register(target.path(), videos).await
+        let handle = self.register(target.path(), videos).await?;
+        self.services.fabric.await_publisher(target.path()).await?;
+        Ok(handle)
     }
 
-    /// Like [`Self::attend`], for a viewer of shared muxers, which request the renditions that they need.
+    /// Like [`Self::attend`], for a viewer of shared muxers, which request the renditions that they need. They
+    /// also serve it while the publisher is away.
     pub async fn attend_shared(&self, target: &ReadTarget) -> Result<Arc<ReaderHandle>, SubscribeError> {
         let is_plain = self.services.renditions_of(target.path()).is_empty();
         self.register(target.path(), if is_plain { VideoSet::ALL } else { VideoSet::NONE }).await
@@ -96,13 +107,16 @@ impl Viewer<'_> {
         target: &ReadTarget,
         (join, waker): (Join, &Arc<WorkerWaker>),
         accepts: impl Fn(&Track) -> bool,
-    ) -> Result<Subscription, SubscribeError> {
-        let Services { fabric, renditions, conversions, .. } = self.services;
-        let subscription = match &target.rendition {
+    ) -> Result<Subscription, Refusal> {
+        let Services { fabric, renditions, .. } = self.services;
+        let mut subscription = match &target.rendition {
             Some(rendition) => renditions.subscribe(fabric, handle, rendition.track, (join, waker))?,
             None => fabric.subscribe_at(handle, join, waker)?,
         };
-        Ok(conversions.adapt(subscription, &self.permit.query, accepts).await)
+        if let Some(mode) = parameter(&self.permit.query, "start").and_then(StartMode::named) {
+            subscription.set_start_mode(mode);
+        }
+        self.services.with_audio(subscription, target, &self.permit.query, accepts).await
     }
 
     /// Lists the session as a reader of the target's rendition for as long as the subscription lives.

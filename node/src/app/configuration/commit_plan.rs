@@ -7,7 +7,7 @@ use weft_admin::api::{ConfigError, WriteRequest};
 use weft_cluster::limits::{AMENDMENT_BYTES_MAX, DOCUMENT_BYTES_MAX};
 use weft_cluster::ownership::{Amendment, Entry, State};
 use weft_config::{AcceptedEdit, Document, Draft, Edit, EditError, EffectiveConfig, RevisionInfo};
-use weft_proto::wire::{CAMERAS_LEVEL, SCALE_LEVEL};
+use weft_proto::wire::{AUDIO_LEVEL, CAMERAS_LEVEL, SCALE_LEVEL};
 
 /// A requested change.
 #[derive(Debug)]
@@ -22,8 +22,8 @@ pub(super) struct PlanBasis {
     /// Whether the next document must be whole.
     pub(super) is_whole: bool,
     format: StorageFormat,
-    /// Whether all members know `ptz`, `talk` and `onvif://`.
-    knows_cameras: bool,
+    /// The highest protocol level that all members support.
+    common_level: u32,
     /// The fingerprints of those IDs in question that are already committed. One is empty if it is not known.
     committed: BTreeMap<String, String>,
 }
@@ -77,8 +77,8 @@ impl PlanBasis {
             let fingerprint = found.map(|(_, print)| print).or_else(|| in_document().map(|(_, print)| print))?;
             Some((id.to_owned(), fingerprint.to_owned()))
         });
-        let knows_cameras = state.members().common_level().is_none_or(|level| level >= CAMERAS_LEVEL);
-        Self { committed: committed.collect(), config, is_whole, format, knows_cameras }
+        let common_level = state.members().common_level().unwrap_or(u32::MAX);
+        Self { committed: committed.collect(), config, is_whole, format, common_level }
     }
 
     /// Whether the entry or change with this ID has been committed.
@@ -155,10 +155,13 @@ impl PlanBasis {
             protected.map_or(Ok(()), |key| Err(ConfigError::Protected(key)))?;
         }
         let prepared = prepared?;
-        if !self.knows_cameras && draft.adds_camera_control(&prepared) {
+        if self.common_level < CAMERAS_LEVEL && draft.adds_camera_control(&prepared) {
             return Err(invalid(
                 "`ptz`, `talk` and onvif:// need release 0.3.0 on all nodes: upgrade them first".into(),
             ));
+        }
+        if self.common_level < AUDIO_LEVEL && draft.turns_audio_off(&prepared) {
+            return Err(invalid("`none` for audio needs release 0.5.0 on all nodes: upgrade them first".into()));
         }
         Ok(draft.accept_with_plan(prepared, edit)?)
     }

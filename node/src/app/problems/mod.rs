@@ -8,7 +8,7 @@
 //! | `machine` | The data folder's disk and files, and certificates |
 //! | `settings`, `file_access`, `file_edits` | The configuration and its file; the users of that file; its overridden edits |
 //! | `sources`, `placement` | The sources on this node; those that no node runs |
-//! | `publishers` | The named paths whose publisher is absent |
+//! | `publishers` | The named paths whose publisher is absent, and stalled video |
 //! | `outputs` | Forwards and transcoding |
 //!
 //! Recording has no check here: it raises its findings itself.
@@ -183,9 +183,12 @@ impl Checker {
         findings.extend(links::check(&members));
         findings.extend(sources::check(&self.parts, status.quorum));
         findings.extend(self.publishers.check(&self.parts));
+        findings.extend(services.fabric.with_stalled_video().iter().map(publishers::stalled_video));
         findings.extend(outputs::check(&self.parts, &members));
         if !cluster.is_pool() {
-            findings.extend(self.settings.check(&self.parts.configuration.in_force()).iter().cloned());
+            let has_older_members = !services.fabric.all_support(weft_proto::wire::AUDIO_LEVEL);
+            findings
+                .extend(self.settings.check(&self.parts.configuration.in_force(), has_older_members).iter().cloned());
         }
 
         if !members.is_edge() {

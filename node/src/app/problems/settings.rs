@@ -29,6 +29,7 @@ pub(super) struct SettingsCheck {
     applied: AppliedAccess,
     overrides: OverrideCheck,
     checked: Weak<EffectiveConfig>,
+    has_older_members: bool,
     findings: Vec<ProblemFinding>,
 }
 
@@ -79,14 +80,20 @@ impl SettingsCheck {
             file,
             overrides: OverrideCheck::new(folder),
             checked: Weak::new(),
+            has_older_members: false,
             findings: Vec::new(),
         }
     }
 
-    pub(super) fn check(&mut self, config: &Arc<EffectiveConfig>) -> &[ProblemFinding] {
-        if self.checked.as_ptr() != Arc::as_ptr(config) {
+    /// `has_older_members` refers to releases before 0.5.0.
+    pub(super) fn check(&mut self, config: &Arc<EffectiveConfig>, has_older_members: bool) -> &[ProblemFinding] {
+        if self.checked.as_ptr() != Arc::as_ptr(config) || self.has_older_members != has_older_members {
+            self.has_older_members = has_older_members;
             self.checked = Arc::downgrade(config);
             self.findings = ignored_permissions(config);
+            if has_older_members && config.turns_audio_off() {
+                self.findings.push(audio_not_off());
+            }
             self.findings.extend(unapplied_settings(config, self.is_edge));
             self.findings.extend(missing_passwords(config).filter(|_| !self.is_edge));
             self.findings.extend(self.overrides.check(config));
@@ -159,6 +166,13 @@ fn missing_passwords(config: &EffectiveConfig) -> Option<ProblemFinding> {
     let finding =
         ProblemFinding::new(ProblemCode::PasswordMissing, SubjectKind::Setting, "authInternalUsers", cause, remedy);
     (!names.is_empty()).then_some(finding)
+}
+
+/// The API refuses this, but a cluster can form with such a file, or an older node can join it.
+fn audio_not_off() -> ProblemFinding {
+    let cause = "nodes of releases before 0.5.0 ignore `none`, and still serve and record the audio";
+    let remedy = "upgrade or remove those nodes";
+    ProblemFinding::new(ProblemCode::PermissionIgnored, SubjectKind::Setting, "readerAudio, recordAudio", cause, remedy)
 }
 
 fn ignored_permissions(config: &EffectiveConfig) -> Vec<ProblemFinding> {

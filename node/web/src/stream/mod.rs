@@ -92,7 +92,9 @@ async fn open(
     record.grant(&permit);
 
     let choice = TrackChoice::new(format, &head.query)?;
-    let join = ClientLibrary::from_user_agent(agent).join(&head.query, format.burst_rate());
+    let library = ClientLibrary::from_user_agent(agent);
+    // Only browsers need pacing over TCP.
+    let join = library.join(if library == ClientLibrary::Other { format.burst_rate() } else { None });
     let viewer = services.viewer(&permit, record.info());
     let subscription = viewer.subscribe((join, port.worker.gate()), |track| choice.support(track)).await?;
     let left_out = choice.left_out(subscription.tracks());

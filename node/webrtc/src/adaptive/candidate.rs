@@ -4,11 +4,12 @@ use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use futures_util::future::LocalBoxFuture;
+use weft_cluster::Subscription;
 use weft_cluster::stream::Delivery;
-use weft_cluster::{SubscribeError, Subscription};
 use weft_media::rendition::StreamMeasure;
 use weft_proto::media::{Kind, Track};
 use weft_proto::time::Now;
+use weft_serve::session::permit::Refusal;
 
 use crate::play::BFramePolicy;
 
@@ -36,7 +37,7 @@ pub(super) struct RenditionCandidate {
     pub(super) index: usize,
     began_at: Now,
     /// Taken when it completes.
-    opening: Option<LocalBoxFuture<'static, Result<Subscription, SubscribeError>>>,
+    opening: Option<LocalBoxFuture<'static, Result<Subscription, Refusal>>>,
     pub(super) feed: Option<CandidateFeed>,
     reordered: BFramePolicy,
 }
@@ -57,7 +58,7 @@ pub(super) struct CandidateFeed {
 impl RenditionCandidate {
     pub(super) fn new(
         index: usize,
-        opening: LocalBoxFuture<'static, Result<Subscription, SubscribeError>>,
+        opening: LocalBoxFuture<'static, Result<Subscription, Refusal>>,
         reordered: BFramePolicy,
         now: Now,
     ) -> Self {

@@ -363,7 +363,7 @@ impl RenditionSwitcher {
         let setup = |id, _: &Track| spliced.contains(&id).then_some((0, 0));
         let reader = RtpReader::with_setup(egress, joined, stream.born_wall(), setup);
         let subscription = new.subscription.described_as(joined.clone()).relying_on([*video]);
-        let reading = Reading::new(subscription, &local_server.worker);
+        let reading = Reading::for_rtp(subscription, &local_server.worker);
         let old = std::mem::replace(feed, RenditionFeed { reading, reader });
         self.audio_feed = self.audio_feed.take().or(had_audio.then_some(old)).filter(|_| needs_audio);
         for id in spliced {

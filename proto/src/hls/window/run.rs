@@ -69,6 +69,7 @@ impl Window {
                 independent: true,
                 target_seconds: before.target_seconds,
                 zero: before.zero,
+                spreads_audio: before.spreads_audio,
             };
             let missing = Segment::empty(id, mark, from_micros);
             self.segments.push_back(Segment { broken: true, guessed: true, duration_micros: Some(0), ..missing });

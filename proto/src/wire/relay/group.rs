@@ -8,7 +8,7 @@ use bytes::{Buf, Bytes};
 use super::tracks::{decode_tracks, encode_tracks};
 use crate::id::Epoch;
 use crate::limits::{RELAY_HEAD_BYTES_MAX, TRACKS_MAX, UNIT_BYTES_MAX, UNIT_FRAMES_MAX, UNIT_SLICES_MAX};
-use crate::media::marks::Zero;
+use crate::media::marks::{SpreadsAudio, Zero};
 use crate::media::{Marks, PayloadBuilder, TrackId, Tracks, Unit};
 use crate::time::WallClock;
 use crate::wire::{from_bytes, from_bytes_with_rest, to_bytes};
@@ -63,6 +63,7 @@ const GROUP_START: u8 = 8;
 const MISSED: u8 = 16;
 /// Sent only to a child that has named its video tracks.
 const OMITTED: u8 = 32;
+const SPREADS_AUDIO: u8 = 64;
 
 /// A unit received from another node.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -173,6 +174,7 @@ impl UnitWriter {
                 | flag(unit.marker, MARKER)
                 | flag(group_start, GROUP_START)
                 | flag(missed, MISSED)
+                | flag(marks.and_then(|marks| marks.segment).is_some_and(|it| it.spreads_audio.0), SPREADS_AUDIO)
                 | flag(omitted_bytes > 0, OMITTED),
             captured_micros: unit.captured.map(WallClock::unix_micros),
             after: after.into_iter().map(|(track, other)| (track.0, seq.saturating_sub(other))).collect(),
@@ -262,10 +264,11 @@ impl GroupReader {
         if self.open.is_none() {
             let Some(bytes) = self.take_with_length(RELAY_HEAD_BYTES_MAX)? else { return Ok(None) };
             let (mut head, rest): (UnitHead, _) = from_bytes_with_rest(&bytes).ok_or(GroupError::Head)?;
-            if let Some(segment) = head.marks.as_mut().and_then(|marks| marks.segment.as_mut())
-                && let Some(DateExtension { zero_micros }) = from_bytes(rest)
-            {
-                segment.zero = Zero::new(WallClock::from_unix_micros(zero_micros));
+            if let Some(segment) = head.marks.as_mut().and_then(|marks| marks.segment.as_mut()) {
+                segment.spreads_audio = SpreadsAudio(head.flags & SPREADS_AUDIO != 0);
+                if let Some(DateExtension { zero_micros }) = from_bytes(rest) {
+                    segment.zero = Zero::new(WallClock::from_unix_micros(zero_micros));
+                }
             }
             self.open = Some(self.begin(head)?);
         }

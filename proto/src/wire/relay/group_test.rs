@@ -30,7 +30,7 @@ fn marks() -> Marks {
         discontinuity: true,
         independent: true,
         target_seconds: 2,
-        zero: Zero::default(),
+        ..SegmentMark::default()
     };
     Marks { segment: Some(segment), part: Some(PartMark { number: 70, index: 0, independent: true }) }
 }

@@ -63,6 +63,8 @@ messages! {
         5 => Answered(()),
         /// The parent's live edge. Follows [`Self::Accepted`] if the parent has any media.
         6 => Live(LiveEdge),
+        /// A publisher left at this point. Readers are held until later units come, and new ones get none before it.
+        7 => Left(LiveEdge),
     }
 }
 

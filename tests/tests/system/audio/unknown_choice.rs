@@ -10,6 +10,6 @@ fn unknown_audio_choice_is_logged() {
     let server = Server::start();
     let _publisher = publish("-c:a aac", 1, &server.rtsp("cam"));
     server.wait_ready("cam");
-    decoded::wait(&server.rtsp("cam?audio=none"), 1, 1);
-    server.wait_log(&["`?audio=` is ignored", "original, aac and opus"]);
+    decoded::wait(&server.rtsp("cam?audio=off"), 1, 1);
+    server.wait_log(&["`?audio=` is ignored", "original, aac, opus and none"]);
 }

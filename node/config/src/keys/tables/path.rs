@@ -131,7 +131,7 @@ key("addedInRevision", Int(0, i64::MAX), "0", "Maintained by the API: tells a re
         "readerStart",
         Choice(&["automatic", "whole", "quick", "live"]),
         "automatic",
-        "Where RTSP, RTMP and SRT readers start: at the latest keyframe, catching up to live, or at the next keyframe.",
+        "Where readers start, except over HLS: at the latest keyframe, catching up to live, or at the next keyframe.",
     )
     .shared()
     .served(),
@@ -140,18 +140,18 @@ key("addedInRevision", Int(0, i64::MAX), "0", "Maintained by the API: tells a re
         .shared(),
     key(
         "readerAudio",
-        Choice(&["automatic", "original", "aac", "opus"]),
+        Choice(&["automatic", "original", "aac", "opus", "none"]),
         "automatic",
-        "The audio codec for readers that can take it. `?audio=` in a reader's URL overrides it.",
+        "The audio codec for readers that can take it. `?audio=` in a reader's URL overrides it, except for `none`.",
     )
     .since("0.2.0")
     .shared(),
     key("recordRendition", Text, "", "The only video track to record, by its name in `renditions`. A change applies when the next recording starts.").shared().since("0.3.0"),
     key(
         "recordAudio",
-        Choice(&["original", "aac", "opus"]),
+        Choice(&["original", "aac", "opus", "none"]),
         "original",
-        "The audio codec of recordings. A change applies when the next recording starts.",
+        "The audio codec of recordings. `none` applies at the next keyframe, and a codec when the next recording starts.",
     )
     .since("0.2.0")
     .shared(),

@@ -1,0 +1,57 @@
+//! Two languages, each of which arrives in bursts of its own.
+
+use bytes::Bytes;
+
+use super::tests::{TestEntry, log, tracks};
+use super::*;
+use crate::id::Epoch;
+use crate::media::marks::SpreadsAudio;
+use crate::media::{TrackId, Unit};
+
+/// The bodies of all parts, for a node that reads from the entry at `from`.
+fn parts(bursts: [usize; 2], spreads_audio: bool, from: usize) -> Vec<Option<Bytes>> {
+    let mut entries = Vec::new();
+    let mut waiting = [Vec::new(), Vec::new()];
+    let original = log(9, 1_000, 1);
+    let tracks = tracks([0, 1, 1].map(|id| original[0].tracks.get(TrackId(id)).unwrap().clone()));
+    for TestEntry { unit, dts_micros, mut marks, .. } in original {
+        if let Some(segment) = marks.as_mut().and_then(|marks| marks.segment.as_mut()) {
+            segment.spreads_audio = SpreadsAudio(spreads_audio);
+        }
+        if unit.track == TrackId(0) {
+            entries.push((unit, dts_micros, marks));
+            continue;
+        }
+        for (language, frames) in waiting.iter_mut().enumerate() {
+            frames.push((Unit { track: TrackId(1 + language as u8), ..unit.clone() }, dts_micros, None));
+            if frames.len() == bursts[language] {
+                entries.append(frames);
+            }
+        }
+    }
+    let mut segmenter = Segmenter::new(Variant::LowLatency, renditions(Variant::LowLatency, &tracks), 1 << 20);
+    let mut events = Vec::new();
+    for (unit, dts_micros, marks) in &entries[from..] {
+        let input = SegmenterInput { epoch: Epoch(1), unit, dts_micros: *dts_micros, marks: *marks, tracks: &tracks };
+        segmenter.push(&input, &mut events);
+    }
+    let bodies = |event| if let SegmenterEvent::Part { bodies, .. } = event { bodies } else { Vec::new() };
+    events.into_iter().flat_map(bodies).collect()
+}
+
+#[test]
+fn no_language_has_an_empty_part() {
+    for bursts in [[1, 1], [1, 35], [17, 11], [100, 23]] {
+        let whole = parts(bursts, true, 0);
+        assert!(whole.iter().all(Option::is_some), "{bursts:?}");
+        for from in (50..400).step_by(37) {
+            let late = parts(bursts, true, from);
+            assert!(late.len() >= 30 && whole.ends_with(&late), "{bursts:?} from {from}");
+        }
+    }
+}
+
+#[test]
+fn parts_follow_arrival_beside_an_older_node() {
+    assert!(parts([17, 11], false, 0).contains(&None));
+}
