@@ -95,18 +95,19 @@ pub fn claim_timed(server: SocketAddr, path: &str) -> Result<(Connection, Durati
 pub fn claim_with(server: SocketAddr, path: &str, sdp: &'static str) -> Result<(Connection, Duration), Refused> {
     let uri = format!("rtsp://{server}/{path}");
     let mut connection = Connection::open(server, &uri, None)?;
-    let offer = Transport {
+    let offer = |track: u8| Transport {
         lower: LowerTransport::Tcp,
-        interleaved: Some(Channels { rtp: 0, rtcp: 1 }),
+        interleaved: Some(Channels { rtp: 2 * track, rtcp: 2 * track + 1 }),
         mode: Some(Mode::Record),
         ..Transport::default()
     };
     let mut asked = Instant::now();
-    for step in 0..3 {
+    let tracks = sdp.matches("a=control:trackID=").count() as u8;
+    for step in 0..tracks + 2 {
         asked = Instant::now();
         let response = connection.ask(|machine| match step {
             0 => machine.announce(sdp),
-            1 => machine.setup("trackID=0", &offer),
+            _ if step <= tracks => machine.setup(&format!("trackID={}", step - 1), &offer(step - 1)),
             _ => ClientMachine::record(machine),
         })?;
         if !response.status.is_success() {

@@ -33,7 +33,8 @@ pub struct Connection {
 /// A reader of a path over TCP.
 #[derive(Debug)]
 pub struct Player {
-    connection: Connection,
+    /// Its connection, for tests that read packets.
+    pub connection: Connection,
     tracks: Vec<PlayerTrack>,
     ready: VecDeque<Arrival>,
     /// When the first request was sent.

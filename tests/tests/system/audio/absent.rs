@@ -1,11 +1,13 @@
 //! A publisher announces audio, and sends none or stops.
 
+use std::process::Command;
+
 use weft_tests::browser::{Browser, number, screenshot};
 use weft_tests::cluster::{Cluster, Setup};
 use weft_tests::deadline::Deadline;
-use weft_tests::decoded;
 use weft_tests::server::Server;
 use weft_tests::urls::Urls as _;
+use weft_tests::{decoded, tools, wait};
 
 use super::*;
 
@@ -25,6 +27,41 @@ fn every_container_gets_silence() {
         for file in ["stream.flv", "stream.ts", "stream.mp4", "index.m3u8"] {
             decoded::wait(&format!("http://{}/{path}/{file}", cluster.nodes[1].hls_address()), 10, 10);
         }
+    }
+}
+
+#[test]
+fn files_of_a_mute_camera_play() {
+    let _limit = Deadline::seconds(120);
+    let server = Server::with_paths("", "  fmp4: {record: yes}\n  mpegts: {record: yes, recordFormat: mpegts}\n");
+    let _publishers = ["fmp4", "mpegts"].map(|path| publish_without("aac", "1", &server.rtsp(path)));
+    for path in ["fmp4", "mpegts"] {
+        let file = wait::until("a file", 40, || {
+            let mut files = std::fs::read_dir(server.folder().join("recordings").join(path)).ok()?.flatten();
+            files.find(|file| file.metadata().is_ok_and(|it| it.len() > 12_000))
+        });
+        let options = "-v error -count_frames -show_entries stream=nb_read_frames -of csv=p=0".split(' ');
+        let counts = tools::run(Command::new(tools::ffprobe()).args(options).arg(file.path()));
+        let counts: Vec<u32> = counts.split_whitespace().map(|it| it.trim_matches(',').parse().unwrap()).collect();
+        assert!(counts.len() >= 2 && counts.iter().all(|frames| *frames >= 10), "{path}: {counts:?}");
+    }
+}
+
+#[test]
+fn hls_js_plays_dtx_and_two_languages() {
+    let _limit = Deadline::seconds(180);
+    let server = Server::start();
+    // In every other two seconds, there is one packet in 400 ms.
+    let _dtx = publish_without("libopus", r"gte(mod(n\,200)\,100)*mod(n\,20)", &server.rtsp("dtx"));
+    let srt = format!("srt://127.0.0.1:{}?streamid=publish:two&pkt_size=1316", server.ports().srt);
+    let _two = signal::publish(&format!("-map 0:v -map 0:a -map 0:a {H264} -c:a aac -b:a 48k -f mpegts"), 1, &srt);
+    for (path, query) in [("dtx", "?audio=original"), ("two", "")] {
+        server.wait_ready(path);
+        let url = format!("http://{}/{path}/index.m3u8{query}", server.hls_address());
+        let browser = Browser::for_players(&[("hls-js", url)], &screenshot(&format!("uneven-audio-{path}")));
+        browser.open_players();
+        let state = browser.wait_for(path, 60, |state| number(&state["players"]["hls-js"], "frames") > 500.0);
+        assert_eq!(state["players"]["hls-js"]["failed"], "", "{path}");
     }
 }
 

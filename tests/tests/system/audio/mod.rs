@@ -5,6 +5,7 @@ mod browsers;
 mod codecs;
 mod hls_rendition;
 mod measure;
+mod none;
 mod unknown_choice;
 
 pub(crate) use measure::median_offset;

@@ -2,7 +2,9 @@
 
 mod codecs;
 mod fallbacks;
+mod few_frames;
 mod frame_rate;
+mod hold;
 mod multicast;
 mod protocols;
 mod publisher_change;
@@ -10,5 +12,6 @@ mod reader_start;
 mod rtmp_refusals;
 mod rtmp_timestamps;
 mod rtsp_transports;
+mod stalled_video;
 mod strict_reader;
 mod untidy_feed;
