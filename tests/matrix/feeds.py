@@ -26,6 +26,9 @@ class Feed:
     video_gap: tuple = NEVER
     audio_gap: tuple = NEVER
     audio_frames_per_packet: int = 1
+    # Audio of this time is held up until its end. All later audio trails the video by `audio_lag`.
+    audio_held: tuple = NEVER
+    audio_lag: float = 0
     jitter: float = 0
     new_height: int | None = None
     reconnects: bool = False
@@ -42,6 +45,10 @@ class Feed:
     def has_audio(self, seconds):
         return not self.audio_gap[0] <= seconds < self.audio_gap[1]
 
+    def audio_due(self, seconds):
+        start, end = self.audio_held
+        return seconds if seconds < start else max(end, seconds + self.audio_lag)
+
     def sub_stream(self):
         """The same camera's second stream: plain H.264 with other keyframes, and the same gaps."""
         return replace(self, encoding=SUB_STREAM, new_height=None)
@@ -55,6 +62,8 @@ FEEDS = {
     # No bundle falls into the first part of the segments at which a late reader starts.
     "audio-bundled": Feed(audio_frames_per_packet=8),
     "audio-stops": Feed(audio_gap=(DISTURBANCE, clips.SECONDS)),
+    "audio-held": Feed(audio_held=(DISTURBANCE, DISTURBANCE + 4)),
+    "audio-behind": Feed(audio_held=(DISTURBANCE, DISTURBANCE), audio_lag=2.5),
     "pause": Feed(video_gap=PAUSE, audio_gap=PAUSE),
     "video-pause": Feed(video_gap=PAUSE),
     "reconnect": Feed(video_gap=OUTAGE, audio_gap=OUTAGE, reconnects=True),
@@ -79,7 +88,7 @@ def schedule(feed):
     audio = [frame for frame in clips.audio() if feed.has_audio(frame.pts)]
     for index in range(0, len(audio), feed.audio_frames_per_packet):
         bundle = audio[index : index + feed.audio_frames_per_packet]
-        events.append((bundle[-1].pts, bundle))
+        events.append((feed.audio_due(bundle[-1].pts), bundle))
     return sorted(events, key=lambda event: event[0])
 
 

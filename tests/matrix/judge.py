@@ -15,6 +15,9 @@ RECOVERY_SECONDS = 8
 BROWSER_OUTPUTS = ("hls", "apple", "mp4", "flv", "ts", "websocket")
 STALL_SECONDS = 3
 
+# These outputs fill no silence, so they have all audio, however late it came.
+AS_SENT_OUTPUTS = ("rtsp", "whep", "recorder")
+
 # A player may lose this much video when it starts or switches variants.
 PLAYER_FREEZE_SECONDS = 5
 
@@ -35,6 +38,7 @@ def faults(cell, sessions):
             found += _audio_alone(session)
         else:
             found += _sync(session)
+            found += _as_sent(cell, feed, session)
             found += _pause_length(cell, feed, session)
             found += _size(cell, feed, session)
         if cell.output in BROWSER_OUTPUTS:
@@ -110,9 +114,7 @@ def _continuity(cell, feed, sessions):
     if feed.video_gap != NEVER or cell.output == "snapshot":
         return
     for session in sessions:
-        # A reader may skip the end of the cached group to catch up (docs/publish/srt.md).
-        next_keyframe = (session.joined // feed.encoding.keyframe_seconds + 1) * feed.encoding.keyframe_seconds
-        times = [picture.source for picture in session.pictures if picture.source >= next_keyframe]
+        times = [picture.source for picture in session.pictures]
         if times and (gap := _longest_gap(times, min(times), max(times))) > STALL_SECONDS:
             yield f"the video freezes [{gap:.1f} s]"
 
@@ -136,6 +138,13 @@ def _sync(session):
     if errors:
         worst = max((error for _, error in errors), key=abs)
         yield f"audio is out of sync [{worst:+.2f} s, from {errors[0][0]:.1f} to {errors[-1][0]:.1f} s]"
+
+
+def _as_sent(cell, feed, session):
+    if cell.output in AS_SENT_OUTPUTS and feed.audio_gap == NEVER:
+        times = [tone.source for tone in session.tones if tone.source >= session.joined + START_SECONDS]
+        if times and (gap := _longest_gap(times, min(times), max(times))) > 1:
+            yield f"audio is lost [{gap:.1f} s]"
 
 
 def _pause_length(cell, feed, session):

@@ -3,7 +3,8 @@
     tests/matrix/run target/debug/weft gate
     tests/matrix/run target/debug/weft long 'audio-*/plain/hls,mp4' --keep target/matrix
 
-It prints a line for each failed cell and the totals, and exits with 1 if any failed.
+It prints a line for each failed cell and the totals, and exits with 1 if any failed. With MEDIAMTX_BIN, the cells of
+the plan `mediamtx` also run against that server, and must not play there unless they do here.
 """
 
 import argparse
@@ -55,7 +56,19 @@ def main():
         with Processes(folder, quiet=True, detach=True) as processes:
             cluster = nodes.start_cluster(processes, options.server.resolve())
             scenes = [Scene(path, members, cluster, captures) for path, members in group(cells).items()]
-            return report(run_scenes(scenes, options.scenes))
+            comparable = [cell for cell in plans.mediamtx() if cell in cells and "MEDIAMTX_BIN" in os.environ]
+            reference = run_mediamtx(processes, comparable, options.scenes) if comparable else set()
+            return report(run_scenes(scenes, options.scenes), reference)
+
+
+def run_mediamtx(processes, cells, concurrency):
+    """Returns the cells that play there."""
+    server = nodes.start_mediamtx(processes, Path(os.environ["MEDIAMTX_BIN"]).resolve())
+    scenes = [Scene(path, members, server, None, expects_refusals=False) for path, members in group(cells).items()]
+    played = {cell for cell, faults in run_scenes(scenes, concurrency) if not faults}
+    print(f"MediaMTX plays {len(played)} of {len(cells)} cells:", *sorted(played), flush=True)
+    assert played or len(cells) < len(plans.mediamtx()), "the comparison does not work"
+    return played
 
 
 def prepare(cells):
@@ -115,10 +128,12 @@ def run_child(scene, sender):
         sender.send({cell: [f"the scene failed: {error!r}"] for cell in scene.cells})
 
 
-def report(results):
+def report(results, reference):
     totals = Counter()
     causes = Counter()
     for cell, faults in results:
+        if cell in reference and (faults or refusals.expected(cell)):
+            faults.append("MediaMTX plays it")
         totals["failed" if faults else "refused" if refusals.expected(cell) else "played"] += 1
         causes.update({fault.partition(" [")[0] for fault in faults})
         if faults:

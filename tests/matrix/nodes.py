@@ -3,11 +3,19 @@
 import secrets
 from pathlib import Path
 
-from kit.node import DEFAULT_SERVERS, Node
+from kit.node import DEFAULT_SERVERS, Endpoints, Node
 from kit.waiting import wait
 
 PLACES = ("owner", "hop")
 PASSWORD = secrets.token_hex(8)
+LISTENERS = [*DEFAULT_SERVERS, "webrtcLocalUDP"]
+COMMON_SETTINGS = {
+    "api": True,
+    "moq": False,
+    "rtspTransports": ["tcp"],
+    "webrtcIPsFromInterfaces": False,
+    "webrtcAdditionalHosts": ["127.0.0.1"],
+}
 
 
 def start_cluster(processes, program):
@@ -18,8 +26,7 @@ def start_cluster(processes, program):
     peers = {place: processes.free_mesh_address() for place in PLACES}
     nodes = {}
     for place in PLACES:
-        listeners = [*DEFAULT_SERVERS, "webrtcLocalUDP"]
-        nodes[place] = Node.on_free_ports(processes, [program], listeners, **settings(place, peers)).start()
+        nodes[place] = Node.on_free_ports(processes, [program], LISTENERS, **settings(place, peers)).start()
         nodes[place].login = f"admin:{PASSWORD}"
     for node in nodes.values():
         node.wait_ready()
@@ -27,13 +34,16 @@ def start_cluster(processes, program):
     return nodes
 
 
+def start_mediamtx(processes, program):
+    """Returns one MediaMTX for both places."""
+    ports = {listener: next(processes.ports) for listener in LISTENERS}
+    node = Node(processes, [program], ports, Endpoints(ports).settings("127.0.0.1") | COMMON_SETTINGS).start()
+    wait("MediaMTX", lambda: node.poll("/v3/paths/list"))
+    return dict.fromkeys(PLACES, node)
+
+
 def settings(place, peers):
-    return {
-        "api": True,
-        "moq": False,
-        "rtspTransports": ["tcp"],
-        "webrtcIPsFromInterfaces": False,
-        "webrtcAdditionalHosts": ["127.0.0.1"],
+    return COMMON_SETTINGS | {
         "transcodeEncoder": "software" if place == "owner" else "none",
         "ffmpegPath": str(Path(__file__).resolve().with_name("ffmpeg")),
         "transcodeSlots": 64,

@@ -64,7 +64,7 @@ def assert_coverage(cells):
 
 def gate():
     scenes = ["jitter/plain", "audio-absent/plain", "reconnect/on-demand", "h265/sub-stream", "pause/transcoded"]
-    return select(long(), scenes)
+    return select(long(), [*scenes, "audio-held/plain/rtsp,recorder,hls,flv"])
 
 
 def players():
@@ -79,6 +79,11 @@ def players():
     return select(_product(FEEDS, PLAYERS), patterns)
 
 
+def mediamtx():
+    """The outputs that both servers have."""
+    return select(everything(), ["*/plain/rtsp,rtmp,srt,whep,hls,recorder/owner/first"])
+
+
 def everything():
     return _product(FEEDS, READERS | PLAYERS)
 
@@ -87,7 +92,7 @@ def select(cells, patterns):
     return [cell for cell in cells if any(map(cell.matches, patterns))]
 
 
-PLANS = {"gate": gate, "long": long, "players": players, "all": everything}
+PLANS = {"gate": gate, "long": long, "players": players, "mediamtx": mediamtx, "all": everything}
 
 
 def _product(feeds, outputs):

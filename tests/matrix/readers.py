@@ -46,7 +46,7 @@ def mp4(target, session, transport=web.chunks):
 
 def recorder(target, session):
     """Follows the files as they grow. One hop away, they are the second copy."""
-    target.scene.patch({"record": True, "recordCopies": 2 if target.cell.place == "hop" else 1})
+    target.scene.patch({"record": True} | ({"recordCopies": 2} if target.cell.place == "hop" else {}))
     demuxer = fmp4.Demuxer(session)
     positions = {}
     while True:

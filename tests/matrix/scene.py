@@ -27,7 +27,8 @@ AUTOMATIC = ("*/transcoded/hls", "*/transcoded/apple/*/first", "h265/transcoded/
 
 
 class Scene:
-    def __init__(self, path, cells, cluster, captures):
+    def __init__(self, path, cells, cluster, captures, expects_refusals=True):
+        self.expects_refusals = expects_refusals
         self.path = path
         self.cells = cells
         self.cluster = cluster
@@ -122,7 +123,7 @@ class Reader:
         self.scene = scene
         self.cell = cell
         self.node = scene.cluster[cell.place]
-        self.refusal = refusals.expected(cell)
+        self.refusal = scene.expects_refusals and refusals.expected(cell)
         self.sessions = []
         self.is_finished = False
         names_output = cell.path == "transcoded" and not cell.player and not any(map(cell.matches, AUTOMATIC))
