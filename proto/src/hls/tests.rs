@@ -231,7 +231,7 @@ fn multivariant_lists_captions_and_video_range() {
     assert!(text.contains(",CLOSED-CAPTIONS=\"captions\"\n"), "{text}");
     let config = H264Config { sps: vec![hex(H264_SPS_HLG)], ..h264_config() };
     let (text, _) = variants(&tracks([track(Codec::H264(config), 90_000), aac()]));
-    assert!(text.contains(",VIDEO-RANGE=HLG,"), "{text}");
+    assert!(text.contains(",VIDEO-RANGE=HLG\n"), "{text}");
 }
 
 #[test]

@@ -19,7 +19,8 @@ fn failed_demand_is_retried_for_new_readers() {
     let server = Server::with_paths("", &format!("  cam: {{runOnDemand: {demand}, readerHold: 1m}}\n"));
     let describe = || {
         let mut connection = rtsp::Connection::open(server.rtsp_address(), &server.rtsp("cam"), None).unwrap();
-        connection.ask(|client| client.describe()).unwrap();
+        // The answer waits for the camera, and the next reader arrives meanwhile.
+        std::thread::spawn(move || connection.ask(|client| client.describe()).is_ok());
     };
     let _stays = rtsp::Player::start(server.rtsp_address(), &server.rtsp("cam")).in_background();
     std::fs::write(&away, "").unwrap();
