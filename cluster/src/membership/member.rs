@@ -390,7 +390,7 @@ impl<T: Transport> Member<T> {
         let unseen = inner.heartbeats.unseen(state.members(), now);
         inner.note(&raft_status);
         self.follow(&mut inner, &raft_status, now);
-        self.pace_raft(&inner, &raft_status, !is_isolated);
+        self.pace_raft(&inner, &raft_status);
         drop(inner);
         drop(state);
         self.shared.events.quorum(is_part);

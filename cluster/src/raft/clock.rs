@@ -5,9 +5,11 @@
 
 use std::cell::Cell;
 use std::ops::{Add, AddAssign, Sub, SubAssign};
+use std::pin::Pin;
+use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
-use tokio::time::Instant;
+use tokio::time::{Instant, Sleep};
 
 #[derive(Clone, Copy, Debug)]
 struct ClockScale {
@@ -47,7 +49,7 @@ pub(crate) fn slow_down(slowness: u32) {
 }
 
 /// Makes any pause of this thread count as at most `step_max`. A node that did not run cannot tell whether others were
-/// silent. openraft reads the clock several times in each heartbeat interval, so a longer step is such a pause.
+/// silent. A running [`RaftSleep`] reads the clock twice in that time, so a longer step is such a pause.
 pub(super) fn shorten_pauses(step_max: Duration) {
     adjust(|pace| pace.step_max = step_max);
 }
@@ -88,17 +90,49 @@ impl RaftInstant {
         PACE.set(pace);
         Self(pace.map_or_else(Instant::now, |pace| pace.raft))
     }
+}
 
-    /// Converts to a real instant at the current scale.
-    pub(crate) fn to_real_instant(self) -> Instant {
-        let ahead = self.0.saturating_duration_since(Self::at_present().0);
-        Instant::now() + stretch(ahead)
+/// A timer on Raft's clock. It waits in short steps, because the clock may change its speed or pause meanwhile.
+pub(crate) struct RaftSleep {
+    deadline: RaftInstant,
+    step: Option<Pin<Box<Sleep>>>,
+}
+
+impl RaftSleep {
+    pub(super) const fn until(deadline: RaftInstant) -> Self {
+        Self { deadline, step: None }
+    }
+}
+
+impl Future for RaftSleep {
+    type Output = ();
+
+    fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<()> {
+        loop {
+            if let Some(step) = &mut self.step {
+                ready!(step.as_mut().poll(context));
+            }
+            let left = self.deadline.0.saturating_duration_since(RaftInstant::at_present().0);
+            if left.is_zero() {
+                return Poll::Ready(());
+            }
+            let step_max = PACE.get().map_or(Duration::MAX, |pace| pace.step_max / 2);
+            self.step = Some(Box::pin(tokio::time::sleep(stretch(left).min(step_max))));
+        }
     }
 }
 
 impl openraft::Instant for RaftInstant {
     fn now() -> Self {
         Self::at_present()
+    }
+
+    fn checked_add(&self, duration: Duration) -> Option<Self> {
+        self.0.checked_add(duration).map(Self)
+    }
+
+    fn checked_sub(&self, duration: Duration) -> Option<Self> {
+        self.0.checked_sub(duration).map(Self)
     }
 }
 
@@ -152,12 +186,24 @@ mod tests {
         assert_eq!(RaftInstant::at_present() - start, ms(100), "rescaling must not move the clock");
         tokio::time::advance(ms(80)).await;
         assert_eq!(RaftInstant::at_present() - start, ms(110));
-        assert_eq!((start + ms(120)).to_real_instant() - Instant::now(), ms(80));
         assert_eq!(stretch(ms(5)), ms(40));
-        assert_eq!(start.to_real_instant(), Instant::now(), "past deadlines map to now");
         slow_down(1);
         tokio::time::advance(ms(10)).await;
         assert_eq!(RaftInstant::at_present() - start, ms(120));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn long_timer_follows_the_clock() {
+        let ms = Duration::from_millis;
+        shorten_pauses(ms(200));
+        slow_down(8);
+        let begun = Instant::now();
+        let speed_up = async {
+            tokio::time::sleep(ms(800)).await;
+            slow_down(1);
+        };
+        tokio::join!(RaftSleep::until(RaftInstant::at_present() + ms(2000)), speed_up);
+        assert_eq!(begun.elapsed(), ms(800 + 1900), "a quiet wait is no pause");
     }
 
     #[tokio::test(start_paused = true)]

@@ -116,7 +116,7 @@ pub struct RaftStatus {
 pub struct Consensus<T> {
     id: NodeId,
     pub(super) raft: Raft<TypeConfig, StateMachine>,
-    log: LogStore,
+    pub(super) log: LogStore,
     disk: Arc<dyn Disk>,
     transport: T,
     topology: Topology,
@@ -253,7 +253,7 @@ impl<T: Transport> Consensus<T> {
                 [_, next] => Some(next.clone()),
                 _ => None,
             },
-            learners: membership.learner_ids().collect(),
+            learners: membership.non_write_voter_ids().collect(),
             last: metrics.last_log_index,
             applied: metrics.last_applied.map(|id| id.index),
             confirmed: metrics.last_quorum_acked.as_deref().map(openraft::Instant::elapsed).map(clock::stretch),

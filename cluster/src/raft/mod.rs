@@ -28,7 +28,6 @@ mod watch;
 
 #[cfg(test)]
 pub(crate) use clock::NodeClock;
-pub(crate) use clock::stretch;
 pub use consensus::{Consensus, ConsensusConfig, ProposeError, RaftStatus, StartError};
 pub use disk::{Disk, DiskFailure, DiskImage, DiskLatency, MemoryDisk, Write, WriteCallback};
 pub use rewrite::{backup, begin_alone, read_backup, replay_log};

@@ -8,7 +8,7 @@ use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError
 use openraft::impls::EmptyNode;
 use openraft::network::{Backoff, RPCOption};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse,
+    AppendEntriesRequest, AppendError, AppendResult, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse,
     VoteRequest, VoteResponse,
 };
 use openraft::{OptionalSend, RPCTypes, RaftNetworkFactory, RaftNetworkV2};
@@ -20,7 +20,7 @@ use weft_proto::wire::raft as wire;
 use super::batch::BatchBudget;
 use super::clock::stretch;
 use super::log::weight;
-use super::types::{self, Snapshot, TypeConfig, Vote};
+use super::types::{self, LogId, Snapshot, TypeConfig, Vote};
 use crate::limits::SNAPSHOT_PART_BYTES;
 use crate::mesh::{CallError, Transport};
 use crate::task::spawn_local;
@@ -54,8 +54,11 @@ pub(crate) struct RaftClient<T> {
 /// How often an edge gets a heartbeat. It never starts an election, and only needs to learn the commit index.
 const EDGE_HEARTBEAT: Duration = Duration::from_secs(2);
 
+/// A heartbeat is given up after this many intervals. openraft sends the next one only then.
+const HEARTBEAT_TIMEOUT_FACTOR: u32 = 2;
+
 /// openraft suggests one heartbeat interval for every message, which is too short for a follower that writes many entries or
-/// needs a retransmission. This does not extend heartbeats: openraft itself abandons those after one interval.
+/// needs a retransmission.
 const RPC_TIMEOUT_MIN: Duration = Duration::from_millis(500);
 
 /// The multiplier for openraft's suggested timeout. It takes effect on high-latency links, where the result exceeds the
@@ -120,8 +123,7 @@ impl<T: Transport> RaftClient<T> {
         !self.topology.read().is_core(self.peer)
     }
 
-    /// Sends an edge only some of the heartbeats, and does not wait: openraft would abandon the call long before a
-    /// distant edge responds, and the response does not count towards the leader's lease.
+    /// Sends an edge only some of the heartbeats. Its response does not count towards the leader's lease, and is not awaited.
     fn heartbeat_to_edge(&mut self, rpc: AppendEntriesRequest<TypeConfig>) {
         if self.heartbeat_sent.is_none_or(|sent| sent.elapsed() >= EDGE_HEARTBEAT) {
             self.heartbeat_sent = Some(Instant::now());
@@ -135,13 +137,13 @@ impl<T: Transport> RaftClient<T> {
         &mut self,
         mut rpc: AppendEntriesRequest<TypeConfig>,
         within: Duration,
-    ) -> Rpc<AppendEntriesResponse<TypeConfig>> {
+    ) -> Rpc<AppendResult<TypeConfig>> {
         let (count, bytes) = self.budget.fit(rpc.entries.iter().map(weight));
-        let is_partial = count < rpc.entries.len();
         rpc.entries.truncate(count);
-        let (previous, last) = (rpc.prev_log_id.map(|id| id.index), rpc.entries.last().map(|entry| entry.log_id));
-        let (request, within) =
-            (ControlRequest::Append(append_to_wire(rpc)), within + self.budget.transfer_time(bytes));
+        let previous = rpc.prev_log_id;
+        let last = last_log_id(&rpc);
+        let request = ControlRequest::Append(append_to_wire(rpc));
+        let within = within + self.budget.transfer_time(bytes);
         let begun = Instant::now();
         let response = self.call(RPCTypes::AppendEntries, request, within).await;
         if matches!(response, Err(RPCError::Timeout(_))) {
@@ -152,19 +154,20 @@ impl<T: Transport> RaftClient<T> {
             wire::AppendResponse::All => {
                 let round_trip = self.topology.read().round_trip(self.id, self.peer);
                 self.budget.acknowledged(bytes, begun.elapsed().saturating_sub(round_trip));
-                self.acknowledged = self.acknowledged.max(last.map(|id| id.index)).max(previous);
-                Ok(if is_partial {
-                    AppendEntriesResponse::PartialSuccess(last)
-                } else {
-                    AppendEntriesResponse::Success
-                })
+                self.acknowledged = self.acknowledged.max(last.map(|id| id.index));
+                Ok(Ok(last))
             }
-            wire::AppendResponse::Conflict if previous > self.acknowledged => Ok(AppendEntriesResponse::Conflict),
+            wire::AppendResponse::Conflict => {
+                let log_id = previous.ok_or_else(unexpected_response)?;
+                if self.never_votes() && Some(log_id.index) <= self.acknowledged {
+                    return Err(unexpected_response());
+                }
+                Ok(Err(AppendError::Conflict { log_id, hint: None }))
+            }
             // With any other response, such a peer could depose the leader or corrupt its record of progress.
             _ if self.never_votes() => Err(unexpected_response()),
-            wire::AppendResponse::Conflict => Ok(AppendEntriesResponse::Conflict),
-            wire::AppendResponse::Upto(id) => Ok(AppendEntriesResponse::PartialSuccess(id.map(types::log_id))),
-            wire::AppendResponse::HigherVote(vote) => Ok(AppendEntriesResponse::HigherVote(types::vote(vote))),
+            wire::AppendResponse::Upto(id) => Ok(Ok(id.map(types::log_id))),
+            wire::AppendResponse::HigherVote(vote) => Ok(Err(AppendError::HigherVote(types::vote(vote)))),
         }
     }
 
@@ -243,6 +246,11 @@ fn unexpected_response() -> RPCError<TypeConfig> {
     RPCError::Network(NetworkError::new(&AnyError::error("the response does not match the request")))
 }
 
+/// The follower's log matches up to here if it accepts the whole request.
+pub(super) fn last_log_id(rpc: &AppendEntriesRequest<TypeConfig>) -> Option<LogId> {
+    rpc.entries.last().map(|entry| entry.log_id).or(rpc.prev_log_id)
+}
+
 pub(crate) fn append_to_wire(rpc: AppendEntriesRequest<TypeConfig>) -> wire::AppendRequest {
     wire::AppendRequest {
         vote: types::vote_to_wire(&rpc.vote),
@@ -256,7 +264,7 @@ fn vote_request(rpc: &VoteRequest<TypeConfig>) -> wire::VoteRequest {
     wire::VoteRequest {
         vote: types::vote_to_wire(&rpc.vote),
         last: rpc.last_log_id.map(types::log_id_to_wire),
-        leadership_transfer: rpc.leadership_transfer,
+        leadership_transfer: rpc.leadership_transfer_from.is_some(),
     }
 }
 
@@ -267,12 +275,15 @@ impl<T: Transport> RaftNetworkV2<TypeConfig> for RaftClient<T> {
         &mut self,
         rpc: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
-    ) -> Rpc<AppendEntriesResponse<TypeConfig>> {
-        if self.is_for_heartbeats && self.is_edge() {
+    ) -> Rpc<AppendResult<TypeConfig>> {
+        if !self.is_for_heartbeats {
+            return self.append(rpc, rpc_timeout(&option)).await;
+        }
+        if self.is_edge() {
             self.heartbeat_to_edge(rpc);
             return Err(unreachable("heartbeats to an edge are not awaited"));
         }
-        self.append(rpc, rpc_timeout(&option)).await
+        self.append(rpc, stretch(option.hard_ttl() * HEARTBEAT_TIMEOUT_FACTOR)).await
     }
 
     async fn vote(&mut self, rpc: VoteRequest<TypeConfig>, option: RPCOption) -> Rpc<VoteResponse<TypeConfig>> {

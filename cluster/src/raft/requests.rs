@@ -1,13 +1,15 @@
 //! Passes the Raft requests of other nodes to openraft.
 
 use openraft::error::RaftError;
+use openraft::raft::{AppendEntriesRequest, AppendError, VoteRequest};
 use weft_proto::wire::control::{ControlRequest, ControlResponse};
 use weft_proto::wire::entry::NodeId;
 use weft_proto::wire::raft as wire;
 
 use super::consensus::{ATTEMPT_DOUBLINGS_MAX, Consensus};
+use super::network::last_log_id;
 use super::state_machine::is_snapshot;
-use super::types::{self, Snapshot, SnapshotMeta, TypeConfig};
+use super::types::{self, Snapshot, SnapshotMeta, TypeConfig, Vote};
 use crate::limits::SNAPSHOT_BYTES_MAX;
 use crate::mesh::Transport;
 
@@ -51,8 +53,8 @@ impl<T: Transport> Consensus<T> {
         }
         match request {
             ControlRequest::Append(append) => self.lease.renewed_by(self.append(append)).await,
-            ControlRequest::Vote(ballot) => voted(self.raft.vote(ballot_from_wire(ballot)).await),
-            ControlRequest::PreVote(ballot) => voted(self.raft.pre_vote(ballot_from_wire(ballot)).await),
+            ControlRequest::Vote(ballot) => voted(self.raft.vote(self.vote_request(ballot)).await),
+            ControlRequest::PreVote(ballot) => voted(self.raft.pre_vote(self.vote_request(ballot)).await),
             ControlRequest::Snapshot(part) => self.lease.renewed_by(self.snapshot_part(from, part)).await,
             ControlRequest::Transfer(transfer) => self.transferred(&transfer).await,
             ControlRequest::Propose(entry) => {
@@ -83,7 +85,6 @@ impl<T: Transport> Consensus<T> {
     }
 
     async fn append(&self, append: wire::AppendRequest) -> ControlResponse {
-        use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
         let Some(entries) = append.entries.into_iter().map(types::entry).collect::<Option<Vec<_>>>() else {
             return ControlResponse::Unsupported(());
         };
@@ -93,16 +94,23 @@ impl<T: Transport> Consensus<T> {
             entries,
             leader_commit: append.committed.map(types::log_id),
         };
-        match self.raft.append_entries(request).await {
-            Ok(AppendEntriesResponse::Success) => ControlResponse::Appended(wire::AppendResponse::All),
-            Ok(AppendEntriesResponse::PartialSuccess(id)) => {
-                ControlResponse::Appended(wire::AppendResponse::Upto(id.map(types::log_id_to_wire)))
-            }
-            Ok(AppendEntriesResponse::Conflict) => ControlResponse::Appended(wire::AppendResponse::Conflict),
-            Ok(AppendEntriesResponse::HigherVote(vote)) => {
-                ControlResponse::Appended(wire::AppendResponse::HigherVote(types::vote_to_wire(&vote)))
-            }
-            Err(_) => ControlResponse::Unable(()),
+        let last = last_log_id(&request);
+        let Ok(result) = self.raft.append_entries(request).await else { return ControlResponse::Unable(()) };
+        ControlResponse::Appended(match result {
+            Ok(matching) if matching == last => wire::AppendResponse::All,
+            Ok(matching) => wire::AppendResponse::Upto(matching.map(types::log_id_to_wire)),
+            Err(AppendError::Conflict { .. }) => wire::AppendResponse::Conflict,
+            Err(AppendError::HigherVote(vote)) => wire::AppendResponse::HigherVote(types::vote_to_wire(&vote)),
+        })
+    }
+
+    /// The wire says only that a leader has asked for the election. That is the leader of the term before.
+    fn vote_request(&self, ballot: wire::VoteRequest) -> VoteRequest<TypeConfig> {
+        let is_authority = |vote: &Vote| ballot.leadership_transfer && vote.leader_id.term + 1 == ballot.vote.term;
+        VoteRequest {
+            vote: types::vote(ballot.vote),
+            last_log_id: ballot.last.map(types::log_id),
+            leadership_transfer_from: self.log.vote().filter(is_authority),
         }
     }
 
@@ -150,14 +158,6 @@ impl<T: Transport> Consensus<T> {
             Ok(taken) => ControlResponse::Transferred(taken.is_ok()),
             Err(_) => ControlResponse::Unable(()),
         }
-    }
-}
-
-fn ballot_from_wire(ballot: wire::VoteRequest) -> openraft::raft::VoteRequest<TypeConfig> {
-    openraft::raft::VoteRequest {
-        vote: types::vote(ballot.vote),
-        last_log_id: ballot.last.map(types::log_id),
-        leadership_transfer: ballot.leadership_transfer,
     }
 }
 

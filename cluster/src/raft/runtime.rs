@@ -6,6 +6,8 @@
 
 use std::cell::RefCell;
 use std::future::Future;
+use std::pin::Pin;
+use std::task::{Context, Poll};
 use std::time::Duration;
 
 use openraft::OptionalSend;
@@ -14,10 +16,8 @@ use openraft_rt_tokio::{TokioMpsc, TokioMutex, TokioOneshot};
 use rand::SeedableRng;
 use rand::rngs::SmallRng;
 use tokio::task::{JoinError, JoinHandle, LocalSet};
-use tokio::time::error::Elapsed;
-use tokio::time::{Sleep, Timeout};
 
-use super::clock::{RaftInstant, stretch};
+use super::clock::{RaftInstant, RaftSleep};
 use super::watch::OrderedWatch;
 use crate::task::spawn_local;
 
@@ -40,10 +40,10 @@ pub(crate) struct ControlRuntime {
 impl AsyncRuntime for ControlRuntime {
     type JoinError = JoinError;
     type JoinHandle<T: OptionalSend + 'static> = JoinHandle<T>;
-    type Sleep = Sleep;
+    type Sleep = RaftSleep;
     type Instant = RaftInstant;
     type TimeoutError = Elapsed;
-    type Timeout<R, T: Future<Output = R> + OptionalSend> = Timeout<T>;
+    type Timeout<R, T: Future<Output = R> + OptionalSend> = RaftTimeout<T>;
     type ThreadLocalRng = SmallRng;
     type Mpsc = TokioMpsc;
     type Watch = OrderedWatch;
@@ -59,19 +59,19 @@ impl AsyncRuntime for ControlRuntime {
     }
 
     fn sleep(duration: Duration) -> Self::Sleep {
-        tokio::time::sleep(stretch(duration))
+        RaftSleep::until(RaftInstant::at_present() + duration)
     }
 
     fn sleep_until(deadline: Self::Instant) -> Self::Sleep {
-        tokio::time::sleep_until(deadline.to_real_instant())
+        RaftSleep::until(deadline)
     }
 
     fn timeout<R, F: Future<Output = R> + OptionalSend>(duration: Duration, future: F) -> Self::Timeout<R, F> {
-        tokio::time::timeout(stretch(duration), future)
+        Self::timeout_at(RaftInstant::at_present() + duration, future)
     }
 
     fn timeout_at<R, F: Future<Output = R> + OptionalSend>(deadline: Self::Instant, future: F) -> Self::Timeout<R, F> {
-        tokio::time::timeout_at(deadline.to_real_instant(), future)
+        RaftTimeout { future: Box::pin(future), timer: RaftSleep::until(deadline) }
     }
 
     fn is_panic(error: &Self::JoinError) -> bool {
@@ -93,5 +93,27 @@ impl AsyncRuntime for ControlRuntime {
         F: Future<Output = T>,
     {
         self.local.block_on(&self.runtime, future)
+    }
+}
+
+/// A future with a deadline on Raft's clock.
+pub(crate) struct RaftTimeout<F> {
+    future: Pin<Box<F>>,
+    timer: RaftSleep,
+}
+
+/// The error of a [`RaftTimeout`].
+#[derive(Debug, thiserror::Error)]
+#[error("the deadline has passed")]
+pub(crate) struct Elapsed;
+
+impl<F: Future> Future for RaftTimeout<F> {
+    type Output = Result<F::Output, Elapsed>;
+
+    fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
+        if let Poll::Ready(output) = self.future.as_mut().poll(context) {
+            return Poll::Ready(Ok(output));
+        }
+        Pin::new(&mut self.timer).poll(context).map(|()| Err(Elapsed))
     }
 }

@@ -27,7 +27,7 @@ pub(crate) type StoredMembership = openraft::type_config::alias::StoredMembershi
 pub(crate) type Membership = openraft::Membership<NodeId, EmptyNode>;
 pub(crate) type SnapshotMeta = openraft::type_config::alias::SnapshotMetaOf<TypeConfig>;
 pub(crate) type Snapshot = openraft::type_config::alias::SnapshotOf<TypeConfig, Vec<u8>>;
-pub(crate) type Payload = openraft::EntryPayload<Entry, NodeId, EmptyNode>;
+pub(crate) type Payload = openraft::EntryPayload<Entry, Membership>;
 
 pub(crate) fn log_id(id: wire::LogId) -> LogId {
     LogId { leader_id: LeaderId::new(id.term, id.leader).to_committed(), index: id.index }

@@ -10,7 +10,7 @@ use crate::membership::config::MemberTimings;
 use crate::membership::member::{Inner, Member};
 use crate::membership::role::Role;
 use crate::mesh::Transport;
-use crate::raft::{RaftStatus, RaftTimings, stretch};
+use crate::raft::{RaftStatus, RaftTimings};
 
 /// Selects the timings that adapt to round-trip times. Explicitly configured timings stay fixed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -30,14 +30,12 @@ impl MemberTimings {
 
 impl<T: Transport> Member<T> {
     /// Sets the speed of Raft's clock. Called on every tick.
-    pub(in crate::membership) fn pace_raft(&self, inner: &Inner, raft_status: &RaftStatus, hears_majority: bool) {
+    pub(in crate::membership) fn pace_raft(&self, inner: &Inner, raft_status: &RaftStatus) {
         let MemberTimings { raft, follow, .. } = self.shared.timings;
         let for_distance = if follow.raft { ratio(inner.distance.max_round_trip(), raft.heartbeat) } else { 1 };
-        // Followers with slow disks acknowledge late. That must not cost the leader its lease.
-        let is_late = raft_status.confirmed.is_some_and(|age| age > stretch(raft.election_max / 2));
         let disk = self.consensus().disk().latency();
         let patience = match &self.shared.role {
-            Role::Core(core) => core.elections.lock().slowness(raft_status, disk, is_late && hears_majority),
+            Role::Core(core) => core.elections.lock().slowness(raft_status, disk),
             Role::Edge(_) | Role::Pool(_) => 1,
         };
         self.consensus().slow_down(for_distance.max(patience));

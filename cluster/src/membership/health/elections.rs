@@ -107,16 +107,15 @@ impl Elections {
         }
     }
 
-    /// The factor by which Raft's clock should be slowed at least. `is_unconfirmed` says that this leader hears a majority
-    /// whose acknowledgements are late.
-    pub(crate) fn slowness(&mut self, status: &RaftStatus, disk: DiskLatency, is_unconfirmed: bool) -> u32 {
+    /// The factor by which Raft's clock should be slowed at least.
+    pub(crate) fn slowness(&mut self, status: &RaftStatus, disk: DiskLatency) -> u32 {
         if status.leader.is_some() || self.settled_term.is_none() {
             self.settled_term = Some(status.term);
         }
         let failed = status.term.saturating_sub(self.settled_term.unwrap_or(0) + 1);
         let backoff = 1 << failed.min(BACKOFF_DOUBLINGS_MAX);
         let for_disk = ratio(disk.latest.max(disk.waiting) * WRITES_PER_ELECTION, self.timings.election_min);
-        let wanted = if is_unconfirmed { SLOWNESS_MAX } else { backoff.max(for_disk).min(SLOWNESS_MAX) };
+        let wanted = backoff.max(for_disk).min(SLOWNESS_MAX);
         if !status.leads {
             return wanted;
         }
@@ -141,21 +140,21 @@ mod tests {
     fn timer_grows_after_each_failed_election() {
         let mut elections = Elections::new(NodeId(1), RaftTimings::PATIENT, true);
         let terms = [(7, Some(2)), (8, None), (9, None), (10, None), (11, None), (11, Some(3))];
-        let factors = terms.map(|(term, leader)| elections.slowness(&status(term, leader), disk(2), false));
+        let factors = terms.map(|(term, leader)| elections.slowness(&status(term, leader), disk(2)));
         assert_eq!(factors, [1, 1, 2, 4, 4, 1]);
     }
 
     #[test]
     fn timer_allows_for_the_disk() {
         let mut elections = Elections::new(NodeId(1), RaftTimings::PATIENT, true);
-        let factors = [0, 125, 250, 1000, 60_000].map(|ms| elections.slowness(&status(1, None), disk(ms), false));
+        let factors = [0, 125, 250, 1000, 60_000].map(|ms| elections.slowness(&status(1, None), disk(ms)));
         assert_eq!(factors, [1, 1, 2, 8, 8]);
     }
 
     #[test]
     fn slow_leader_still_beats_within_the_election_timeout() {
         let timings = RaftTimings::default();
-        let factor = Elections::new(NodeId(1), timings, false).slowness(&status(1, Some(1)), disk(1000), true);
+        let factor = Elections::new(NodeId(1), timings, false).slowness(&status(1, Some(1)), disk(1000));
         assert!(factor > 1 && timings.heartbeat * factor < timings.election_max);
     }
 }
