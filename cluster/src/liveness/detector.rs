@@ -12,7 +12,7 @@ use crate::ownership::NodeId;
 pub struct LivenessTimings {
     /// How often [`FailureDetector::tick`] is called.
     pub tick: Duration,
-    /// A tick later than this means that the observer was paused, so its observations are discarded.
+    /// A tick later than this means that the observer was paused. That time does not count as a peer's silence.
     pub late_max: Duration,
     /// A node is suspected after this much silence.
     pub suspect_after: Duration,
@@ -76,7 +76,7 @@ pub enum PeerHealth {
     Alive,
     /// The node is silent, or its lifeline connection was reset.
     Suspect,
-    /// The node has been silent for `down_after`, and the observer ran throughout that time.
+    /// The node has been silent for `down_after` of the time in which the observer ran.
     Down,
 }
 
@@ -87,15 +87,18 @@ pub struct FailureDetector {
     /// Timeouts for the links that need longer ones.
     link_timings: BTreeMap<NodeId, LivenessTimings>,
     last_tick: Option<Now>,
-    /// Start of the observation window. No tick has been late since then.
+    /// When observation began.
     since: Now,
     peers: BTreeMap<NodeId, ObservedPeer>,
     interruptions: u64,
+    /// The number of pauses since the observer last ran for [`STALL_SERIES_GAP`] without one, and when the last ended.
+    stall_series: (u32, Now),
 }
 
 #[derive(Clone, Copy, Debug)]
 struct ObservedPeer {
     incarnation: u64,
+    /// The last heartbeat, moved forward by the observer's pauses since then.
     heard: Now,
     /// The lifeline connection was reset after the last heartbeat.
     cut: bool,
@@ -104,8 +107,11 @@ struct ObservedPeer {
 /// Grace period for the first connection to a node, which is dialed with backoff.
 const CONNECT_GRACE: Duration = Duration::from_secs(1);
 
+/// A series of pauses ends after this long without one.
+const STALL_SERIES_GAP: Duration = Duration::from_secs(10);
+
 impl FailureDetector {
-    /// Creates a detector whose observation window starts at `now`.
+    /// Creates a detector that observes from `now` on.
     pub const fn open(timings: LivenessTimings, now: Now) -> Self {
         Self {
             timings,
@@ -114,6 +120,7 @@ impl FailureDetector {
             since: now,
             peers: BTreeMap::new(),
             interruptions: 0,
+            stall_series: (0, now),
         }
     }
 
@@ -132,14 +139,25 @@ impl FailureDetector {
         self.link_timings.get(&node).copied().unwrap_or(self.timings)
     }
 
-    /// Must be called every `tick`. A late call restarts the observation window.
+    /// Must be called every `tick`. The delay of a late call is subtracted from the silence of every peer.
     pub fn tick(&mut self, now: Now) {
-        let late = self.timings.tick + self.timings.late_max;
-        if self.last_tick.is_some_and(|last| now.since(last) > late) {
-            self.since = now;
-            self.interruptions += 1;
-        }
+        let pause = self.pause(now);
         self.last_tick = Some(now);
+        if pause.is_zero() {
+            return;
+        }
+        self.interruptions += 1;
+        self.stall_series = (self.stalls_in_series(now).saturating_add(1), now);
+        for peer in self.peers.values_mut().filter(|peer| peer.heard < now) {
+            peer.heard = peer.heard.after(pause).min(now);
+        }
+    }
+
+    /// How long the observer has been paused since its last tick.
+    fn pause(&self, now: Now) -> Duration {
+        let Some(last_tick) = self.last_tick else { return Duration::ZERO };
+        let delay = now.since(last_tick).saturating_sub(self.timings.tick);
+        if delay > self.timings.late_max { delay } else { Duration::ZERO }
     }
 
     /// Records a heartbeat. Heartbeats from an older incarnation are ignored.
@@ -188,14 +206,11 @@ impl FailureDetector {
         let Some(peer) = self.peers.get(&node).filter(|peer| peer.incarnation == incarnation) else {
             return PeerHealth::Alive;
         };
-        // Only silence within the observation window counts.
-        let silent = now.since(peer.heard.max(self.since));
-        // The observer may also have been paused since its last tick.
-        let awake = self.last_tick.is_some_and(|last| now.since(last) <= self.timings.tick + self.timings.late_max);
+        let silent = now.since(peer.heard.max(self.since)).saturating_sub(self.pause(now));
         let timings = self.timings_of(node);
         match () {
-            () if awake && silent >= timings.down_after => PeerHealth::Down,
-            () if peer.cut || awake && silent >= timings.suspect_after => PeerHealth::Suspect,
+            () if silent >= timings.down_after => PeerHealth::Down,
+            () if peer.cut || silent >= timings.suspect_after => PeerHealth::Suspect,
             () => PeerHealth::Alive,
         }
     }
@@ -205,9 +220,15 @@ impl FailureDetector {
         self.peers.get(&node).map(|peer| peer.incarnation)
     }
 
-    /// Returns how often a late tick has restarted the observation window.
+    /// Returns how often the observer was paused.
     pub const fn interruptions(&self) -> u64 {
         self.interruptions
+    }
+
+    /// Returns the number of pauses in the current series, or 0 if there has been none for a while.
+    pub fn stalls_in_series(&self, now: Now) -> u32 {
+        let (count, last) = self.stall_series;
+        if now.since(last) < STALL_SERIES_GAP { count } else { 0 }
     }
 }
 
@@ -289,13 +310,37 @@ mod tests {
     }
 
     #[test]
-    fn late_tick_restarts_observation_window() {
+    fn own_pause_is_not_silence() {
         let mut detector = watching();
         // The observer is paused for a minute and ticks before it reads the queued heartbeats.
         detector.tick(at(61_000));
         assert_eq!((detector.health(B, 1, at(61_000)), detector.interruptions()), (PeerHealth::Alive, 1));
-        run(&mut detector, 61_050, 61_550);
-        assert_eq!(detector.health(B, 1, at(61_550)), PeerHealth::Suspect, "silence counts from the end of the pause");
+        run(&mut detector, 61_050, 61_500);
+        assert_eq!(detector.health(B, 1, at(61_500)), PeerHealth::Suspect);
+    }
+
+    #[test]
+    fn silence_adds_up_across_pauses() {
+        let mut detector = watching();
+        run(&mut detector, 1050, 1400);
+        run(&mut detector, 1650, 1750);
+        assert_eq!(detector.health(B, 1, at(1750)), PeerHealth::Suspect);
+        run(&mut detector, 1800, 1800);
+        assert_eq!(detector.health(B, 1, at(1800)), PeerHealth::Down);
+        assert_eq!(detector.health(B, 1, at(9000)), PeerHealth::Down, "a pause does not revive the peer");
+    }
+
+    #[test]
+    fn series_of_stalls_ends_after_a_calm() {
+        let mut detector = watching();
+        for second in 2..=6 {
+            detector.tick(at(second * 1000));
+        }
+        assert_eq!(detector.stalls_in_series(at(6000)), 5);
+        run(&mut detector, 6050, 16_000);
+        assert_eq!(detector.stalls_in_series(at(16_000)), 0);
+        detector.tick(at(17_000));
+        assert_eq!(detector.stalls_in_series(at(17_000)), 1);
     }
 
     #[test]
