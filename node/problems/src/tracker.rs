@@ -1,11 +1,14 @@
 //! Decides when findings start and end to be problems. Performs no I/O.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::{Instant, SystemTime};
+use std::time::{Duration, Instant, SystemTime};
 
 use super::code::ProblemCode;
 use super::problem::{ProblemEntry, ProblemFinding};
 use super::summary::summarize;
+
+/// A problem ends when its finding has been absent for as long as it had to last, up to this. So it does not flap.
+const END_DELAY_MAX: Duration = Duration::from_secs(3);
 
 /// The findings of one node, and since when each has held.
 #[derive(Debug)]
@@ -18,6 +21,7 @@ pub(super) struct ProblemTracker {
 struct TrackedFinding {
     finding: ProblemFinding,
     first_seen: Instant,
+    last_seen: Instant,
     since: SystemTime,
     has_started: bool,
 }
@@ -67,8 +71,8 @@ impl ProblemTracker {
                 continue;
             }
             let mut tracked = match before.remove(&key) {
-                Some(earlier) => TrackedFinding { finding, ..earlier },
-                None => TrackedFinding { finding, first_seen: now, since: wall, has_started: false },
+                Some(earlier) => TrackedFinding { finding, last_seen: now, ..earlier },
+                None => TrackedFinding { finding, first_seen: now, last_seen: now, since: wall, has_started: false },
             };
             if !tracked.has_started && now - tracked.first_seen >= tracked.finding.delay {
                 tracked.has_started = true;
@@ -76,7 +80,9 @@ impl ProblemTracker {
             }
             self.known.insert(key, tracked);
         }
-        let ended = before.values().filter(|tracked| tracked.has_started).map(|tracked| self.to_problem(tracked));
+        before.retain(|_, tracked| tracked.has_started);
+        self.known.extend(before.extract_if(.., |_, it| now - it.last_seen < it.finding.delay.min(END_DELAY_MAX)));
+        let ended = before.values().map(|tracked| self.to_problem(tracked));
         ProblemChanges { started: summarize(started), ended: summarize(ended) }
     }
 
@@ -105,8 +111,6 @@ impl ProblemTracker {
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
     use super::super::problem::SubjectKind;
     use super::*;
 
@@ -142,15 +146,22 @@ mod tests {
     fn changing_cause_continues_the_problem() {
         let closed: &[_] = &[("door", "closed")];
         let refused: &[_] = &[("door", "refused"), ("door", "second")];
-        let expected = ["4: start door closed since 01", "6: end door refused since 01"];
-        assert_eq!(changes(&[&[], closed, refused, closed, closed, refused, &[]]), expected);
+        let expected = ["4: start door closed since 01", "8: end door refused since 01"];
+        assert_eq!(changes(&[&[], closed, refused, closed, closed, refused, &[], &[], &[]]), expected);
+    }
+
+    #[test]
+    fn problem_does_not_flap() {
+        let failing: &[_] = &[("door", "closed")];
+        let bursts = [failing, failing, failing, failing, &[], &[]].repeat(5);
+        assert_eq!(changes(&bursts), ["3: start door closed since 00"]);
     }
 
     #[test]
     fn subjects_start_together_and_end_separately() {
         let both: &[_] = &[("door", "refused"), ("yard", "refused")];
         let expected =
-            ["3: start door,yard refused since 00", "4: end yard refused since 00", "5: end door refused since 00"];
-        assert_eq!(changes(&[both, both, both, both, &both[..1], &[]]), expected);
+            ["3: start door,yard refused since 00", "6: end yard refused since 00", "7: end door refused since 00"];
+        assert_eq!(changes(&[both, both, both, both, &both[..1], &[], &[], &[]]), expected);
     }
 }
