@@ -16,7 +16,7 @@
 //! | 5 | `membership` |
 //! | 4 | `query`, `relay`, `storage` |
 //! | 3 | `publication`, `raft`, `subscription` |
-//! | 2 | `liveness`, `mesh`, `path`, `placement` |
+//! | 2 | `fitness`, `liveness`, `mesh`, `path`, `placement` |
 //! | 1 | `identity`, `ownership`, `stream`, `topology` |
 //! | 0 | `clock`, `congestion`, `failpoints`, `limits`, `metrics`, `sys`, `task`, `trace` |
 #![deny(unsafe_code)]
@@ -26,6 +26,7 @@ mod clock;
 mod congestion;
 mod fabric;
 mod failpoints;
+pub mod fitness;
 pub mod identity;
 pub mod limits;
 pub mod liveness;

@@ -72,6 +72,7 @@ table! {
     NODE = "node", Vital, Synced, Omitted, "The node's id, incarnation and cluster.";
     LOG = "raft.redb", Vital, Synced, State, "The Raft log and its snapshot.";
     LOG_USED = "raft.used", Vital, Synced, Omitted, "Exists once the log has been written, which tells a lost log from a new one.";
+    OUTDATED = "outdated", Vital, Synced, Omitted, "Exists once a peer has seen that the log or the incarnation went back.";
     EDGE = "edge", Vital, Synced, Omitted, "Marks the folder of an edge, and identifies the last token that it has tried.";
     VIEW = "view", Vital, Synced, Omitted, "An edge's part of the cluster's state.";
     EDITS = "edits.json", Vital, Synced, Omitted, "Node-local keys that were set through the API.";

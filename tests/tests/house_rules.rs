@@ -248,7 +248,7 @@ fn cluster_modules_use_only_lower_layers() {
         "state_files",
         "clock congestion failpoints limits message_log metrics sys task trace",
         "identity ownership stream topology",
-        "liveness mesh path placement track_watch",
+        "fitness liveness mesh path placement track_watch",
         "publication raft subscription",
         "query relay storage",
         "membership",

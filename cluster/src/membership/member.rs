@@ -32,6 +32,7 @@ use super::paths::source_rules::SourceRules;
 use super::peer_verdicts::PeerVerdicts;
 use super::role::{CoreRole, Role};
 use crate::clock::Clock;
+use crate::fitness::Fitness;
 use crate::liveness::PeerHealth;
 use crate::mesh::{Incoming, PeerAddress, Transport};
 use crate::ownership::{Entry, MemberInfo, NodeId};
@@ -64,6 +65,7 @@ pub(super) struct Shared<T> {
     pub(super) rules: SourceRules,
     pub(super) topology: Topology,
     pub(super) loads: LoadBoard,
+    pub(super) fitness: Fitness,
     pub(super) inner: Mutex<Inner>,
     pub(super) wake: Arc<ApplyNotifier>,
     pub(super) role: Role,
@@ -110,7 +112,7 @@ impl Inner {
         let interruptions = self.heartbeats.interruptions();
         if self.interruptions != interruptions {
             self.interruptions = interruptions;
-            debug!(interruptions, "this node stalled: failure detection window reset");
+            debug!(interruptions, "this node stalled");
         }
     }
 }
@@ -124,6 +126,12 @@ pub enum MemberExit {
     /// An older process with this node's id is still running.
     #[error("another process with this node's id is running")]
     Duplicate,
+    /// A peer knows a later state of this node than its data folder has.
+    #[error(
+        "this node's data folder is outdated, as after a restore from a disk snapshot: the node has forgotten votes or \
+         entries, so it must join again as a new member"
+    )]
+    Outdated,
     /// The node was removed.
     #[error("the node was removed from the cluster")]
     Removed,
@@ -192,7 +200,9 @@ impl<T: Transport> Member<T> {
         )
         .await?;
         let loads = LoadBoard::default();
-        let (rules, topology) = (SourceRules::new(config.events.clone(), loads.clone()), config.transport.topology());
+        let topology = config.transport.topology();
+        let fitness = Fitness::new(topology.clone());
+        let rules = SourceRules::new(config.events.clone(), loads.clone(), fitness.clone());
         let mut heartbeats = Heartbeats::new(config.id, config.timings.liveness, config.clock.now());
         if config.timings.follow.liveness {
             heartbeats.adapt_to_links();
@@ -204,7 +214,7 @@ impl<T: Transport> Member<T> {
         } else {
             let tasks = LeaderTasks::new(config.timings.voter_replace_after);
             Role::Core(Arc::new(CoreRole {
-                leader_tasks: Mutex::new(tasks.constrained_by(rules.clone(), topology.clone(), loads.clone())),
+                leader_tasks: Mutex::new(tasks.constrained_by(rules.clone(), topology.clone())),
                 elections: Mutex::new(Elections::new(config.id, config.timings.raft, config.timings.follow.raft)),
                 refusals: Mutex::default(),
                 feed: ViewFeed::default(),
@@ -241,6 +251,7 @@ impl<T: Transport> Member<T> {
             rules,
             topology,
             loads,
+            fitness,
             inner: Mutex::new(inner),
             wake,
             role,
@@ -394,6 +405,9 @@ impl<T: Transport> Member<T> {
         drop(inner);
         drop(state);
         self.shared.events.quorum(is_part);
+        if raft_status.stalled.is_some() {
+            self.shared.fitness.note_stalled_log(self.id());
+        }
         self.shared.events.isolated(is_isolated);
         self.shared.events.unseen(unseen);
         if let Some((_, beat)) = heartbeats.iter().max_by_key(|(_, beat)| beat.reports.len()) {
@@ -453,7 +467,9 @@ impl<T: Transport> Member<T> {
                     self.shared.inner.lock().lag.announced(index);
                 }
             }
-            Incoming::Signal { from, signal: Signal::Stalled(()) } => self.shared.loads.note_stalled(from),
+            Incoming::Signal { from, signal: Signal::Stalled(()) } => self.shared.fitness.note_stalled_log(from),
+            Incoming::Signal { from, signal: Signal::CannotRecord(report) } => self.take_recordings(from, report),
+            Incoming::Signal { from, signal: Signal::Outdated(()) } => self.was_found_outdated(from),
             Incoming::Signal { from, signal: Signal::Load(report) } => self.take_load(from, report),
             Incoming::Signal { from, signal: Signal::Transcoding(report) } => self.take_transcoding(from, report),
             Incoming::Cut { node, incarnation } => {

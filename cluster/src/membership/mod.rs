@@ -35,7 +35,7 @@ mod up;
 pub use bootstrap::invitations::InviteError;
 pub use bootstrap::{
     BootstrapError, BootstrapMode, BootstrapNotice, BootstrapOptions, BootstrapProgress, PeerSearch, RekeyError,
-    StoredIncarnations, authorize, has_authority, has_rotated_keys, is_edge_folder, mark_rotated_keys,
+    StoredIncarnations, accept_outdated, authorize, has_authority, has_rotated_keys, is_edge_folder, mark_rotated_keys,
     set_cluster_aside,
 };
 pub use config::{Incarnations, MemberConfig, MemberTimings};

@@ -66,7 +66,7 @@ impl<T: Transport> Member<T> {
 
     /// Whether Raft accepts requests from a peer. Never waits for the other members, because Raft retries refused
     /// requests.
-    fn admits(&self, peer: NodeId) -> bool {
+    pub(super) fn admits(&self, peer: NodeId) -> bool {
         if self.is_known_member(peer) {
             return true;
         }

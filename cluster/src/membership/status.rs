@@ -9,6 +9,7 @@ use weft_proto::wire::load::LoadReport;
 use super::health::heartbeats::LinkClock;
 use super::leader::voters::voters_wanted;
 use super::member::{Inner, Member};
+use crate::fitness::Task;
 use crate::liveness::PeerHealth;
 use crate::mesh::Transport;
 use crate::ownership::{MemberInfo, MemberState, NodeId, State};
@@ -27,6 +28,8 @@ pub struct MemberStatus {
     pub level: u32,
     /// How often this node has stalled.
     pub interruptions: u64,
+    /// How often it has stalled since it last ran for ten seconds without a stall.
+    pub stalls_in_series: u32,
     /// This node's Raft state.
     pub raft_status: RaftStatus,
     /// Whether this node's copy of the state shows this process as up. If not, it is still catching up or rejoining.
@@ -172,6 +175,7 @@ impl<T: Transport> Member<T> {
             nodes: state.members().iter().map(node).collect(),
             level: state.level(),
             interruptions: inner.heartbeats.interruptions(),
+            stalls_in_series: inner.heartbeats.stalls_in_series(now),
             is_up,
             behind: inner.lag.behind(raft_status.applied.unwrap_or(0)),
             detours: detours(&state, &raft_status, &map),
@@ -200,7 +204,7 @@ fn media_nodes(state: &State) -> impl Iterator<Item = NodeId> + Clone {
     state
         .members()
         .iter()
-        .filter(|(node, member)| state.members().is_running(*node) && !member.facts.witness)
+        .filter(|(node, _)| state.members().is_running(*node) && Task::Relay.suits(state, *node))
         .map(|(node, _)| node)
 }
 

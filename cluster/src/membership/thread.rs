@@ -19,6 +19,7 @@ use weft_proto::wire::hello::ClusterId;
 
 use super::bootstrap::{
     Bootstrap, BootstrapError, BootstrapOptions, IdentityFiles, JoinServer, RekeyCommand, RekeyError, RekeySender,
+    mark_outdated,
 };
 use super::config::MemberConfig;
 use super::fleet::SettingsProjector;
@@ -28,6 +29,7 @@ use super::member::{Member, MemberExit};
 use super::paths::source_rules::SourceRules;
 use super::status::MemberStatus;
 use super::transport::NodeTransport;
+use crate::fitness::{Fitness, Task};
 use crate::identity::TlsIdentity;
 use crate::mesh::{AddressBook, EdgeLine, Incoming, IncomingQuery, Mesh, PeerStatus};
 use crate::ownership::{
@@ -156,6 +158,17 @@ impl Cluster {
         if state.is_edge(self.id) { state.scope(self.id) } else { PathScope::all() }.clone()
     }
 
+    /// Tells which nodes can do what.
+    pub const fn fitness(&self) -> &Fitness {
+        &self.rules.fitness
+    }
+
+    /// The nodes that can do a task now, in an order on which all nodes agree.
+    pub fn nodes_fit_for(&self, task: Task) -> Vec<NodeId> {
+        let state = self.state.read();
+        state.members().iter().map(|(node, _)| node).filter(|node| self.fitness().is_fit(&state, *node, task)).collect()
+    }
+
     /// Returns where a path's source may run.
     pub fn source_rule(&self, path: &PathName) -> SourceRule {
         self.rules.of(path)
@@ -278,6 +291,7 @@ async fn run(
     ended: oneshot::Sender<MemberExit>,
 ) {
     let progress = config.bootstrap.progress.clone();
+    let storage = config.bootstrap.storage.clone();
     let begun = tokio::select! {
         biased;
         () = progress.port_failure.raised() => Err(BootstrapError::Ended(MemberExit::PortFailed)),
@@ -325,6 +339,10 @@ async fn run(
             biased;
             why = &mut life => {
                 error!("{why}: this node no longer takes part in the cluster");
+                if let (MemberExit::Outdated, Some(storage)) = (why, &storage) {
+                    member.consensus().shut_down().await;
+                    mark_outdated(storage).await;
+                }
                 let _ = ended.send(why);
                 break;
             }
@@ -500,7 +518,8 @@ impl OwnershipClient for Cluster {
         let state = self.state.read();
         let zone = state.members().get(self.id).map(|me| me.facts.zone.as_str());
         let others = state.members().iter().filter(|(node, member)| {
-            let takes = member.is_serving() && state.is_core(*node);
+            let takes =
+                [Task::StandIn, Task::TakeViewers].iter().all(|task| self.fitness().is_fit(&state, *node, *task));
             takes && *node != self.id && !member.facts.public_host.is_empty()
         });
         let (full, open): (Vec<_>, Vec<_>) =

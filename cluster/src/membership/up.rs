@@ -114,6 +114,16 @@ impl<T: Transport> Member<T> {
         self.end(MemberExit::Removed);
     }
 
+    /// Handles a peer's report that this node's log or incarnation went back. Only a core node keeps promises on its disk.
+    pub(crate) fn was_found_outdated(&self, by: NodeId) {
+        let is_known_core = self.shared.consensus.state().read().is_core(by);
+        // The outdated log may not have the leader's join yet.
+        let is_credible = is_known_core || !by.is_pool() && !self.knows(by) && self.admits(by);
+        if is_credible && self.as_core().is_some() {
+            self.end(MemberExit::Outdated);
+        }
+    }
+
     pub(super) fn end(&self, ended: MemberExit) {
         warn!("{ended}");
         self.shared.inner.lock().ended = Some(ended);

@@ -239,6 +239,7 @@ pub(super) async fn keep(shared: Arc<Shared>, node: NodeId) {
                 continue;
             }
         };
+        let incarnation = shared.me.read().incarnation;
         let dialed = dial(&shared, node, attempt, &address, backoff.patience()).await;
         backoff.set_refused(shared.is_edge && dialed.as_ref().is_err_and(|refusal| refusal.is_definite()));
         match dialed {
@@ -252,7 +253,11 @@ pub(super) async fn keep(shared: Arc<Shared>, node: NodeId) {
                 if backoff.should_log() && refusal != ConnectionRefusal::Simultaneous {
                     tracing::info!(%node, %address, %refusal, "peer not reachable, retrying{}", refusal.hint());
                 }
-                if matches!(refusal, ConnectionRefusal::OlderIncarnation | ConnectionRefusal::SecondProcess) {
+                // The peer may have learned of this very process's next incarnation meanwhile.
+                let is_current = incarnation == shared.me.read().incarnation;
+                if is_current
+                    && matches!(refusal, ConnectionRefusal::OlderIncarnation | ConnectionRefusal::SecondProcess)
+                {
                     shared.notice(MeshAlert::Superseded { by: node, refusal });
                 }
                 if refusal == ConnectionRefusal::Removed {

@@ -46,7 +46,7 @@ pub enum ConnectionRefusal {
     /// The peer has this node's own id.
     #[error("has this node's own id")]
     OwnId = 9,
-    /// Another process of the same node and incarnation is connected.
+    /// Another process of the same node is connected, whose incarnation is not older.
     #[error("is a second process of a node that is already connected")]
     SecondProcess = 10,
     /// The two nodes have no protocol level in common.

@@ -305,11 +305,11 @@ impl<C: Clone> PeerTable<C> {
             return Err(ConnectionRefusal::Level);
         }
         let Some(slot) = self.slots.get(&certified) else { return Ok(level) };
-        if hello.incarnation < slot.known {
-            return Err(ConnectionRefusal::OlderIncarnation);
+        let is_rival = |link: &PeerLink<C>| link.incarnation >= hello.incarnation && link.process != hello.process;
+        if slot.link.as_ref().is_some_and(is_rival) {
+            return Err(ConnectionRefusal::SecondProcess);
         }
-        let other = |link: &PeerLink<C>| link.incarnation == hello.incarnation && link.process != hello.process;
-        if slot.link.as_ref().is_some_and(other) { Err(ConnectionRefusal::SecondProcess) } else { Ok(level) }
+        if hello.incarnation < slot.known { Err(ConnectionRefusal::OlderIncarnation) } else { Ok(level) }
     }
 
     /// Whether a node was admitted without being a known member.

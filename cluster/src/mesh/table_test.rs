@@ -113,7 +113,7 @@ fn only_newest_process_is_accepted() {
     let mut high = table(2, &[1]);
     let second = high.on_hello(LOW, &hello(1, 2)).unwrap();
     high.confirmed(LOW, second, &hello(1, 2), "second").unwrap();
-    assert_eq!(high.on_hello(LOW, &hello(1, 1)), Err(ConnectionRefusal::OlderIncarnation));
+    assert_eq!(high.on_hello(LOW, &hello(1, 1)), Err(ConnectionRefusal::SecondProcess));
     let twin = Hello { process: 77, ..hello(1, 2) };
     assert_eq!(high.on_hello(LOW, &twin), Err(ConnectionRefusal::SecondProcess));
     assert!(high.on_hello(LOW, &hello(1, 3)).is_ok());

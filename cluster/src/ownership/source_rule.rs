@@ -1,6 +1,7 @@
 //! Which nodes may pull a source.
 
 use weft_proto::id::PathName;
+use weft_proto::wire::load::RecordTarget;
 
 use super::{NodeId, State};
 
@@ -17,6 +18,8 @@ pub struct SourceRule {
     pub is_hosted: bool,
     /// The path is a transcoded output, which is all that a pool node may own.
     pub is_transcoded: bool,
+    /// Where the path is recorded, if it is.
+    pub recording: Option<RecordTarget>,
 }
 
 impl SourceRule {

@@ -129,6 +129,9 @@ pub(crate) trait RelayControl: Send + Sync {
 
     /// Whether all members support a protocol level.
     fn all_support(&self, level: u32) -> bool;
+
+    /// Whether the path's owner is up, but known to be out of reach for relays.
+    fn is_owner_blocked(&self, path: &PathName) -> bool;
 }
 
 /// The live paths by name. Only the registry writes to it.
@@ -200,6 +203,12 @@ impl Directory {
     /// Whether another node owns the path.
     pub(crate) fn is_elsewhere(&self, path: &PathName) -> bool {
         self.is_clustered() && self.ownership.standing(path).owner == OwnedBy::Other
+    }
+
+    /// Whether a path has no media here, and none can come, because its owner is out of reach.
+    pub(crate) fn is_out_of_reach(&self, path: &PathName) -> bool {
+        self.relays.get().is_some_and(|relays| relays.is_owner_blocked(path))
+            && self.find(path).is_none_or(|shared| !self.is_available(&shared))
     }
 
     /// All live paths, by name.

@@ -60,6 +60,9 @@ pub enum SubscribeError {
     /// The node has reached its configured capacity.
     #[error("the node is full: try again later")]
     NodeFull,
+    /// Another node has the stream, but no relay to it can be opened.
+    #[error("the node that has this stream cannot be reached from here: try another node")]
+    OwnerUnreachable,
     /// The fabric is unavailable.
     #[error("the node cannot accept readers right now")]
     Unavailable,

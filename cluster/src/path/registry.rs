@@ -411,6 +411,9 @@ impl Handler<SubscribeRequest> for Registry {
     type Result = ResponseActFuture<Self, Result<(Arc<PathShared>, Arc<ReaderSlot>), SubscribeError>>;
 
     fn handle(&mut self, request: SubscribeRequest, ctx: &mut Self::Context) -> Self::Result {
+        if self.directory.is_out_of_reach(&request.path) {
+            return Box::pin(fut::err(SubscribeError::OwnerUnreachable));
+        }
         let Some(shared) = self.find_or_create(&request.path, None) else {
             return Box::pin(fut::err(SubscribeError::NotConfigured));
         };
@@ -418,9 +421,12 @@ impl Handler<SubscribeRequest> for Registry {
         let SubscribeRequest { info, role, .. } = request;
         let make = move || Subscribe { id, info: info.clone(), role };
         let answer = self.forward(shared.clone(), make, ctx);
-        Box::pin(answer.map(|answer, _, _| {
-            let slot = answer.unwrap_or(Err(SubscribeError::Unavailable))?;
-            Ok((shared, slot))
+        Box::pin(answer.map(|answer, this: &mut Self, _| match answer.unwrap_or(Err(SubscribeError::Unavailable)) {
+            // This reader's own attempt may have shown that.
+            Err(SubscribeError::NoStream) if this.directory.is_out_of_reach(shared.stream.path()) => {
+                Err(SubscribeError::OwnerUnreachable)
+            }
+            slot => Ok((shared, slot?)),
         }))
     }
 }

@@ -16,6 +16,7 @@ use weft_proto::wire::entry::{Entry, EntryResponse, NodeId};
 use weft_proto::wire::levels;
 use weft_proto::wire::view::CentreStatus;
 
+use super::acknowledged::Acknowledged;
 use super::batch::transfer_time;
 use super::disk::{Disk, DiskImage};
 use super::lease::LeaderLease;
@@ -124,6 +125,7 @@ pub struct Consensus<T> {
     pub(super) incoming_snapshot: Arc<Mutex<Option<PartialSnapshot>>>,
     pub(super) lease: LeaderLease,
     pub(super) leaving: LeavingVoters,
+    acknowledged: Acknowledged,
     /// Set once this node has left Raft to follow a view.
     centre: watch::Sender<Option<CentreStatus>>,
 }
@@ -154,6 +156,7 @@ impl<T: Transport> Consensus<T> {
         let settings = settings(&timings).map_err(|error| StartError::Raft(error.to_string()))?;
         clock::shorten_pauses(timings.heartbeat * 2);
         let network = NetworkFactory::new(id, transport.clone());
+        let acknowledged = network.acknowledged.clone();
         let raft = Raft::new(id, Arc::new(settings), network, log.clone(), machine).await;
         let raft = raft.map_err(|error| StartError::Raft(error.to_string()))?;
         Ok(Self {
@@ -167,6 +170,7 @@ impl<T: Transport> Consensus<T> {
             incoming_snapshot: Arc::default(),
             lease: LeaderLease::new(timings.election_max),
             leaving: LeavingVoters::default(),
+            acknowledged,
             centre: watch::channel(None).0,
         })
     }
@@ -466,7 +470,8 @@ impl<T: Transport> Consensus<T> {
 
     /// Removes a learner. Leader only.
     pub async fn remove_learner(&self, node: NodeId) -> bool {
-        self.raft.change_membership(ChangeMembers::RemoveNodes(BTreeSet::from([node])), true).await.is_ok()
+        let removed = self.raft.change_membership(ChangeMembers::RemoveNodes(BTreeSet::from([node])), true).await;
+        removed.inspect(|_| self.acknowledged.forget(node)).is_ok()
     }
 
     /// Transfers leadership to another voter. Leader only.

@@ -7,6 +7,7 @@
 //!
 //! Everything runs on one thread, in a `LocalSet`; see [`runtime`].
 
+mod acknowledged;
 mod batch;
 mod clock;
 mod consensus;

@@ -13,10 +13,12 @@ use openraft::raft::{
 };
 use openraft::{OptionalSend, RPCTypes, RaftNetworkFactory, RaftNetworkV2};
 use tokio::time::Instant;
-use weft_proto::wire::control::{ControlRequest, ControlResponse};
+use tracing::warn;
+use weft_proto::wire::control::{ControlRequest, ControlResponse, Signal};
 use weft_proto::wire::entry::NodeId;
 use weft_proto::wire::raft as wire;
 
+use super::acknowledged::Acknowledged;
 use super::batch::BatchBudget;
 use super::clock::stretch;
 use super::log::weight;
@@ -31,6 +33,7 @@ use crate::topology::Topology;
 pub(crate) struct NetworkFactory<T> {
     id: NodeId,
     transport: T,
+    pub(super) acknowledged: Acknowledged,
 }
 
 /// The transport to one node.
@@ -47,8 +50,8 @@ pub(crate) struct RaftClient<T> {
     is_for_heartbeats: bool,
     /// When an edge was last sent a heartbeat.
     heartbeat_sent: Option<Instant>,
-    /// The highest index that the peer has acknowledged to this client.
-    acknowledged: Option<u64>,
+    acknowledged: Acknowledged,
+    has_warned_of_reversion: bool,
 }
 
 /// How often an edge gets a heartbeat. It never starts an election, and only needs to learn the commit index.
@@ -80,8 +83,8 @@ const SLOWEST_DISK: u64 = 4 << 20;
 const BACKOFF: Duration = Duration::from_millis(50);
 
 impl<T> NetworkFactory<T> {
-    pub(crate) const fn new(id: NodeId, transport: T) -> Self {
-        Self { id, transport }
+    pub(crate) fn new(id: NodeId, transport: T) -> Self {
+        Self { id, transport, acknowledged: Acknowledged::default() }
     }
 }
 
@@ -89,29 +92,29 @@ impl<T: Transport> RaftNetworkFactory<TypeConfig> for NetworkFactory<T> {
     type Network = RaftClient<T>;
 
     async fn new_client(&mut self, peer: NodeId, _: &EmptyNode) -> RaftClient<T> {
-        RaftClient::new(self.id, peer, self.transport.clone())
+        RaftClient::new(self, peer)
     }
 
     async fn new_heartbeat_client(&mut self, peer: NodeId, _: &EmptyNode) -> RaftClient<T> {
-        RaftClient { is_for_heartbeats: true, ..RaftClient::new(self.id, peer, self.transport.clone()) }
+        RaftClient { is_for_heartbeats: true, ..RaftClient::new(self, peer) }
     }
 }
 
 type Rpc<V> = Result<V, RPCError<TypeConfig>>;
 
 impl<T: Transport> RaftClient<T> {
-    fn new(id: NodeId, peer: NodeId, transport: T) -> Self {
-        let (budget, topology) = (BatchBudget::new(), transport.topology());
+    fn new(factory: &NetworkFactory<T>, peer: NodeId) -> Self {
         Self {
-            id,
+            id: factory.id,
             peer,
-            transport,
+            transport: factory.transport.clone(),
             late: 0,
-            budget,
-            topology,
+            budget: BatchBudget::new(),
+            topology: factory.transport.topology(),
             is_for_heartbeats: false,
             heartbeat_sent: None,
-            acknowledged: None,
+            acknowledged: factory.acknowledged.clone(),
+            has_warned_of_reversion: false,
         }
     }
 
@@ -140,7 +143,10 @@ impl<T: Transport> RaftClient<T> {
     ) -> Rpc<AppendResult<TypeConfig>> {
         let (count, bytes) = self.budget.fit(rpc.entries.iter().map(weight));
         rpc.entries.truncate(count);
+        let vote = rpc.vote;
         let previous = rpc.prev_log_id;
+        // A later acknowledgement could overtake the response.
+        let was_acknowledged = self.acknowledged.covers(&vote, self.peer, previous);
         let last = last_log_id(&rpc);
         let request = ControlRequest::Append(append_to_wire(rpc));
         let within = within + self.budget.transfer_time(bytes);
@@ -154,21 +160,27 @@ impl<T: Transport> RaftClient<T> {
             wire::AppendResponse::All => {
                 let round_trip = self.topology.read().round_trip(self.id, self.peer);
                 self.budget.acknowledged(bytes, begun.elapsed().saturating_sub(round_trip));
-                self.acknowledged = self.acknowledged.max(last.map(|id| id.index));
+                self.acknowledged.note(&vote, self.peer, last);
                 Ok(Ok(last))
             }
+            wire::AppendResponse::Conflict if was_acknowledged => Err(self.report_reversion()),
             wire::AppendResponse::Conflict => {
-                let log_id = previous.ok_or_else(unexpected_response)?;
-                if self.never_votes() && Some(log_id.index) <= self.acknowledged {
-                    return Err(unexpected_response());
-                }
-                Ok(Err(AppendError::Conflict { log_id, hint: None }))
+                Ok(Err(AppendError::Conflict { log_id: previous.ok_or_else(unexpected_response)?, hint: None }))
             }
             // With any other response, such a peer could depose the leader or corrupt its record of progress.
             _ if self.never_votes() => Err(unexpected_response()),
             wire::AppendResponse::Upto(id) => Ok(Ok(id.map(types::log_id))),
             wire::AppendResponse::HigherVote(vote) => Ok(Err(AppendError::HigherVote(types::vote(vote)))),
         }
+    }
+
+    /// Tells the peer that its log went back. openraft does not learn of it, so the peer gets no entries.
+    fn report_reversion(&mut self) -> RPCError<TypeConfig> {
+        self.transport.signal(self.peer, Signal::Outdated(()));
+        if self.is_for_heartbeats && !std::mem::replace(&mut self.has_warned_of_reversion, true) {
+            warn!(node = %self.peer, "a node has lost entries that it had acknowledged: it must join as a new member");
+        }
+        unreachable("the peer's log went back")
     }
 
     async fn call(&self, action: RPCTypes, request: ControlRequest, within: Duration) -> Rpc<ControlResponse> {
@@ -226,6 +238,9 @@ impl<T: Transport> RaftClient<T> {
             if answer.is_some_and(|theirs| theirs > vote) {
                 break;
             }
+        }
+        if answer == Some(vote) {
+            self.acknowledged.note(&vote, self.peer, snapshot.meta.last_log_id);
         }
         // A snapshot is never empty: it begins with its version.
         answer.map(SnapshotResponse::new).ok_or_else(unexpected_response)

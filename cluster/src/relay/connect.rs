@@ -162,10 +162,12 @@ pub(super) async fn dial(shard: &Shard, node: NodeId, dialer: Dialer) -> Option<
 }
 
 /// Finds out whether links work for media before a reader needs them: each new link once, so that a blocked port is
-/// reported, and those that have failed, so that detours end. A link with an edge is checked by the edge.
+/// reported, and those that have failed, so that detours end. When one fails, the others are checked again, which shows
+/// whose fault it is. A link with an edge is checked by the edge.
 pub(super) async fn probe(shard: Rc<Shard>) {
     let relays = &shard.relays.0;
     let mut checked = HashMap::new();
+    let mut was_blocked = Vec::new();
     loop {
         sleep(PROBE_INTERVAL).await;
         let (failed, linked): (Vec<NodeId>, Vec<NodeId>) = {
@@ -178,6 +180,12 @@ pub(super) async fn probe(shard: Rc<Shard>) {
             relays.unreachable_nodes.forget(*node);
             relays.topology.write().set_media(*node, true);
         }
+        let blocked: Vec<NodeId> =
+            linked.iter().copied().filter(|node| relays.topology.read().is_blocked(relays.me, *node)).collect();
+        if blocked.iter().any(|node| !was_blocked.contains(node)) {
+            checked.clear();
+        }
+        was_blocked = blocked;
         checked.retain(|node, incarnation| linked.contains(node) && *incarnation == shard.relays.incarnation(*node));
         let is_new = |node: &NodeId| !checked.contains_key(node) && !relays.topology.read().is_edge(*node);
         let is_due = |node: &NodeId| failed.contains(node) || is_new(node);

@@ -376,6 +376,10 @@ impl RelayControl for Relays {
     fn all_support(&self, level: u32) -> bool {
         Self::all_support(self, level)
     }
+
+    fn is_owner_blocked(&self, path: &PathName) -> bool {
+        Self::is_owner_blocked(self, path)
+    }
 }
 
 impl std::fmt::Debug for Relays {

@@ -6,6 +6,7 @@ use weft_proto::id::PathName;
 use weft_proto::wire::entry::NodeId;
 
 use super::{Relays, Route, tree};
+use crate::fitness::Task;
 use crate::ownership::{MemberRecord, MemberState};
 use crate::topology::allowance;
 
@@ -18,7 +19,7 @@ impl Relays {
         let unseen = self.0.unseen.lock();
         // A draining node only serves as the parent for paths that it owns.
         let candidates = state.members().iter().filter(|(node, member)| match member.state {
-            _ if member.facts.witness => false,
+            _ if !Task::Relay.suits(&state, *node) => false,
             _ if unseen.0.contains(node) && *node != owner => false,
             MemberState::Draining => [self.0.me, owner].contains(node),
             state => state == MemberState::Up,
@@ -26,6 +27,16 @@ impl Relays {
         let candidates = candidates.map(|(node, member)| tree::RelayCandidate { node, zone: &member.facts.zone });
         let parent = tree::parent(path, (self.0.me, owner), candidates, &self.0.topology.read());
         Some(Route { parent, epoch: ownership.epoch })
+    }
+
+    /// Whether the path's owner is up, but no relay to it can be opened, also not through another node.
+    pub(super) fn is_owner_blocked(&self, path: &PathName) -> bool {
+        if !self.0.topology.read().has_blocked_links() {
+            return false;
+        }
+        let Some(owner) = self.owner(path) else { return false };
+        let is_blocked = self.0.topology.read().is_blocked(self.0.me, owner);
+        is_blocked && self.detour(owner).is_none()
     }
 
     /// Returns a value that changes whenever routes may have changed.
@@ -71,7 +82,7 @@ impl Relays {
         let owner = state.paths().get(path).and_then(|record| record.owner_node());
         let map = self.0.topology.read();
         let serves = |(node, member): (NodeId, &MemberRecord)| {
-            let is_there = member.state.is_running() && !member.facts.witness;
+            let is_there = member.state.is_running() && Task::Relay.suits(&state, node);
             let is_near = !state.is_edge(node) && (!state.is_edge(self.0.me) || map.is_linked(self.0.me, node));
             (is_there && (is_near || owner == Some(node)) && node != self.0.me && Some(node) != parent).then_some(node)
         };

@@ -12,6 +12,7 @@ use tokio::sync::{Notify, mpsc, oneshot};
 use tokio::task::spawn_local;
 use tokio::time::{Instant, sleep, timeout};
 use weft_proto::wire::check_in::{CheckIn, CheckInResponse};
+use weft_proto::wire::control::Signal;
 use weft_proto::wire::entry::NodeId;
 use weft_proto::wire::hello::{ClusterId, ConnectionPurpose, Hello};
 
@@ -231,11 +232,17 @@ impl SimMesh {
                 }
                 DialAction::Stop => return,
             };
+            let incarnation = self.endpoint.peers.lock().me.incarnation;
             match self.dial(peer, attempt, backoff.patience()).await {
                 Ok(true) => backoff.reset(),
                 // The peer's own attempt was quicker, or this node refuses the peer.
                 Ok(false) => {}
                 Err(ConnectionRefusal::Removed) => self.endpoint.removed.notify_one(),
+                Err(ConnectionRefusal::OlderIncarnation)
+                    if incarnation == self.endpoint.peers.lock().me.incarnation =>
+                {
+                    self.endpoint.deliver(Incoming::Signal { from: peer, signal: Signal::Outdated(()) });
+                }
                 Err(_) => {}
             }
             self.endpoint.peers.lock().table.gave_up(peer, attempt);

@@ -8,8 +8,8 @@
 //! run exactly.
 //!
 //! `Checker` observes every applied entry, client response and accepted frame. At the end all faults are healed, and
-//! the cluster must recover within a deadline. The scenarios in `progress_test` and `operator_test` ask for more: that it
-//! works while a fault lasts.
+//! the cluster must recover within a deadline. The scenarios in `progress_test`, `partial_faults_test` and
+//! `operator_test` ask for more: that it works while a fault lasts.
 //!
 //! `WEFT_SEEDS=10000 tests/run measure drawn_seeds` runs more seeds than the default.
 //! `WEFT_SEED=17` runs one seed and prints its events; add `RUST_LOG=openraft=debug` for Raft's logs.
@@ -26,6 +26,7 @@ mod joining;
 mod links;
 mod net;
 mod operator_test;
+mod partial_faults_test;
 mod pool_test;
 mod process;
 mod progress;

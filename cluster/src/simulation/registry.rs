@@ -9,6 +9,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use weft_proto::id::{Epoch, PathName};
 use weft_proto::time::Now;
+use weft_proto::wire::load::RecordKey;
 
 use super::checker::{Checker, sources};
 use super::failover::{FailoverNode, failover_path};
@@ -265,6 +266,16 @@ impl OwnershipEvents for SimRegistry {
     }
 
     fn source_rule(&self, path: &PathName) -> Option<SourceRule> {
-        if *path == site_source() { Some(site_rule()) } else { sources().contains(path).then(SourceRule::default) }
+        if *path == site_source() {
+            return Some(site_rule());
+        }
+        sources()
+            .contains(path)
+            .then(|| SourceRule { recording: Some(record_folder().target(path)), ..SourceRule::default() })
     }
+}
+
+/// The folder in which the sources are recorded.
+pub(super) fn record_folder() -> RecordKey {
+    RecordKey::of_folder(&["recordings"])
 }

@@ -65,6 +65,8 @@ pub(super) struct SimMachine {
     pub(super) wall_start: &'static AtomicI64,
     pub(super) process: Option<Process>,
     pub(super) stopped: bool,
+    /// Whether its disk was put back to an earlier state, which its process is expected to find out.
+    pub(super) is_restored: bool,
     /// The members' addresses when the cluster formed or this machine joined.
     pub(super) remembered: Vec<(NodeId, String)>,
     /// If set, the machine founds the cluster with these voters, unless it already has.
@@ -156,6 +158,7 @@ impl World {
             wall_start: Box::leak(Box::new(AtomicI64::new(EPOCH_MICROS))),
             process: None,
             stopped: false,
+            is_restored: false,
             remembered: Vec::new(),
             founds: None,
             failover: Arc::default(),
@@ -209,6 +212,7 @@ impl World {
         let (disk, place, founds) = (machine.disk.clone(), machine.member.clone(), machine.founds.clone());
         let (remembered, idle) = (machine.remembered.clone(), self.options.idle || host == COPY || host.is_pool());
         let (net, checker, readers) = (self.net.clone(), self.checker.clone(), self.readers.clone());
+        let is_restored = machine.is_restored;
         machine.stopped = false;
         machine.process = Some(Process::start(async move {
             spawn_local(disk.clone().run());
@@ -249,7 +253,9 @@ impl World {
             checker.event(format_args!("{id} ends: {ended}"));
             if ended == MemberExit::Removed {
                 checker.count("processes that were removed");
-            } else if matches!(ended, MemberExit::Forgotten | MemberExit::Abandoned) {
+            } else if matches!(ended, MemberExit::Forgotten | MemberExit::Abandoned)
+                || is_restored && ended == MemberExit::Outdated
+            {
                 place.take();
             } else {
                 checker.violation(format_args!("{id} ended although it was the only process of its node: {ended}"));
@@ -277,6 +283,7 @@ impl World {
     /// Erases a machine's disk and bootstrap state.
     pub(super) fn forget(&mut self, n: usize) {
         self.machines[n].disk.wipe();
+        self.machines[n].is_restored = false;
         self.machines[n].founds = None;
         self.machines[n].facts = None;
         self.machines[n].remembered.clear();

@@ -353,7 +353,7 @@ fn parse(text: &str) -> Option<NodeState> {
     })
 }
 
-fn remove_if_present(file: &Path) -> io::Result<()> {
+pub(crate) fn remove_if_present(file: &Path) -> io::Result<()> {
     match fs::remove_file(file) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
         result => result,

@@ -51,6 +51,8 @@ pub struct LinkMap {
     edges: BTreeSet<NodeId>,
     /// The nodes with which this node's relays cannot connect in either direction.
     no_media: BTreeSet<NodeId>,
+    /// The nodes whose reports have such a link.
+    blocked_reporters: BTreeSet<NodeId>,
     /// This node, if it is an edge that is not told about the links of other edges.
     partial_for: Option<NodeId>,
     version: u64,
@@ -115,6 +117,16 @@ impl LinkMap {
     pub fn carries_media(&self, a: NodeId, b: NodeId) -> bool {
         let is_blocked = |from, to| self.link(from, to).is_some_and(|link| !link.carries_media);
         self.is_linked(a, b) && !is_blocked(a, b) && !is_blocked(b, a)
+    }
+
+    /// Whether two nodes hear each other, but their relays cannot connect.
+    pub(crate) fn is_blocked(&self, a: NodeId, b: NodeId) -> bool {
+        self.is_linked(a, b) && !self.carries_media(a, b)
+    }
+
+    /// Whether any link may be [blocked](Self::is_blocked).
+    pub(crate) fn has_blocked_links(&self) -> bool {
+        !self.blocked_reporters.is_empty()
     }
 
     /// Whether media between `a` and `b` can pass through a node.
@@ -197,6 +209,11 @@ impl LinkMap {
     pub(crate) fn insert(&mut self, report: LinkReport) {
         let is_valid = report.links.len() < MEMBERS_MAX && report.links.is_sorted_by(|a, b| a.node < b.node);
         if is_valid && self.reports.get(&report.node).is_none_or(|known| known.version < report.version) {
+            if report.links.iter().all(|link| link.carries_media) {
+                self.blocked_reporters.remove(&report.node);
+            } else {
+                self.blocked_reporters.insert(report.node);
+            }
             self.reports.insert(report.node, report);
             self.version += 1;
         }
@@ -207,6 +224,7 @@ impl LinkMap {
         self.edges.clone_from(edges);
         self.reports.retain(|node, _| is_member(*node));
         self.no_media.retain(|node| is_member(*node));
+        self.blocked_reporters.retain(|node| is_member(*node));
         self.version += 1;
     }
 

@@ -6,6 +6,7 @@ use futures_util::FutureExt as _;
 use futures_util::future::LocalBoxFuture;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use weft_cluster::fitness::Task;
 use weft_cluster::membership::Cluster;
 use weft_cluster::ownership::NodeId;
 
@@ -30,7 +31,5 @@ pub(crate) fn respond(response: impl Future<Output: Serialize> + 'static) -> Pen
 
 /// The core nodes that take media, in an order on which all nodes agree.
 pub(crate) fn serving_cores(cluster: &Cluster) -> Vec<NodeId> {
-    let state = cluster.state().read();
-    let serving = state.members().iter().filter(|(node, member)| member.is_serving() && state.is_core(*node));
-    serving.map(|(node, _)| node).collect()
+    cluster.nodes_fit_for(Task::StandIn)
 }

@@ -10,6 +10,7 @@ use weft_admin::api::{
     ApiFuture, ApiSource, CodecProps, ConversionInfo, DrainCommand, DrainView, NodeInfo, PathInfo, PeerRef, ReaderRef,
     Readiness, RelayRef, RenditionStatus, StandbyRef, Timestamp, TrackInfo,
 };
+use weft_cluster::fitness::{Task, Unfit};
 use weft_cluster::membership::{Cluster, MemberStatus};
 use weft_cluster::ownership::NodeId;
 use weft_cluster::{Fabric, PathDescription, Policy as _, SessionDescription, StandbyDescription};
@@ -255,6 +256,10 @@ impl ApiSource for NodeApi {
             }
             if let Some(refusal) = self.cluster.own_refusal().await {
                 return Readiness::NotReady(refusal.to_string());
+            }
+            let relays = self.cluster.fitness().check(&self.cluster.state().read(), self.cluster.id(), Task::Relay);
+            if let Err(unfit @ Unfit::CannotRelay) = relays {
+                return Readiness::NotReady(format!("this node {unfit}: open its relay port, see `weft problems`"));
             }
             match self.cluster.status().await {
                 Some(MemberStatus { quorum: true, behind: Some(entries), .. }) => {

@@ -9,6 +9,7 @@ use weft_admin::api::{
     ClusterBackup, ClusterError, ClusterFuture, ClusterSource, ConfigSource as _, DetourView, LoadView, MoveTarget,
     NamedNode, NodeChange, NodeView, PathView, RelayLinkView, StatusView, Timestamp, WhyView,
 };
+use weft_cluster::fitness::Task;
 use weft_cluster::membership::{Cluster, Detour, MemberStatus, NodeStatus, OwnershipHistory, PathHistory};
 use weft_cluster::ownership::{
     Entry, EntryRefusal, EntryResponse, MemberState, NodeId, PathRecord, PublisherKind, State,
@@ -310,15 +311,10 @@ impl ClusterSource for ClusterApi {
             self.refresh().await;
             let status = self.member_status().await?;
             let known = named(&status, &node)?;
-            if known.id.is_pool() {
-                return Err(ClusterError::Conflict(format!("node {node} is a pool node, and pulls no sources")));
-            }
-            if known.state != MemberState::Up || known.facts.witness {
-                return Err(ClusterError::Conflict(format!(
-                    "node {node} cannot pull sources: it is not up, is being drained, or is a witness"
-                )));
-            }
             let (rule, state) = (self.cluster.source_rule(&path), self.cluster.state().read());
+            let mut tasks = [Task::Ingest].into_iter().chain(rule.recording.map(Task::Record));
+            let fitness = tasks.try_for_each(|task| self.cluster.fitness().check(&state, known.id, task));
+            fitness.map_err(|unfit| ClusterError::Conflict(format!("node {node} cannot pull {path}: it {unfit}")))?;
             if !rule.permits(&state, known.id) {
                 return Err(ClusterError::Conflict(format!(
                     "{path}: its `sourceZone` and `sourceNodes` do not permit node {node}"

@@ -8,6 +8,7 @@ use tokio::sync::{Mutex, watch};
 use tokio::time::{sleep, sleep_until};
 use tracing::{info, warn};
 use weft_admin::api::{DrainCommand, DrainView, take_source};
+use weft_cluster::fitness::Task;
 use weft_cluster::membership::Cluster;
 use weft_cluster::ownership::{MemberState, OwnedBy, OwnershipClient as _};
 use weft_cluster::task::spawn_local;
@@ -206,7 +207,8 @@ impl DrainContext {
                 info!(sources = moves.len(), "moving sources to other nodes");
                 _span = Some(trace.span("move sources").set_number("weft.count", moves.len() as u64));
             }
-            queue.refill(moves, |node| self.cluster.can_take_work(&self.cluster.state().read(), node), now);
+            let fit = self.cluster.nodes_fit_for(Task::Own);
+            queue.refill(moves, |node| fit.contains(&node), now);
         }
         let wave = queue.next_wave(|path| self.cluster.standing(path).owner == OwnedBy::This, now);
         let questions = wave.iter().map(|(path, to)| (*to, take_source(path))).collect();

@@ -193,6 +193,9 @@ impl Node {
                 () = &mut end => break,
                 Ok(why) = &mut self.ended => {
                     error!("{why}");
+                    if why == MemberExit::Outdated && weft_base::sys::restart_on_exit() {
+                        info!("restarting to join as a new member");
+                    }
                     self.stop().await;
                     return Exit::Failure;
                 }

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use weft_admin::api::{ClusterError, ConfigSource as _, NodeChange};
 use weft_base::text::count;
+use weft_cluster::fitness::Task;
 use weft_cluster::membership::{MemberStatus, NodeStatus};
 use weft_cluster::ownership::PublisherKind;
 use weft_config::{ChangeEffect, EffectKind};
@@ -23,7 +24,7 @@ impl ClusterApi {
         let status = self.member_status().await?;
         let node = named(&status, &node)?;
         let old_scope = self.cluster.state().read().scope(node.id).clone();
-        let mut may_lose_footage = !node.facts.witness && !node.id.is_pool();
+        let mut may_lose_footage = Task::KeepFootage.suits(&self.cluster.state().read(), node.id);
         match &change {
             NodeChange::Remove => refuse_last_node(&status, node)?,
             NodeChange::Scope(scope) => {
@@ -49,9 +50,14 @@ impl ClusterApi {
     fn camera_effects(&self, node: &NodeStatus, is_lost: impl Fn(&PathName) -> bool) -> Vec<ChangeEffect> {
         let config = &self.config.in_force().config;
         let state = self.cluster.state().read();
-        let has_other_node = |path: &PathName| {
+        let has_other = |path: &PathName, task| {
             let rule = self.cluster.source_rule(path);
-            rule.candidates_for(&state, path).any(|other| other != node.id)
+            let mut others = rule.candidates_for(&state, path).filter(|other| *other != node.id);
+            others.any(|other| self.cluster.fitness().is_fit(&state, other, task))
+        };
+        let has_other_node = |path: &PathName| has_other(path, Task::Ingest);
+        let stops_recording = |path: &PathName| {
+            self.cluster.source_rule(path).recording.is_some_and(|target| !has_other(path, Task::Record(target)))
         };
         let [mut stopped, mut moved, mut pushed] = [const { BTreeSet::new() }; 3];
         for (path, record) in state.paths().owned_by(node.id).filter(|(path, _)| !path.is_companion() && is_lost(path))
@@ -69,11 +75,15 @@ impl ClusterApi {
                 stopped.insert(path);
             }
         }
+        let unrecorded: BTreeSet<PathName> = moved.iter().filter(|path| stops_recording(path)).cloned().collect();
         let effects = [
             ChangeEffect::on_paths(EffectKind::SourceUnplaced, stopped, |names| {
                 format!("no other running node may pull {names}")
             }),
             ChangeEffect::on_paths(EffectKind::SourceMoved, moved, |names| format!("other nodes take over {names}")),
+            ChangeEffect::on_paths(EffectKind::RecordingWillStop, unrecorded, |names| {
+                format!("no other running node can record {names}")
+            }),
             ChangeEffect::on_paths(EffectKind::PublisherDisconnected, pushed, |names| {
                 format!("the publishers of {names} must connect to another node")
             }),

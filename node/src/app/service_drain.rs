@@ -6,6 +6,7 @@ use tokio::time::{sleep, timeout};
 use tracing::info;
 use weft_admin::api::{ApiSource as _, DrainCommand};
 use weft_cluster::Occupants;
+use weft_cluster::fitness::Task;
 use weft_cluster::membership::MemberStatus;
 use weft_cluster::ownership::MemberState;
 
@@ -18,13 +19,7 @@ impl Node {
     /// Returns when the node is empty, or after `serviceDrainTimeout`. Does nothing if no other node could take over.
     pub(super) async fn drain_before_stop(&self) {
         let (limit, me) = (self.effective.config.service_drain_timeout, self.cluster.id());
-        let has_peer = self
-            .cluster
-            .state()
-            .read()
-            .members()
-            .iter()
-            .any(|(id, member)| id != me && !id.is_pool() && member.is_serving());
+        let has_peer = self.cluster.nodes_fit_for(Task::Ingest).iter().any(|node| *node != me);
         if limit.is_zero() || !has_peer {
             return;
         }

@@ -1,6 +1,7 @@
 //! The API's messages about edges and source placement.
 
 use weft_base::text::sanitize;
+use weft_cluster::fitness::Task;
 use weft_cluster::membership::Cluster;
 use weft_cluster::ownership::{NodeId, SourceRule, State};
 use weft_proto::id::PathName;
@@ -16,7 +17,7 @@ pub(super) fn referral(cluster: &Cluster) -> Option<String> {
     }
     let role = if cluster.is_pool() { "a pool node" } else { "an edge" };
     let state = cluster.state().read();
-    let cores = state.members().iter().filter(|(node, member)| state.is_core(*node) && !member.facts.witness);
+    let cores = state.members().iter().filter(|(node, _)| Task::StandIn.suits(&state, *node));
     let names = labels(&state, cores.map(|(node, _)| node));
     Some(format!("this node is {role} and makes no changes: send them to the API of a core node ({names})"))
 }

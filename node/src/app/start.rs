@@ -84,6 +84,8 @@ impl Node {
         let observer = Arc::new(observer);
         let chaos = config.chaos.then(|| Faults::new(clock));
         let mut bootstrap = cluster::bootstrap_options(config, state, writer.clone(), chaos.clone())?;
+        let replaced = bootstrap.replace_if_outdated(storage::draw_node_id()).await;
+        replaced.map_err(|error| StartError::Cluster(error.to_string()))?;
         let start_mode = lone_node::prepare(&loaded, &data_folder, &mut bootstrap, clock, has_settings).await?;
         let newcomer = NewcomerGuard::start(&bootstrap, &loaded, &data_folder);
         let mut newcomer = newcomer.map_err(|error| StartError::data(&config.data_dir, error))?;
@@ -101,7 +103,7 @@ impl Node {
         let policy = Arc::new(ConfigPolicy::new(config.clone()));
         let (services, auth) = start_services(config, &policy, &cluster, &data_folder, local_token, clock);
         let fabric = services.fabric.clone();
-        host.set(fabric.host());
+        host.set(fabric.host(), cluster.identity().is_some());
         let pool = WorkerPool::start(workers);
         let relays = cluster::open_relays(config, &cluster, &fabric, &pool, clock, chaos.clone())?;
         if cluster.catch_up(CATCH_UP_TIMEOUT).await.is_ok() && *agreed.borrow() > effective.revision {

@@ -50,11 +50,15 @@ pub(super) fn find_folder(config: &Config, source: &LoadSource) -> Result<DataFo
     Ok(folder)
 }
 
+/// Half of a random UUID has 61 random bits, which is plenty to distinguish 64 nodes.
+pub(super) fn draw_node_id() -> NodeId {
+    NodeId(uuid::Uuid::new_v4().as_u64_pair().1)
+}
+
 /// Locks the folder and records this start in it.
 pub(super) async fn open(config: &Config, folder: &DataFolder, clock: Clock) -> Result<NodeStorage, StartError> {
     let wall_micros = u64::try_from(clock.wall().unix_micros()).unwrap_or(0);
-    // Half of a random UUID has 61 random bits, which is plenty to distinguish 64 nodes.
-    let new_id = NodeId(uuid::Uuid::new_v4().as_u64_pair().1);
+    let new_id = draw_node_id();
     let new = NodeState { id: new_id, incarnation: 1, epoch_base: wall_micros, cluster: None, founder: false };
     let Some(path) = folder.path() else { return Ok(NodeStorage::in_memory(new)) };
     if config.mode == Mode::Pool {

@@ -11,7 +11,7 @@ use weft_base::state::DataFolder;
 use weft_base::state::files::NODE;
 use weft_base::text::{count, sanitize};
 use weft_base::unreadable;
-use weft_cluster::membership::{is_edge_folder, levels, mark_rotated_keys, set_cluster_aside};
+use weft_cluster::membership::{accept_outdated, is_edge_folder, levels, mark_rotated_keys, set_cluster_aside};
 use weft_cluster::ownership::{MemberInfo, NodeId, State};
 use weft_cluster::raft::{Disk, begin_alone, read_backup, replay_log};
 use weft_cluster::{NodeState, Storage};
@@ -94,6 +94,7 @@ pub(super) fn recover(config: &Config) -> Result<String, String> {
         authorize(config, storage.clone(), node)?;
     }
     begin(&storage, &state, node, (term, last), Some(known))?;
+    accept_outdated(&storage).map_err(|error| error.to_string())?;
     Ok(format!(
         "recovered: this node is now the only member, without {others} others. They must not rejoin with their \
          logs: run `weft cluster leave --force` on each, then invite them with `weft cluster token`{edges}"

@@ -5,7 +5,7 @@ use bincode::{Decode, Encode};
 use super::check_in::RefusedBox;
 use super::entry::{Entry, EntryResponse, NodeId};
 use super::links::{ForwardedCall, LinkReport};
-use super::load::{LoadReport, TranscodeReport};
+use super::load::{LoadReport, RecordReport, TranscodeReport};
 use super::messages;
 use super::raft::{AppendRequest, AppendResponse, SnapshotPart, TransferRequest, Vote, VoteRequest, VoteResponse};
 use super::rekey::Rekey;
@@ -124,6 +124,10 @@ messages! {
         5 => Transcoding(TranscodeReport),
         /// The sender cannot write its log, and so cannot learn of new work.
         6 => Stalled(()),
+        /// The sender cannot record these folders and paths.
+        7 => CannotRecord(RecordReport),
+        /// The receiver's log lacks entries that it has acknowledged to the sender, which leads.
+        8 => Outdated(()),
     }
 }
 

@@ -11,6 +11,9 @@ const FILTER_BYTES_MAX: usize = 768;
 const FILTER_BYTES_PER_PATH: usize = 2;
 const FILTER_BITS_SET: u32 = 3;
 
+/// The most keys in a [`RecordReport`], which must fit into one datagram.
+const RECORD_KEYS_MAX: usize = 200;
+
 /// One node's current load.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct LoadReport {
@@ -43,6 +46,23 @@ pub struct TranscodeReport {
     pub is_overloaded: bool,
 }
 
+/// Identifies a folder for recordings, or one path's part of it. The same settings give the same key on every node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
+pub struct RecordKey(u32);
+
+/// The keys of one recorded path.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct RecordTarget {
+    /// The folder that it shares with other paths.
+    pub folder: RecordKey,
+    /// Its own part of that folder.
+    pub path: RecordKey,
+}
+
+/// The folders and paths that a node cannot record. It is sent only while there are any.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub struct RecordReport(Vec<RecordKey>);
+
 /// A listener for viewers.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct ViewerPort {
@@ -62,6 +82,37 @@ impl LoadReport {
     /// Whether the node has reached a configured capacity.
     pub fn is_full(&self) -> bool {
         self.capacity_permille.is_some_and(|used| used >= 1000)
+    }
+}
+
+impl RecordKey {
+    /// The key of a folder, from the settings that decide whether there is space in it.
+    pub fn of_folder(settings: &[&str]) -> Self {
+        Self(crc32fast::hash(settings.join("\n").as_bytes()))
+    }
+
+    /// The keys of a path that is recorded in this folder.
+    pub fn target(self, path: &PathName) -> RecordTarget {
+        let mut hasher = crc32fast::Hasher::new_with_initial(self.0);
+        hasher.update(path.as_str().as_bytes());
+        RecordTarget { folder: self, path: Self(hasher.finalize()) }
+    }
+}
+
+impl RecordReport {
+    /// Keeps the first keys if there are too many.
+    pub fn of(keys: impl IntoIterator<Item = RecordKey>) -> Self {
+        Self(keys.into_iter().take(RECORD_KEYS_MAX).collect())
+    }
+
+    /// Whether the node can record everything.
+    pub const fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Whether the node cannot record this path.
+    pub fn refuses(&self, target: RecordTarget) -> bool {
+        self.0.contains(&target.folder) || self.0.contains(&target.path)
     }
 }
 
@@ -110,6 +161,13 @@ mod tests {
             let wrong = outside.iter().filter(|path| filter.contains(path)).count();
             assert!(wrong < 40, "{wrong} of 2000 with {count} paths");
         }
+    }
+
+    #[test]
+    fn record_keys_are_stable() {
+        // Nodes of different releases must agree on them.
+        let target = RecordKey::of_folder(&["./recordings/", "auto", "stop"]).target(&cameras(0..1)[0]);
+        assert_eq!((target.folder.0, target.path.0), (0x48b5_59f0, 0xeae4_d3d7));
     }
 
     #[test]

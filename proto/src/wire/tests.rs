@@ -277,6 +277,8 @@ fn signals() -> Vec<Signal> {
         Signal::Behind(900),
         Signal::Load(load),
         Signal::Stalled(()),
+        Signal::CannotRecord(load::RecordReport::of([load::RecordKey::of_folder(&["./recordings/"])])),
+        Signal::Outdated(()),
     ]
 }
 

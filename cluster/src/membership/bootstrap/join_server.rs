@@ -16,7 +16,7 @@ use super::rekey::RekeyCommand;
 use crate::identity::IdentityError;
 use crate::membership::member::Member;
 use crate::membership::transport::NodeTransport;
-use crate::mesh::{Incoming, IncomingJoin, MeshAlert, MeshOutput};
+use crate::mesh::{ConnectionRefusal, Incoming, IncomingJoin, MeshAlert, MeshOutput};
 use crate::ownership::OpenToken;
 use crate::task::spawn_local;
 
@@ -37,8 +37,12 @@ impl JoinServer {
                 Some(asked) = joins.recv() => self.handle_join(asked, &member, cluster),
                 Some(notice) = notices.recv() => {
                     log_alert(notice);
-                    if matches!(notice, MeshAlert::Removed { .. }) {
-                        member.was_removed();
+                    match notice {
+                        MeshAlert::Removed { .. } => member.was_removed(),
+                        MeshAlert::Superseded { by, refusal: ConnectionRefusal::OlderIncarnation } => {
+                            member.was_found_outdated(by);
+                        }
+                        MeshAlert::Superseded { .. } | MeshAlert::Twin { .. } => {}
                     }
                 }
             }
@@ -216,6 +220,9 @@ fn log_alert(notice: MeshAlert) {
     match notice {
         MeshAlert::Twin { address, incarnation } => {
             warn!(%address, incarnation, "another process has this node's id: was its data folder copied?");
+        }
+        MeshAlert::Superseded { by, refusal: ConnectionRefusal::OlderIncarnation } => {
+            warn!(%by, "a peer refused the connection: it knows a later process of this node");
         }
         MeshAlert::Superseded { by, refusal } => {
             warn!(%by, %refusal, "a peer refused the connection: another process has this node's id");

@@ -18,6 +18,7 @@ pub(super) mod invitations;
 mod join_server;
 mod lookout;
 mod maintenance;
+mod outdated;
 mod pool_admission;
 mod pool_join;
 mod progress;
@@ -46,6 +47,8 @@ use self::files::SharedAuthority;
 pub use self::files::{has_authority, has_rotated_keys, is_edge_folder, mark_rotated_keys, set_cluster_aside};
 use self::formation::FormationAuth;
 pub use self::lookout::PeerSearch;
+pub use self::outdated::accept_outdated;
+pub(super) use self::outdated::mark_outdated;
 pub use self::progress::{BootstrapNotice, BootstrapProgress};
 use self::rejoin::EdgeRejoin;
 pub use self::rekey::RekeyError;
@@ -140,6 +143,12 @@ pub enum BootstrapError {
     /// A core node has forgotten its votes and entries. It could undo a decision, or found its cluster a second time.
     #[error("the Raft log in the data folder is missing or empty: {LOST_LOG_ADVICE}")]
     LostLog,
+    /// A peer has seen that the node's log or incarnation went back, and the node has no means to join again.
+    #[error(
+        "this node's data folder is outdated, as after a restore from a disk snapshot: start it once with `weft --join \
+         TOKEN`, using a token from `weft cluster token`. It then joins as a new member, and keeps its recordings"
+    )]
+    Outdated,
     /// The node stopped being a member before it was ready, for example an edge that was turned away for good.
     #[error("{0}")]
     Ended(MemberExit),

@@ -324,7 +324,7 @@ impl Heartbeats {
     pub fn linked(&self, now: Now) -> BTreeMap<NodeId, u64> {
         let known = self.heard.keys().filter_map(|node| Some((*node, self.window.incarnation(*node)?)));
         let is_recent = |node: &NodeId| {
-            // After a stall of this node, the detector takes every node for alive, even those that are long gone.
+            // The detector also takes a new incarnation for alive, although it may never have been heard.
             self.heard
                 .get(node)
                 .is_some_and(|(_, _, came)| now.since(*came) < self.window.timings_of(*node).down_after * 3)
@@ -379,9 +379,14 @@ impl Heartbeats {
         self.window.set_timings(timings);
     }
 
-    /// How often this node stalled, invalidating its own health reports.
+    /// How often this node has stalled.
     pub const fn interruptions(&self) -> u64 {
         self.window.interruptions()
+    }
+
+    /// How often this node has stalled without a calm in between.
+    pub(crate) fn stalls_in_series(&self, now: Now) -> u32 {
+        self.window.stalls_in_series(now)
     }
 }
 

@@ -9,6 +9,7 @@ use weft_proto::wire::SITES_LEVEL;
 use weft_proto::wire::control::{ControlRequest, ControlResponse, Signal};
 use weft_proto::wire::links::{LinkReport, ReportedLink};
 
+use crate::fitness::Task;
 use crate::membership::member::{Member, MemberTask};
 use crate::mesh::Transport;
 use crate::ownership::{NodeId, State};
@@ -45,7 +46,7 @@ impl<T: Transport> Member<T> {
         let mut due = inner.gossip.due(&self.shared.topology.read(), self.id(), now);
         due.retain(|(node, _)| supports_sites(&state, *node));
         let mut probes = inner.gossip.probes_due(now);
-        probes.retain(|node| raft_status.voters.contains(&self.id()) && state.is_core(*node));
+        probes.retain(|node| raft_status.voters.contains(&self.id()) && Task::Vote.suits(&state, *node));
         drop((inner, state));
 
         for (node, reports) in due {
@@ -112,8 +113,6 @@ pub(crate) fn voter_candidates(state: &State, raft_status: &RaftStatus, map: &Li
         |voter, node| voter == node || map.link(voter, node).is_some_and(|link| link.is_dialable == Some(true));
     let replicated = raft_status.replicated.iter().filter_map(|(node, at)| Some((*node, (*at)?)));
     replicated
-        .filter(|(node, _)| {
-            !state.is_edge(*node) && !node.is_pool() && judges.clone().all(|voter| can_dial(voter, *node))
-        })
+        .filter(|(node, _)| Task::Vote.suits(state, *node) && judges.clone().all(|voter| can_dial(voter, *node)))
         .collect()
 }

@@ -11,8 +11,9 @@ use tokio::time::Instant;
 use weft_proto::id::PathName;
 use weft_proto::wire::SCALE_LEVEL;
 use weft_proto::wire::control::Signal;
-use weft_proto::wire::load::{LoadReport, PathFilter, TranscodeReport};
+use weft_proto::wire::load::{LoadReport, PathFilter, RecordReport, TranscodeReport};
 
+use crate::fitness::Task;
 use crate::membership::member::Member;
 use crate::membership::thread::Cluster;
 use crate::mesh::Transport;
@@ -29,9 +30,6 @@ const METERED_DIVISOR: u32 = 120;
 /// A report expires after this many of its intervals.
 const INTERVALS_VALID: u32 = 5;
 
-/// How long the report of a stalled log holds. It outlasts the interval between heartbeats to an edge.
-const STALL_VALID: Duration = Duration::from_millis(1200);
-
 /// The latest load reports. Clones share state.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct LoadBoard(Arc<Mutex<LoadTable>>);
@@ -43,8 +41,6 @@ struct LoadTable {
     transcoders: BTreeMap<NodeId, (TranscodeReport, Instant)>,
     /// When the first of those came.
     transcoding_since: Option<Instant>,
-    /// The nodes that cannot write their logs, and when each such report expires.
-    stalled: BTreeMap<NodeId, Instant>,
     /// The number of reports that this node has made.
     made: u32,
 }
@@ -105,16 +101,6 @@ impl LoadBoard {
         self.of(node).is_some_and(|report| is_busy(&report))
     }
 
-    /// Whether a node reports that it cannot write its log.
-    pub(crate) fn is_stalled(&self, node: NodeId) -> bool {
-        self.0.lock().stalled.get(&node).is_some_and(|expires| Instant::now() < *expires)
-    }
-
-    /// Records such a report. A node repeats it with each heartbeat.
-    pub(crate) fn note_stalled(&self, node: NodeId) {
-        self.0.lock().stalled.insert(node, Instant::now() + STALL_VALID);
-    }
-
     fn store(&self, node: NodeId, report: LoadReport, interval: Duration) {
         let expires = Instant::now() + interval * INTERVALS_VALID;
         self.0.lock().nodes.insert(node, StoredLoad { report: Arc::new(report), expires, pending: 0 });
@@ -125,7 +111,6 @@ impl LoadBoard {
         let (mut table, now) = (self.0.lock(), Instant::now());
         table.nodes.retain(|_, stored| now < stored.expires);
         table.transcoders.retain(|_, (_, expires)| now < *expires);
-        table.stalled.retain(|_, expires| now < *expires);
         table.made = table.made.wrapping_add(1);
         table.made.wrapping_sub(1)
     }
@@ -134,6 +119,7 @@ impl LoadBoard {
 impl<T: Transport> Member<T> {
     fn send_load(&self, report: LoadReport) {
         let round = self.shared.loads.begin_round();
+        self.shared.fitness.prune();
         let peers: Vec<(NodeId, bool)> = {
             let state = self.consensus().state().read();
             let peers = state.members().iter().filter(|(node, member)| {
@@ -149,16 +135,35 @@ impl<T: Transport> Member<T> {
         self.shared.loads.store(self.id(), report, LOAD_INTERVAL);
     }
 
-    /// Tells the peers whose turn it is in this round, or all if there is no round.
-    fn send_transcoding(&self, report: TranscodeReport, round: Option<u32>) {
+    /// Sends a signal to the peers whose turn it is in this round, or to all if there is no round.
+    fn signal_in_turn(&self, signal: &Signal, round: Option<u32>) {
         let peers: Vec<NodeId> = {
             let state = self.consensus().state().read();
             let is_due = |node| round.is_none_or(|round| round.is_multiple_of(divisor(&state, self.id(), node)));
             let up = state.members().iter().filter(|(_, member)| member.state != MemberState::Down);
             up.map(|(node, _)| node).filter(|node| *node != self.id() && is_due(*node)).collect()
         };
-        peers.into_iter().for_each(|node| self.transport().signal(node, Signal::Transcoding(report)));
+        peers.into_iter().for_each(|node| self.transport().signal(node, signal.clone()));
+    }
+
+    fn send_transcoding(&self, report: TranscodeReport, round: Option<u32>) {
+        self.signal_in_turn(&Signal::Transcoding(report), round);
         self.take_transcoding(self.id(), report);
+    }
+
+    /// See [`Cluster::report_recordings`].
+    pub(crate) fn send_recordings(&self, report: RecordReport, round: Option<u32>) {
+        self.signal_in_turn(&Signal::CannotRecord(report.clone()), round);
+        self.take_recordings(self.id(), report);
+    }
+
+    /// Stores what a member cannot record.
+    pub(crate) fn take_recordings(&self, from: NodeId, report: RecordReport) {
+        let state = self.consensus().state().read();
+        if state.members().get(from).is_some() {
+            let valid_for = LOAD_INTERVAL * divisor(&state, self.id(), from) * INTERVALS_VALID;
+            self.shared.fitness.note_recordings(from, report, valid_for);
+        }
     }
 
     /// Stores a member's capacity for transcoding.
@@ -207,9 +212,10 @@ impl Cluster {
         self.loads.of(node)
     }
 
-    /// Whether a node is up, and able to learn of the work that it is given.
-    pub fn can_take_work(&self, state: &State, node: NodeId) -> bool {
-        state.members().is_serving(node) && !self.loads.is_stalled(node)
+    /// Records what this node cannot record, and tells the peers. Call it like [`Self::report_transcoding`]; an empty
+    /// report need not be repeated.
+    pub async fn report_recordings(&self, report: RecordReport, round: Option<u32>) {
+        self.ask(move |member| async move { member.send_recordings(report, round) }).await;
     }
 
     /// The Raft leader, as far as this node knows.
@@ -231,7 +237,8 @@ impl Cluster {
         let (mut table, now) = (self.loads.0.lock(), Instant::now());
         let candidates = table.nodes.iter().filter_map(|(node, stored)| {
             let (node, load) = (*node, &*stored.report);
-            let facts = &state.members().get(node).filter(|member| member.is_serving())?.facts;
+            self.fitness().check(&state, node, Task::TakeViewers).ok()?;
+            let facts = &state.members().get(node)?.facts;
             let is_in_scope = match scope {
                 RouteScope::Others => node != self.id && !state.is_edge(node),
                 RouteScope::Core => !state.is_edge(node),

@@ -8,8 +8,7 @@ use weft_proto::id::PathName;
 use weft_proto::time::Now;
 
 use super::stragglers::Stragglers;
-use super::tasks::candidates;
-use crate::membership::health::loads::LoadBoard;
+use crate::fitness::Task;
 use crate::membership::paths::source_rules::SourceRules;
 use crate::ownership::{MemberState, NodeId, State};
 use crate::placement::PlacementCandidate;
@@ -22,7 +21,6 @@ pub(super) struct SourcePlacer {
     leader_since: Option<(Now, Option<u64>)>,
     placed: BTreeMap<PathName, LastPlacement>,
     pub(super) rules: SourceRules,
-    pub(super) loads: Option<LoadBoard>,
     pub(super) stragglers: Stragglers,
 }
 
@@ -48,19 +46,18 @@ const DECLINE_COOLDOWN: Duration = Duration::from_secs(10);
 
 impl SourcePlacer {
     /// Creates a placer with no placements.
-    pub(super) const fn new() -> Self {
+    pub(super) fn new() -> Self {
         Self {
             leader_since: None,
             placed: BTreeMap::new(),
-            rules: SourceRules::NONE,
-            loads: None,
+            rules: SourceRules::default(),
             stragglers: Stragglers::new(),
         }
     }
 
     /// The nodes that can take a source, except `dead`.
     pub(super) fn candidates(&self, state: &State, dead: Option<NodeId>) -> Vec<PlacementCandidate> {
-        let mut able = candidates(state, dead, self.loads.as_ref());
+        let mut able = self.rules.candidates(state, dead);
         able.retain(|candidate| !self.stragglers.nodes().contains(&candidate.node));
         able
     }
@@ -135,7 +132,8 @@ impl SourcePlacer {
 /// Whether all expected nodes have started.
 fn is_complete(state: &State, raft_status: &RaftStatus) -> bool {
     let members = state.members();
-    let have_started = members.iter().all(|(node, member)| member.state != MemberState::Joined || node.is_pool());
+    let mut awaited = members.iter().filter(|(node, _)| Task::Ingest.suits(state, *node));
+    let have_started = awaited.all(|(_, member)| member.state != MemberState::Joined);
     have_started && raft_status.voters.iter().all(|voter| members.get(*voter).is_some() || members.was_removed(*voter))
 }
 

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use weft_proto::time::Now;
 
+use crate::fitness::{Fitness, Task};
 use crate::membership::health::lag::LagTracker;
 use crate::ownership::{Entry, NodeId, PublisherKind, State};
 use crate::raft::RaftStatus;
@@ -35,12 +36,12 @@ impl Stragglers {
         Self { progress: BTreeMap::new(), nodes: BTreeSet::new(), settled: 0, sample: None }
     }
 
-    /// Called on every tick of every core node. `is_stalled` tells whether a node itself reports that it cannot write.
+    /// Called on every tick of every core node.
     pub(super) fn update(
         &mut self,
         state: &State,
         status: &RaftStatus,
-        is_stalled: impl Fn(NodeId) -> bool,
+        fitness: &Fitness,
         allowance: Duration,
         now: Now,
     ) {
@@ -54,14 +55,14 @@ impl Stragglers {
             self.progress.clear();
             return;
         }
-        let is_watched = |node: NodeId| state.is_core(node) && state.members().is_serving(node);
+        let is_watched = |node: NodeId| fitness.is_fit(state, node, Task::StandIn);
         self.progress.retain(|node, _| is_watched(*node));
         for (node, replicated) in status.replicated.iter().filter(|(node, _)| is_watched(*node)) {
             let replicated = replicated.unwrap_or(0);
             let progress = self.progress.entry(*node).or_default();
             progress.announced(applied);
             progress.update(replicated, allowance + MARGIN, now);
-            if is_stalled(*node) || progress.behind(replicated).is_some() {
+            if !fitness.is_fit(state, *node, Task::Own) || progress.behind(replicated).is_some() {
                 self.nodes.insert(*node);
             }
         }

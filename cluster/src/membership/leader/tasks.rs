@@ -11,13 +11,12 @@ use weft_proto::wire::levels;
 use super::placer::SourcePlacer;
 use super::successors::replaced;
 use super::voters::{MembershipChange, VoterPlanner};
+use crate::fitness::Task;
 use crate::liveness::PeerHealth;
 use crate::membership::health::heartbeats::Heartbeats;
 use crate::membership::health::links::voter_candidates;
-use crate::membership::health::loads::LoadBoard;
 use crate::membership::paths::source_rules::SourceRules;
 use crate::ownership::{ClaimId, Entry, MemberState, NodeId, PathMove, PublisherKind, State};
-use crate::placement::PlacementCandidate;
 use crate::raft::RaftStatus;
 use crate::topology::Topology;
 
@@ -65,7 +64,7 @@ const FORGET_BATCH: usize = 16;
 
 impl LeaderTasks {
     /// Creates the state for a node that is not yet the leader.
-    pub const fn new(replace_after: Duration) -> Self {
+    pub fn new(replace_after: Duration) -> Self {
         Self {
             replace_after,
             down_since: BTreeMap::new(),
@@ -81,9 +80,10 @@ impl LeaderTasks {
         }
     }
 
-    /// Makes placement follow the paths' rules and the nodes' loads, and the choice of voters the link map.
-    pub(crate) fn constrained_by(mut self, rules: SourceRules, topology: Topology, loads: LoadBoard) -> Self {
-        (self.placer.rules, self.placer.loads, self.topology) = (rules, Some(loads), Some(topology));
+    /// Makes placement follow the paths' rules, and the choice of voters the link map.
+    pub(crate) fn constrained_by(mut self, rules: SourceRules, topology: Topology) -> Self {
+        self.placer.rules = rules;
+        self.topology = Some(topology);
         self
     }
 
@@ -97,8 +97,7 @@ impl LeaderTasks {
         now: Now,
     ) {
         self.leaving = leaving;
-        let is_stalled = |node| self.placer.loads.as_ref().is_some_and(|loads| loads.is_stalled(node));
-        self.placer.stragglers.update(state, raft_status, is_stalled, allowance, now);
+        self.placer.stragglers.update(state, raft_status, &self.placer.rules.fitness, allowance, now);
     }
 
     /// Returns the actions that are due. Called on every tick on every node; followers get none.
@@ -173,6 +172,10 @@ impl LeaderTasks {
         self.placer.stragglers.nodes().contains(&node)
     }
 
+    fn can_take_over(&self, state: &State, node: NodeId) -> bool {
+        self.placer.rules.fitness.is_fit(state, node, Task::Own) && !self.is_straggler(node)
+    }
+
     /// Creates a claim id on behalf of another node. It is unique because each term has one leader.
     fn claim_for(&mut self, node: NodeId, incarnation: u64, term: u64) -> ClaimId {
         let number = ClaimId::PLANNED | (term & 0x7fff_ffff) << 32 | u64::from(self.planned);
@@ -211,7 +214,7 @@ impl LeaderTasks {
                 PeerHealth::Suspect => {
                     let is_healthy = |claim: &ClaimId| {
                         let health = heartbeats.verdict(claim.node, claim.incarnation, &raft_status.voters, now);
-                        health == PeerHealth::Alive && !self.is_straggler(claim.node)
+                        health == PeerHealth::Alive && self.can_take_over(state, claim.node)
                     };
                     actions.extend(promotions(state, node, is_healthy));
                 }
@@ -235,9 +238,7 @@ impl LeaderTasks {
         let mut sources = Vec::new();
         for (path, ownership) in state.paths().owned_by(dead) {
             let mut others = ownership.standbys.iter().filter(|standby| standby.claim.node != dead);
-            let standby =
-                others.find(|it| state.members().is_serving(it.claim.node) && !self.is_straggler(it.claim.node));
-            if let Some(standby) = standby {
+            if let Some(standby) = others.find(|it| self.can_take_over(state, it.claim.node)) {
                 let (to, claim) = (standby.claim.node, standby.claim);
                 plan.push(PathMove { path: path.clone(), epoch: ownership.epoch, to, claim });
             } else if ownership.owner.is_some_and(|owner| owner.kind == PublisherKind::Pulled) {
@@ -333,24 +334,10 @@ fn promotions(
     is_healthy: impl Fn(&ClaimId) -> bool,
 ) -> impl Iterator<Item = LeaderAction> {
     state.paths().owned_by(suspect).filter_map(move |(path, ownership)| {
-        let serving = ownership.standbys.iter().filter(|standby| state.members().is_serving(standby.claim.node));
-        let id = serving.map(|standby| standby.claim).find(&is_healthy)?;
+        let id = ownership.standbys.iter().map(|standby| standby.claim).find(&is_healthy)?;
         let promote = Entry::Promote { path: path.clone(), epoch: ownership.epoch, id };
         Some(LeaderAction::Propose(promote))
     })
-}
-
-/// The nodes eligible for sources: all serving members except `dead` and those whose log has stalled.
-pub(crate) fn candidates(state: &State, dead: Option<NodeId>, loads: Option<&LoadBoard>) -> Vec<PlacementCandidate> {
-    let serving = state.members().iter().filter(|(node, member)| Some(*node) != dead && member.is_serving());
-    serving
-        .filter(|(node, _)| !loads.is_some_and(|loads| loads.is_stalled(*node)))
-        .map(|(node, member)| {
-            // Finer steps would make placement disagree with rebalancing, which counts paths.
-            let load = if loads.is_some_and(|loads| loads.is_busy(node)) { 1.0 } else { 0.0 };
-            PlacementCandidate { node, zone: member.facts.zone.clone(), load }
-        })
-        .collect()
 }
 
 #[cfg(test)]

@@ -5,6 +5,7 @@ use std::time::Duration;
 use tokio::time::{sleep, timeout};
 use weft_proto::wire::entry::NodeId;
 
+use crate::fitness::Task;
 use crate::membership::member::Member;
 use crate::mesh::Transport;
 use crate::ownership::MemberState;
@@ -39,6 +40,6 @@ impl<T: Transport> Member<T> {
         let others = raft_status.voters.iter().copied().filter(|node| *node != self.id() && is_up(*node));
         let has =
             |node: &NodeId| raft_status.replicated.iter().find(|(known, _)| known == node).and_then(|(_, at)| *at);
-        others.filter(|node| !self.shared.loads.is_stalled(*node)).max_by_key(has)
+        others.filter(|node| self.shared.fitness.is_fit(&state, *node, Task::Vote)).max_by_key(has)
     }
 }

@@ -5,6 +5,7 @@ use std::time::Duration;
 use weft_proto::id::{Epoch, PathName};
 
 use super::owned::ReconcileView;
+use crate::fitness::Task;
 use crate::membership::member::{Member, MemberTask, PROPOSE_TIMEOUT};
 use crate::mesh::Transport;
 use crate::ownership::{ClaimError, ClaimId, Entry, EntryRefusal, EntryResponse, MemberState, PublisherKind};
@@ -88,8 +89,9 @@ impl<T: Transport> Member<T> {
     fn may_serve(&self, path: &PathName) -> bool {
         let state = self.shared.consensus.state().read();
         let member = state.members().get(self.shared.id);
-        let is_able = member.is_some_and(|member| member.state != MemberState::Draining && !member.facts.witness);
-        is_able && (!self.id().is_pool() || path.is_transcoded()) && state.may_use(self.shared.id, path)
+        let task = if path.is_transcoded() { Task::Own } else { Task::Ingest };
+        let is_able = member.is_some_and(|member| member.state != MemberState::Draining);
+        is_able && task.suits(&state, self.shared.id) && state.may_use(self.shared.id, path)
     }
 
     fn is_coming_up(&self) -> bool {
@@ -163,7 +165,7 @@ impl<T: Transport> Member<T> {
             // Without a link of its own, this node relies on one that hears the standby's node.
             let is_heard = inner.heartbeats.lives(claim.node, claim.incarnation, now)
                 || self.shared.topology.read().via(self.shared.id, claim.node).is_some();
-            state.members().is_serving(claim.node) && is_heard && !self.shared.loads.is_stalled(claim.node)
+            is_heard && self.shared.fitness.is_fit(&state, claim.node, Task::Own)
         };
         let next = ownership.standbys.iter().map(|standby| standby.claim).find(is_healthy)?;
         Some((ownership.epoch, next))

@@ -6,8 +6,8 @@ use tokio::time::{Instant, sleep, timeout};
 use weft_proto::id::{Epoch, PathName};
 use weft_proto::wire::control::{ControlRequest, ControlResponse};
 
+use crate::fitness::Task;
 use crate::membership::health::loads::LOAD_INTERVAL;
-use crate::membership::leader::tasks::candidates;
 use crate::membership::member::Member;
 use crate::mesh::Transport;
 use crate::ownership::{ClaimError, LOCAL_EPOCH, NodeId, PublisherKind};
@@ -47,26 +47,26 @@ impl<T: Transport> Member<T> {
 
     fn awaits_core_slots(&self) -> bool {
         let state = self.consensus().state().read();
-        let mut cores = state.members().iter().filter(|(node, member)| state.is_core(*node) && member.is_serving());
+        let mut cores =
+            state.members().iter().filter(|(node, _)| self.shared.fitness.is_fit(&state, *node, Task::StandIn));
         cores.any(|(node, _)| self.shared.loads.awaits_transcoding(node))
     }
 
     fn puller_of(&self, path: &PathName) -> Option<NodeId> {
         let state = self.consensus().state().read();
-        let rule = self.shared.rules.of(path);
-        let siblings = self.shared.rules.siblings(path);
+        let rules = &self.shared.rules;
+        let all = rules.candidates(&state, None);
+        let fittest = rules.fittest(&state, path, &all);
+        let is_fittest = |node: &NodeId| fittest.iter().any(|it| it.node == *node);
+        let siblings = rules.siblings(path);
         let with_device = siblings.iter().filter_map(|sibling| state.paths().get(sibling)?.owner_node());
-        let mut preferred = state.source_find(path).map(|find| find.node).into_iter().chain(with_device);
-        let found = preferred.find(|node| {
-            !self.shared.loads.is_stalled(*node)
-                && state.members().is_serving(*node)
-                && rule.permits_path(&state, *node, path)
-        });
-        // A node that has only just joined does not know its own record yet.
-        let is_permitted = rule.permits_path(&state, self.id(), path) || state.members().get(self.id()).is_none();
-        let all = || candidates(&state, None, Some(&self.shared.loads));
-        let elsewhere = || self.shared.rules.choose(&state, &[path], &all()).pop().flatten();
-        found.or((is_permitted && !path.is_transcoded()).then_some(self.id())).or_else(elsewhere)
+        let found = state.source_find(path).map(|find| find.node).into_iter().chain(with_device).find(is_fittest);
+        // A node that has only just joined does not know its own record yet, and one that is coming up claims when it is.
+        let is_coming_up = !state.members().is_running(self.id())
+            && (state.members().get(self.id()).is_none() || rules.of(path).permits_path(&state, self.id(), path));
+        let pulls_here = !path.is_transcoded() && (is_coming_up || is_fittest(&self.id()));
+        let elsewhere = || rules.choose(&state, &[path], &all).pop().flatten();
+        found.or(pulls_here.then_some(self.id())).or_else(elsewhere)
     }
 
     async fn delegate(&self, path: &PathName, node: NodeId) -> ClaimError {

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use weft_proto::id::PathName;
 
-use crate::membership::leader::tasks::candidates;
+use crate::fitness::Task;
 use crate::membership::thread::Cluster;
 use crate::ownership::{Entry, EntryResponse, NodeId, PublisherKind};
 
@@ -34,8 +34,10 @@ impl Cluster {
             let state = self.state.read();
             let owned = state.paths().owned_by(self.id);
             let waits = owned.filter_map(|(path, ownership)| {
-                let standby =
-                    ownership.standbys.iter().find(|standby| self.can_take_work(&state, standby.claim.node))?;
+                let standby = ownership
+                    .standbys
+                    .iter()
+                    .find(|standby| self.fitness().is_fit(&state, standby.claim.node, Task::Own))?;
                 Some(Entry::Promote { path: path.clone(), epoch: ownership.epoch, id: standby.claim })
             });
             waits.collect()
@@ -50,7 +52,7 @@ impl Cluster {
     /// The sources that this node pulls, each with the node that should take it over.
     pub fn sources_elsewhere(&self) -> Vec<(PathName, NodeId)> {
         let state = self.state.read();
-        let others = candidates(&state, Some(self.id), Some(&self.loads));
+        let others = self.rules.candidates(&state, Some(self.id));
         let pulled = state
             .paths()
             .owned_by(self.id)

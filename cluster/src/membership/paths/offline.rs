@@ -6,6 +6,7 @@ use tracing::info;
 use weft_proto::id::{Epoch, PathName};
 use weft_proto::time::Now;
 
+use crate::fitness::Task;
 use crate::membership::member::Member;
 use crate::membership::role::Role;
 use crate::mesh::Transport;
@@ -96,8 +97,7 @@ impl<T: Transport> Member<T> {
 /// Whether a source names this core node alone, or an earlier process of the node pulled it. A majority elsewhere may
 /// have reassigned the latter, so it must tolerate a second connection.
 fn is_source_of_core(state: &State, rule: &SourceRule, owner: Option<Owner>, me: NodeId, incarnation: u64) -> bool {
-    let is_witness = state.members().get(me).is_some_and(|member| member.facts.witness);
-    if is_witness || rule.is_exclusive || rule.is_hosted || !rule.permits(state, me) {
+    if !Task::Ingest.suits(state, me) || rule.is_exclusive || rule.is_hosted || !rule.permits(state, me) {
         return false;
     }
     match owner {

@@ -1,4 +1,4 @@
-//! Applies the paths' restrictions, and the record of who reached a source, when sources are placed.
+//! Applies the paths' restrictions, the nodes' fitness, and the record of who reached a source, when sources are placed.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -7,35 +7,66 @@ use std::sync::Arc;
 use weft_proto::id::PathName;
 
 use super::owned::OwnershipEvents;
+use crate::fitness::{Fitness, Task};
 use crate::membership::health::loads::LoadBoard;
 use crate::ownership::{NodeId, SourceRule, State};
 use crate::placement::{PlacementCandidate, Source, TranscoderNode, place_transcoder, spread_evenly};
 
 /// Looks up source rules in this node's configuration. The default has no restrictions.
 #[derive(Clone, Default)]
-pub(crate) struct SourceRules(Option<(Arc<dyn OwnershipEvents>, LoadBoard)>);
+pub(crate) struct SourceRules {
+    events: Option<Arc<dyn OwnershipEvents>>,
+    loads: LoadBoard,
+    pub(crate) fitness: Fitness,
+}
 
 impl SourceRules {
-    pub(crate) const NONE: Self = Self(None);
-
-    pub(crate) fn new(events: Arc<dyn OwnershipEvents>, loads: LoadBoard) -> Self {
-        Self(Some((events, loads)))
+    pub(crate) fn new(events: Arc<dyn OwnershipEvents>, loads: LoadBoard, fitness: Fitness) -> Self {
+        Self { events: Some(events), loads, fitness }
     }
 
     pub(crate) fn of(&self, path: &PathName) -> SourceRule {
-        self.0.as_ref().and_then(|(events, _)| events.source_rule(path)).unwrap_or_default()
+        self.events.as_ref().and_then(|events| events.source_rule(path)).unwrap_or_default()
     }
 
     /// The other paths that are pulled from the same device.
     pub(crate) fn siblings(&self, path: &PathName) -> Vec<PathName> {
-        let mut paths = self.0.as_ref().map(|(events, _)| events.device_paths(path)).unwrap_or_default();
+        let mut paths = self.events.as_ref().map(|events| events.device_paths(path)).unwrap_or_default();
         paths.retain(|other| other != path);
         paths
     }
 
     /// The paths with always-on sources.
     pub(crate) fn always_on(&self) -> Arc<[PathName]> {
-        self.0.as_ref().map(|(events, _)| events.sources()).unwrap_or_default()
+        self.events.as_ref().map(|events| events.sources()).unwrap_or_default()
+    }
+
+    /// The nodes that can be given a path, except for one.
+    pub(crate) fn candidates(&self, state: &State, except: Option<NodeId>) -> Vec<PlacementCandidate> {
+        let mut candidates = Vec::new();
+        for (node, member) in state.members().iter() {
+            if Some(node) != except && self.fitness.is_fit(state, node, Task::Own) {
+                // Finer steps would make placement disagree with rebalancing, which counts paths.
+                let load = if self.loads.is_busy(node) { 1.0 } else { 0.0 };
+                candidates.push(PlacementCandidate { node, zone: member.facts.zone.clone(), load });
+            }
+        }
+        candidates
+    }
+
+    /// The fittest of the candidates that a source's rule permits.
+    pub(crate) fn fittest<'a>(
+        &self,
+        state: &State,
+        path: &PathName,
+        candidates: &'a [PlacementCandidate],
+    ) -> Vec<&'a PlacementCandidate> {
+        let rule = self.of(path);
+        let mut permitted: Vec<_> = candidates.iter().filter(|it| rule.permits_path(state, it.node, path)).collect();
+        let fitness = |node| self.fitness.for_source(state, node, &rule);
+        let best = permitted.iter().map(|it| fitness(it.node)).max();
+        prefer(&mut permitted, |node| Some(fitness(node)) == best);
+        permitted
     }
 
     /// Picks one of the candidates for each path, or `None` if its rule permits none of them.
@@ -59,25 +90,19 @@ impl SourceRules {
         paths.iter().map(|path| if path.is_transcoded() { place(path) } else { sources.next().flatten() }).collect()
     }
 
-    /// The candidates that the rule of a transcoded output permits.
+    /// The [fittest](Self::fittest) candidates for a transcoded output.
     pub(crate) fn transcoders(
         &self,
         state: &State,
         path: &PathName,
         candidates: &[PlacementCandidate],
     ) -> Vec<TranscoderNode> {
-        let rule = self.of(path);
-        candidates
-            .iter()
-            .filter(|it| rule.permits_path(state, it.node, path))
-            .map(|it| self.transcoder(state, it.node))
-            .collect()
+        self.fittest(state, path, candidates).iter().map(|it| self.transcoder(state, it.node)).collect()
     }
 
     pub(crate) fn transcoder(&self, state: &State, node: NodeId) -> TranscoderNode {
         let outputs = state.paths().owned_by(node).map(|(path, _)| path).filter(|path| path.is_transcoded());
-        let report = self.0.as_ref().map(|(_, loads)| loads.transcoding(node)).unwrap_or_default();
-        TranscoderNode { node, report, outputs: outputs.cloned().collect() }
+        TranscoderNode { node, report: self.loads.transcoding(node), outputs: outputs.cloned().collect() }
     }
 
     /// [`Self::choose`] for those of the paths that are not transcoded.
@@ -94,9 +119,7 @@ impl SourceRules {
             .collect();
         let positions: BTreeMap<&PathName, usize> = sources.iter().map(|source| &source.path).zip(0..).collect();
         let permitted = |source: &Source, earlier: &[Option<NodeId>]| {
-            let rule = self.of(&source.path);
-            let mut permitted: Vec<_> =
-                candidates.iter().filter(|it| rule.permits_path(state, it.node, &source.path)).collect();
+            let mut permitted = self.fittest(state, &source.path, candidates);
             let found = state.source_find(&source.path).map(|find| find.node);
             prefer(&mut permitted, |node| Some(node) == found);
             // A device goes where all of its paths may run, and then to the node that has one of them.
@@ -104,6 +127,7 @@ impl SourceRules {
             for sibling in &siblings {
                 let rule = self.of(sibling);
                 prefer(&mut permitted, |node| rule.permits_path(state, node, sibling));
+                prefer(&mut permitted, |node| self.fitness.for_source(state, node, &rule).is_full());
             }
             for sibling in &siblings {
                 let planned = positions.get(sibling).and_then(|position| *earlier.get(*position)?);

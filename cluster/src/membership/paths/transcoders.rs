@@ -2,7 +2,6 @@
 
 use weft_proto::id::PathName;
 
-use crate::membership::leader::tasks::candidates;
 use crate::membership::thread::Cluster;
 use crate::ownership::{NoTranscoder, NodeId};
 use crate::placement::{better_transcoder, place_transcoder};
@@ -14,7 +13,7 @@ impl Cluster {
         if state.paths().get(path).is_some_and(|record| record.owner.is_some()) {
             return Ok(());
         }
-        let nodes = self.rules.transcoders(&state, path, &candidates(&state, None, Some(&self.loads)));
+        let nodes = self.rules.transcoders(&state, path, &self.rules.candidates(&state, None));
         match place_transcoder(path, &nodes) {
             Some(_) => Ok(()),
             None if nodes.iter().any(|it| self.loads.awaits_transcoding(it.node)) => Ok(()),
@@ -26,7 +25,7 @@ impl Cluster {
     /// The node to which this one should hand an output, if any. `is_struggling` means that it cannot run it in time.
     pub fn better_transcoder(&self, path: &PathName, is_struggling: bool) -> Option<NodeId> {
         let state = self.state.read();
-        let others = self.rules.transcoders(&state, path, &candidates(&state, Some(self.id), Some(&self.loads)));
+        let others = self.rules.transcoders(&state, path, &self.rules.candidates(&state, Some(self.id)));
         better_transcoder(path, &self.rules.transcoder(&state, self.id), &others, is_struggling)
     }
 }

@@ -193,7 +193,14 @@ impl Policy for ConfigPolicy {
             PathSource::Pulled(source) => (source.exclusive, false),
             _ => (hosted(found).is_some() || !found.source_nodes.is_empty()).then_some((false, true))?,
         };
-        Some(SourceRule { is_exclusive, is_hosted, is_transcoded: path.is_transcoded(), ..found.node_rule() })
+        let recording = found.record.needs_recorder(false).then(|| found.record.folder_key.target(path));
+        Some(SourceRule {
+            is_exclusive,
+            is_hosted,
+            is_transcoded: path.is_transcoded(),
+            recording,
+            ..found.node_rule()
+        })
     }
 
     fn sources(&self) -> Arc<[PathName]> {

@@ -7,6 +7,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use weft_base::sys::ReadAccess;
 use weft_proto::recording::{FileTemplate, RecordingFormat, RecordingOptions, TemplateError};
+use weft_proto::wire::load::RecordKey;
 
 use super::model::Config;
 use super::rules::report;
@@ -24,6 +25,8 @@ pub struct RecordConfig {
     pub enabled: bool,
     /// `recordPath`, with the extension of `recordFormat`.
     pub template: Result<FileTemplate, TemplateError>,
+    /// Names its folder in reports to other nodes.
+    pub folder_key: RecordKey,
     /// The format and the sizes of segments and parts.
     pub options: RecordingOptions,
     /// `recordReadableBy`.
@@ -105,9 +108,12 @@ impl RecordConfig {
             "auto" => Some(MinFree::Auto),
             text => Budget::parse(text).map(MinFree::Fixed),
         };
+        let record_path = keys.text("recordPath");
+        let folder = record_path.split('%').next().unwrap_or_default();
         Self {
             enabled,
-            template: weft_base::sys::file_names::template(&keys.text("recordPath"), format.extension()),
+            template: weft_base::sys::file_names::template(&record_path, format.extension()),
+            folder_key: RecordKey::of_folder(&[folder, &keys.text("recordMinFree"), &keys.text("recordWhenFull")]),
             options: RecordingOptions {
                 format,
                 part_duration: keys.duration("recordPartDuration"),

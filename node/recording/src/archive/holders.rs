@@ -8,6 +8,7 @@ use std::sync::Arc;
 use futures_util::FutureExt as _;
 use futures_util::future::join_all;
 use tokio::time::{Instant, timeout_at};
+use weft_cluster::fitness::Task;
 use weft_cluster::ownership::{MemberRecord, MemberState, NodeId, State};
 use weft_proto::id::PathName;
 
@@ -65,8 +66,8 @@ impl Archive {
         // Without a quorum nobody is declared down, and each request would wait for its timeout.
         let is_alone = !self.cluster.is_edge() && !self.cluster.reaches_a_peer();
         let state = self.cluster.state().read();
-        let is_other = |(node, member): &(NodeId, &MemberRecord)| {
-            is_wanted(&state, *node) && *node != self.cluster.id() && !member.facts.witness && !node.is_pool()
+        let is_other = |(node, _): &(NodeId, &MemberRecord)| {
+            is_wanted(&state, *node) && *node != self.cluster.id() && Task::KeepFootage.suits(&state, *node)
         };
         for (node, member) in state.members().iter().filter(is_other) {
             if is_alone || member.state == MemberState::Down {

@@ -9,6 +9,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use tokio::time::{Instant, sleep, timeout_at};
 use tracing::{info, warn};
+use weft_cluster::fitness::Task;
 use weft_cluster::ownership::NodeId;
 use weft_cluster::placement::{CopyCandidate, place_copy};
 use weft_problems::{ProblemCode, ProblemFinding, SubjectKind};
@@ -99,17 +100,19 @@ impl CopyPlacer {
         let (wanted, cluster) = (self.archive.recorders.wanted_copies(), &self.archive.cluster);
         let state = cluster.state().read();
         let zone = state.members().get(cluster.id()).map(|own| &own.facts.zone);
-        // Edges are not trusted with the footage of others, and older releases know no copies.
+        let (config, is_fit) = (self.archive.config(), |node, task| cluster.fitness().is_fit(&state, node, task));
+        // Older releases know no copies.
         let others = state.members().iter().filter(|(node, member)| {
-            *node != cluster.id() && member.is_serving() && state.is_core(*node) && member.facts.level >= SCALE_LEVEL
+            *node != cluster.id() && is_fit(*node, Task::StandIn) && member.facts.level >= SCALE_LEVEL
         });
         let (mut old, mut leases) = (std::mem::take(&mut self.copies), BTreeMap::<_, Vec<_>>::new());
         for (path, publication, publisher) in wanted {
             let mut copy = old.remove(&path).unwrap_or_else(PlacedCopy::new);
             copy.failed_at.retain(|_, at| at.elapsed() < AVOID_FOR);
+            let tasks = [Task::Relay, Task::Record(config.record(&path).folder_key.target(&path))];
             let candidates = others.clone().map(|(node, member)| CopyCandidate {
                 node,
-                has_failed: copy.failed_at.contains_key(&node),
+                has_failed: copy.failed_at.contains_key(&node) || !tasks.iter().all(|task| is_fit(node, *task)),
                 is_in_other_zone: Some(&member.facts.zone) != zone,
             });
             match place_copy(&path, copy.node, candidates).zip(state.paths().get(&path)) {

@@ -1,6 +1,7 @@
 //! Forwards ownership events from the cluster thread to the fabric.
 
 use std::collections::BTreeSet;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use parking_lot::Mutex;
@@ -20,12 +21,14 @@ pub(in crate::app) struct DeferredOwnershipEvents {
     in_force: watch::Receiver<u64>,
     deferred: Mutex<Vec<(PathName, Epoch)>>,
     isolated: watch::Sender<bool>,
+    is_clustered: AtomicBool,
 }
 
 impl DeferredOwnershipEvents {
     /// Takes receivers for the committed revision and the applied one.
     pub(in crate::app) fn new(agreed: watch::Receiver<u64>, in_force: watch::Receiver<u64>) -> Self {
-        Self { host: OnceLock::new(), agreed, in_force, deferred: Mutex::default(), isolated: watch::Sender::default() }
+        let (host, deferred, isolated, is_clustered) = Default::default();
+        Self { host, agreed, in_force, deferred, isolated, is_clustered }
     }
 
     /// Watches whether this node is cut off from a majority of the voters.
@@ -33,7 +36,8 @@ impl DeferredOwnershipEvents {
         self.isolated.subscribe()
     }
 
-    pub(in crate::app) fn set(&self, host: Arc<dyn OwnershipEvents>) {
+    pub(in crate::app) fn set(&self, host: Arc<dyn OwnershipEvents>, is_clustered: bool) {
+        self.is_clustered.store(is_clustered, Ordering::Relaxed);
         // Set once, at the start.
         let _ = self.host.set(host);
     }
@@ -89,7 +93,9 @@ impl OwnershipEvents for DeferredOwnershipEvents {
     }
 
     fn sources(&self) -> Arc<[PathName]> {
-        self.host.get().map(|host| host.sources()).unwrap_or_default()
+        // Until a cluster has chosen its configuration, the other nodes would decline the sources of this node's file.
+        let is_forming = self.is_clustered.load(Ordering::Relaxed) && *self.in_force.borrow() == 0;
+        self.host.get().filter(|_| !is_forming).map(|host| host.sources()).unwrap_or_default()
     }
 
     fn device_paths(&self, path: &PathName) -> Vec<PathName> {
@@ -147,7 +153,7 @@ mod tests {
             *path == self.0
         }
         fn sources(&self) -> Arc<[PathName]> {
-            Arc::default()
+            Arc::new([self.0.clone()])
         }
         fn quorum(&self, _: bool) {}
         fn reached(&self, _: &PathName) -> Option<PathProgress> {
@@ -156,12 +162,22 @@ mod tests {
     }
 
     #[test]
+    fn forming_cluster_places_no_sources() {
+        let sources = |revision, is_clustered| {
+            let host = DeferredOwnershipEvents::new(watch::channel(revision).1, watch::channel(revision).1);
+            host.set(Arc::new(SinglePathEvents(PathName::new("cam").unwrap(), Mutex::default())), is_clustered);
+            host.sources().len()
+        };
+        assert_eq!([sources(0, true), sources(1, true), sources(0, false)], [0, 1, 1]);
+    }
+
+    #[test]
     fn assignment_waits_for_its_revision() {
         let [(agreed, agrees), (in_force, is_in_force)] = [watch::channel(4), watch::channel(3)];
         let [new, gone, lost] = ["new", "gone", "lost"].map(|name| PathName::new(name).unwrap());
         let serves = Arc::new(SinglePathEvents(new.clone(), Mutex::default()));
         let host = DeferredOwnershipEvents::new(agrees, is_in_force);
-        host.set(serves.clone());
+        host.set(serves.clone(), true);
         assert!([&new, &gone, &lost].into_iter().all(|path| host.assigned(path, Epoch(9))));
         host.lost(&lost, Epoch(10), None);
         assert_eq!(*serves.1.lock(), [], "assignments are deferred");

@@ -116,8 +116,11 @@ impl SourceMoves {
         };
         let mut channels: Vec<OwnedChannel> = paths.iter().filter_map(owned).collect();
         // A node that drains hands its paths over by itself.
-        channels.retain(|channel| self.cluster.can_take_work(&state, channel.owner));
-        let permits = |channel: &OwnedChannel, node| channel.rule.permits_path(&state, node, &channel.path);
+        channels.retain(|channel| self.can_ingest(&state, channel.owner));
+        let permits = |OwnedChannel { path, rule, owner, .. }: &OwnedChannel, node| {
+            let fitness = |node| self.cluster.fitness().for_source(&state, node, rule);
+            rule.permits_path(&state, node, path) && fitness(node) >= fitness(*owner)
+        };
         let rank = |it: &&OwnedChannel| (channels.iter().filter(|other| permits(other, it.owner)).count(), it.epoch);
         let is_home = channels.iter().max_by_key(rank).is_some_and(|channel| channel.owner == me);
         channels.retain(|channel| is_home && channel.owner != me && permits(channel, me));

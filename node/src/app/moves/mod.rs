@@ -3,7 +3,7 @@
 //! [`SourceMoves`] is each node's part: it takes sources over, and lists those of its own that may move. `exclusive`
 //! hands over a source that tolerates only one connection, and `drain_queue` paces the moves of a drain. `rebalancer`
 //! runs on the leader, and `schedule` decides when it starts. `transcoders` moves transcoded outputs, and
-//! `devices` keeps the paths of one device together.
+//! `devices` keeps the paths of one device together. `unfit` gives away the sources that this node cannot record or relay.
 
 mod devices;
 mod drain_queue;
@@ -11,6 +11,7 @@ mod exclusive;
 mod rebalancer;
 mod schedule;
 mod transcoders;
+mod unfit;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -19,8 +20,9 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+use weft_cluster::fitness::Task;
 use weft_cluster::membership::Cluster;
-use weft_cluster::ownership::NodeId;
+use weft_cluster::ownership::{NodeId, State};
 use weft_cluster::task::spawn_local;
 use weft_cluster::{Assignment, Fabric, Policy as _};
 use weft_config::policy::ConfigPolicy;
@@ -45,7 +47,8 @@ const PIN_GRACE: Duration = Duration::from_secs(20);
 pub(super) enum MoveQuery {
     /// List the sources that may move, as [`MovableGroup`]s.
     MovableSources,
-    /// Take over a source unless its epoch has changed. The answer is `null` on success, or else the error.
+    /// Take over a source unless its epoch has changed. The answer is the error, or else `null`. An exclusive source has
+    /// then only begun to move.
     AdoptSource { path: String, epoch: u64 },
     /// Disconnect from a source so that the sender can connect. The answer is whether it may.
     SuspendSource { path: String },
@@ -91,6 +94,7 @@ impl SourceMoves {
         let moves = Arc::new(Self { cluster, fabric, sources, policy, offers, pins, grants, control });
         if moves.cluster.identity().is_some() {
             spawn_local(moves.clone().gather_devices());
+            spawn_local(moves.clone().give_away_unfit());
         }
         moves
     }
@@ -138,10 +142,13 @@ impl SourceMoves {
         serde_json::from_slice(&responses.parts.first()?.answer).ok()
     }
 
-    async fn adopt(&self, path: &PathName, epoch: u64) -> Result<(), String> {
+    async fn adopt(self: &Arc<Self>, path: &PathName, epoch: u64) -> Result<(), String> {
         let is_current = self.cluster.state().read().paths().get(path).is_some_and(|record| record.epoch.0 == epoch);
-        if !is_current || self.cluster.source_rule(path).is_exclusive {
+        if !is_current {
             return Err("the source has changed since the plan was made".to_owned());
+        }
+        if self.cluster.source_rule(path).is_exclusive {
+            return self.take_exclusive(path).then_some(()).ok_or_else(|| "it may not pull the source".to_owned());
         }
         self.offers.take(path, false).await
     }
@@ -169,9 +176,9 @@ impl SourceMoves {
             if together[0] != *path {
                 continue;
             }
-            let mut targets = self.targets(path);
+            let mut targets: Vec<u64> = self.targets(path).iter().map(|node| node.0).collect();
             for permitted in together[1..].iter().map(|other| self.targets(other)) {
-                targets.retain(|node| permitted.contains(node));
+                targets.retain(|node| permitted.contains(&NodeId(*node)));
             }
             let new = || MovableGroup { targets: targets.clone(), paths: Vec::new(), devices: Vec::new() };
             let group = by_targets.entry(targets.clone()).or_insert_with(new);
@@ -188,9 +195,15 @@ impl SourceMoves {
         by_targets.into_values().filter(|group| !group.paths.is_empty() || !group.devices.is_empty()).collect()
     }
 
-    fn targets(&self, path: &PathName) -> Vec<u64> {
-        let (rule, state) = (self.cluster.source_rule(path), self.cluster.state().read());
-        let others = rule.candidates_for(&state, path).filter(|node| *node != self.cluster.id());
-        others.filter(|node| self.cluster.can_take_work(&state, *node)).map(|node| node.0).collect()
+    /// The other nodes that would run one of this node's sources at least as well.
+    fn targets(&self, path: &PathName) -> Vec<NodeId> {
+        let (rule, state, me) = (self.cluster.source_rule(path), self.cluster.state().read(), self.cluster.id());
+        let fitness = |node| self.cluster.fitness().for_source(&state, node, &rule);
+        let others = rule.candidates_for(&state, path).filter(|node| *node != me && self.can_ingest(&state, *node));
+        others.filter(|node| fitness(*node) >= fitness(me)).collect()
+    }
+
+    fn can_ingest(&self, state: &State, node: NodeId) -> bool {
+        self.cluster.fitness().is_fit(state, node, Task::Ingest)
     }
 }

@@ -142,7 +142,7 @@ impl Rebalancer {
             return false;
         }
         let state = self.moves.cluster.state().read();
-        let serving = state.members().iter().filter(|(node, member)| member.is_serving() && !node.is_pool());
+        let serving = state.members().iter().filter(|(node, _)| self.moves.can_ingest(&state, *node));
         let serving = serving.map(|(node, member)| (node, (member.incarnation, state.is_edge(node)))).collect();
         !self.schedule.lock().observe(&serving, Instant::now())
     }
@@ -242,7 +242,7 @@ impl Rebalancer {
         let cluster = &self.moves.cluster;
         let counts: BTreeMap<NodeId, usize> = {
             let state = cluster.state().read();
-            let serving = state.members().iter().filter(|(node, member)| member.is_serving() && !node.is_pool());
+            let serving = state.members().iter().filter(|(node, _)| self.moves.can_ingest(&state, *node));
             serving.map(|(node, _)| (node, state.paths().owned_count(node))).collect()
         };
         let mut targets = counts.clone();

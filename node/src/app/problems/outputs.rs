@@ -2,6 +2,7 @@
 
 use weft_admin::problems::{ProblemCode, ProblemFinding, SubjectKind};
 use weft_base::text::without_url_paths;
+use weft_cluster::fitness::Task;
 
 use super::CheckedParts;
 use super::members::Members;
@@ -10,7 +11,7 @@ use super::members::Members;
 const SPEED_MIN: f64 = 0.9;
 
 pub(super) fn check(
-    CheckedParts { forwards, services, .. }: &CheckedParts,
+    CheckedParts { cluster, forwards, services, .. }: &CheckedParts,
     members: &Members<'_>,
 ) -> Vec<ProblemFinding> {
     let mut findings = Vec::new();
@@ -29,7 +30,7 @@ pub(super) fn check(
     if !config.paths.has_transcoding() {
         return findings;
     }
-    let transcodes_any = members.get(members.me).is_some_and(|me| me.is_core() && !me.facts.witness);
+    let transcodes_any = Task::StandIn.suits(&cluster.state().read(), members.me);
     if transcodes_any
         && config.transcoder.encoder != "none"
         && let Some(cause) = services.transcoders.problem()

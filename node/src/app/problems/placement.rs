@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, HashMap};
 
 use weft_admin::problems::{ProblemCode, ProblemFinding, SubjectKind};
 use weft_cluster::Policy as _;
+use weft_cluster::fitness::Task;
 use weft_cluster::membership::Cluster;
 use weft_cluster::ownership::{MemberState, NodeId, State};
 use weft_config::Config;
@@ -77,7 +78,7 @@ impl Placement {
             }
             let state = cluster.state().read();
             let nodes = permitted.entry((rule.zone.clone(), rule.nodes.clone())).or_insert_with(|| {
-                let members = state.members().iter().filter(|(_, member)| !member.facts.witness);
+                let members = state.members().iter().filter(|(node, _)| Task::Own.suits(&state, *node));
                 members.map(|(node, _)| node).filter(|node| rule.permits(&state, *node)).collect()
             });
             placement.add_unowned(&state, path, nodes);

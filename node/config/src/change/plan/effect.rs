@@ -97,7 +97,7 @@ pub enum EffectKind {
     FootageUnreachable,
     /// A new second storage cannot be used.
     StorageFails,
-    /// A disk will fill up with footage that may not be deleted.
+    /// A disk will fill up with footage that may not be deleted, or no remaining node can record a source.
     RecordingWillStop,
     /// Paths will keep far less than their retention, because other footage may not be deleted.
     RetentionShort,
