@@ -90,6 +90,7 @@ codes! {
     EdgeDown = "edgeDown", Warning, Shared, 3, "Edge down";
     NoQuorum = "noQuorum", Error, Local, 3, "No quorum";
     NodeSilent = "nodeSilent", Warning, Shared, 5, "Problems unknown";
+    NodeStalling = "nodeStalling", Warning, Local, 0, "Node keeps stalling";
     NodeLagging = "nodeLagging", Warning, Local, 4, "Node lagging";
     NodeDraining = "nodeDraining", Note, Shared, 0, "Node draining";
     SingleVoter = "singleVoter", Warning, Shared, 7, "Single voter";
@@ -125,6 +126,7 @@ codes! {
     StorageVersioned = "storageVersioned", Note, Local, 0, "Second storage keeps deleted footage";
     UploadFailing = "uploadFailing", Warning, Local, 2, "Uploads failing";
     UploadBacklog = "uploadBacklog", Warning, Local, 0, "Upload backlog does not shrink";
+    CannotRecord = "cannotRecord", Warning, Local, 3, "Node cannot record";
     RecordingWillStop = "recordingWillStop", Warning, Local, 0, "Recording will stop";
     RetentionShort = "retentionShort", Warning, Local, 0, "Less footage than the retention";
     SpaceNotFreed = "spaceNotFreed", Warning, Local, 0, "Deleting frees no space";

@@ -87,12 +87,14 @@ pub(crate) fn changes(problems: &Problems) -> Vec<ProblemChange> {
 }
 
 fn describe(raised: &RaisedFinding, node: &str) -> Option<RecordingProblem> {
-    use ProblemCode::{ClockWrong, CopyMissing, NotRecorded, RecordingWillStop, RetentionShort, SpaceNotFreed};
+    use ProblemCode::{
+        CannotRecord, ClockWrong, CopyMissing, NotRecorded, RecordingWillStop, RetentionShort, SpaceNotFreed,
+    };
     let ProblemFinding { code, kind, subject, cause, remedy, .. } = &raised.finding;
     let message = match code {
         NotRecorded => format!("{subject} is not being recorded: {cause}"),
         CopyMissing => format!("{subject} is recorded without its copy: {cause}"),
-        RecordingWillStop | RetentionShort | SpaceNotFreed => format!("{cause}: {remedy}"),
+        CannotRecord | RecordingWillStop | RetentionShort | SpaceNotFreed => format!("{cause}: {remedy}"),
         _ => cause.clone(),
     };
     let subject = match (code, kind) {

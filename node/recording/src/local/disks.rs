@@ -81,7 +81,7 @@ impl LocalFiles {
 }
 
 /// The fixed beginning of the `recordPath`, as the user has written it.
-pub(super) fn folder_of(template: &FileTemplate) -> String {
+pub(crate) fn folder_of(template: &FileTemplate) -> String {
     Some(template.root(None).folder).filter(|folder| !folder.is_empty()).unwrap_or_else(|| ".".to_owned())
 }
 

@@ -47,6 +47,7 @@ use weft_problems::Problems;
 use weft_proto::id::PathName;
 use weft_proto::recording::FileTemplate;
 
+pub(crate) use self::disks::folder_of;
 pub(crate) use self::event_log::EventLog;
 pub(crate) use self::fallback::is_fallback;
 pub(crate) use self::holder::LocalHolder;

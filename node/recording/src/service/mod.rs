@@ -30,7 +30,7 @@ use crate::metrics::RecordMetrics;
 use crate::problems::{self, ProblemChange, RecordingProblem};
 use crate::retention::{PlannedChange, Retention};
 use crate::status::{RecorderStatus, RecordingStatus, StatusReporter};
-use crate::write::{Recorders, SavedEvents, WriteContext};
+use crate::write::{Recorders, SavedEvents, WriteContext, report_unwritable};
 
 /// The pause between two audits of the index.
 const AUDIT_EVERY: Duration = Duration::from_secs(60);
@@ -95,6 +95,9 @@ impl Recording {
             // A pool node only plays back. Any footage that it finds is another node's, and must not be deleted or uploaded.
             if cluster.is_pool() {
                 return;
+            }
+            if cluster.identity().is_some() {
+                spawn_local(report_unwritable(context.clone(), cluster.clone()));
             }
             spawn_local(retention.clone().keep_time(cluster.clone()));
             spawn_local(retention.clone().keep_disks(cluster.clone()));

@@ -9,11 +9,13 @@
 //! | `writer` | Creates, appends to and closes the files |
 //! | `space`, `space_requests` | Keep `recordMinFree` free; ask for files to be deleted |
 //! | `disk_space` | Measures what deleting has freed |
+//! | `probe` | Finds the folders that cannot be written, and tells the cluster |
 //! | `stop` | Reports a publisher that is not being recorded |
 //! | `recovery` | Completes the files that a killed node left open |
 
 mod disk_space;
 mod events;
+mod probe;
 mod protected;
 mod publisher;
 mod recorder;
@@ -33,6 +35,7 @@ use weft_proto::id::PathName;
 use weft_proto::recording::is_copy;
 use weft_serve::hooks::Hooks;
 
+pub(crate) use self::probe::report_unwritable;
 pub(crate) use self::recorders::Recorders;
 pub(crate) use self::saved_events::SavedEvents;
 use self::space::SpaceReadings;

@@ -36,7 +36,7 @@ use super::writer::{SegmentWriter, WriteError};
 const RETRY_AFTER: Duration = Duration::from_secs(2);
 
 /// A write that takes longer counts as a stop.
-const STALL_AFTER: Duration = Duration::from_secs(30);
+pub(super) const STALL_AFTER: Duration = Duration::from_secs(30);
 
 /// A shorter silence is just the interval between two frames, and does not end a part.
 const SILENCE_MIN: Duration = Duration::from_millis(250);

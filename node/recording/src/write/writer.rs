@@ -286,7 +286,7 @@ fn create(root: &Path, file: &Path, access: ReadAccess) -> io::Result<File> {
     sys::fs::file_for(access).create_new(true).open(file)
 }
 
-fn advice(error: &io::Error) -> &'static str {
+pub(super) fn advice(error: &io::Error) -> &'static str {
     match error.kind() {
         ErrorKind::StorageFull | ErrorKind::QuotaExceeded => "free some space, or lower `recordDeleteAfter`",
         ErrorKind::InvalidFilename => "rename the path, or change `recordPath`",

@@ -14,6 +14,9 @@ use super::unconnected::Symptoms;
 /// NTP keeps clocks within a tenth of this.
 const CLOCK_OFFSET_MAX: Duration = Duration::from_millis(500);
 
+/// A node that has stalled this often in a series keeps stalling.
+const STALLS_MIN: u32 = 10;
+
 /// A node that has just joined may have to fetch the whole state before it is up.
 const JOIN_DELAY: Duration = Duration::from_secs(30);
 
@@ -69,6 +72,13 @@ impl<'a> Members<'a> {
         };
         let cause = format!("it hears {heard} of {voters}, and no leader; new publishers have to wait");
         Some(self.own(ProblemCode::NoQuorum, cause, remedy))
+    }
+
+    pub(super) fn stalls(&self) -> Option<ProblemFinding> {
+        let cause = "its process is paused again and again, which delays its streams and the cluster's decisions";
+        let remedy = "look for a CPU limit, swapping, or other load on its machine or its host";
+        let is_stalling = self.status.stalls_in_series >= STALLS_MIN && self.status.nodes.len() > 1;
+        is_stalling.then(|| self.own(ProblemCode::NodeStalling, cause, remedy))
     }
 
     pub(super) fn lag(&self) -> Option<ProblemFinding> {

@@ -40,7 +40,7 @@ use parking_lot::Mutex;
 use tokio::time::sleep;
 use tracing::{error, info, warn};
 use weft_admin::api::ConfigSource as _;
-use weft_admin::problems::{ProblemBoard, ProblemChanges, ProblemFinding, ProblemSeverity, Problems};
+use weft_admin::problems::{ProblemBoard, ProblemChanges, ProblemCode, ProblemFinding, ProblemSeverity, Problems};
 use weft_cluster::Storage;
 use weft_cluster::membership::{BootstrapProgress, Cluster, MemberStatus};
 use weft_cluster::task::{spawn_blocking, spawn_local};
@@ -165,17 +165,21 @@ impl Checker {
         self.is_reporter.store(is_reporter, Ordering::Relaxed);
 
         let disk = self.parts.storage.as_ref().and_then(|storage| machine::disk(node, &storage.condition()));
-        // A disk that holds the node back explains its lag, and a refusal explains an edge's missing quorum.
-        if disk.is_none() {
+        let stalls = members.stalls();
+        // A slow disk or stalls explain a node's lag, and a refusal explains an edge's missing quorum.
+        if disk.is_none() && stalls.is_none() {
             findings.extend(members.lag());
         }
         if !is_refused {
             findings.extend(members.quorum());
         }
-        findings.extend(disk);
+        findings.extend(disk.into_iter().chain(stalls));
         findings.extend(self.parts.unwritable.clone());
+        // A failed disk explains that it is full.
+        let has_failed = findings.iter().any(|finding| finding.code == ProblemCode::DiskFailed);
         findings.extend(machine::state_files(&services.data_folder));
-        findings.extend(self.machine.get());
+        findings
+            .extend(self.machine.get().into_iter().filter(|it| !has_failed || it.code != ProblemCode::DiskAlmostFull));
         findings.extend(self.peers.get());
         findings.extend(self.parts.bootstrap.notice().map(|notice| peers::describe_notice(node, notice)));
         findings.extend(self.parts.reload.get());
