@@ -47,7 +47,8 @@ services:
       - "${WEFT_BIND:-127.0.0.1}:7889:8889" # WebRTC
       - "${WEFT_BIND:-127.0.0.1}:7996:9996" # playback
       - "${WEFT_BIND:-127.0.0.1}:7997:9997" # console and API
-    volumes: ["./haproxy.cfg:/usr/local/etc/haproxy/haproxy.cfg:ro"]
+    environment: {WEFT_COMPOSE: "yes"}
+    volumes: ["../haproxy.cfg:/usr/local/etc/haproxy/haproxy.cfg:ro"]
     healthcheck:
       # -Y off, because BusyBox ignores no_proxy.
       test: [CMD, wget, -Y, "off", -q, -O, /dev/null, "http://127.0.0.1:9997/ready"]

@@ -25,14 +25,14 @@ impl Haproxy {
     /// Starts it in front of these nodes, of which at least one must run.
     pub fn before(nodes: &[Node]) -> Self {
         let [hls, webrtc] = [(); 2].map(|()| SocketAddr::from(([127, 0, 0, 1], ports::tcp())));
-        let listener = |front: SocketAddr, back: fn(&Node) -> SocketAddr| {
-            let servers: String = nodes.iter().map(|node| format!("server {} {}\n", node.name, back(node))).collect();
-            format!("bind {front}\n{servers}")
-        };
         let shipped = std::fs::read_to_string(root().join("deploy/haproxy.cfg")).expect("read haproxy.cfg");
+        // The nodes share an address here, so each server gets a port. The HLS port also serves WebRTC.
+        let server =
+            |node: &Node| format!("server {} {} port {}\n", node.name, node.hls_address(), node.hls_address().port());
         let lines = shipped.lines().map(|line| match line.trim() {
-            "bind :8888" => listener(hls, Node::hls_address),
-            "bind :8889" => listener(webrtc, Node::webrtc_address),
+            "bind :8888" => format!("bind {hls}\n"),
+            "bind :8889" => format!("bind {webrtc}\n"),
+            "server a node1" => nodes.iter().map(server).collect(),
             line if line.starts_with("server ") => String::new(),
             line => format!("{line}\n"),
         });
