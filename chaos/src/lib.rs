@@ -12,5 +12,7 @@ mod report;
 mod sys;
 
 pub use experiment::target::ports::PortBlock;
+pub use sys::blocked_folder::{block_folder, unblock_folder};
 pub use sys::disk::with_small_disk;
 pub use sys::process::{Signal, kill_with_parent, signal};
+pub use sys::stalls::Stalls;

@@ -10,7 +10,7 @@ use crate::experiment::schedule::Seeded;
 
 /// The arms of [`TurnGenerator::step`] and [`TurnGenerator::fault`].
 const STEP_CHOICES: usize = 46;
-const FAULT_CHOICES: usize = 7;
+const FAULT_CHOICES: usize = 10;
 
 /// One turn in this many has a fault.
 const FAULT_EVERY: usize = 5;
@@ -106,6 +106,9 @@ impl TurnGenerator {
             3 => DrillFault::FullDisk { node: self.pick(&CORES) },
             4 => DrillFault::AbsentStorage,
             5 => DrillFault::NoSpaceToRecord,
+            6 => DrillFault::StallingNode { node: self.pick(&CORES) },
+            7 => DrillFault::UnwritableRecordings { node: self.pick(&CORES) },
+            8 => DrillFault::ClosedRelayPort { node: self.pick(&CORES) },
             _ => DrillFault::CameraOutage { path: self.pick(&PATHS) },
         }
     }

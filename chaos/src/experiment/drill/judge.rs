@@ -8,7 +8,7 @@ use serde_json::Value;
 use super::footage::{Frames, frames_in};
 use super::machines::Listener;
 use super::site::{Credential, DrillSite, items, login, require, text};
-use super::step::{EDGE, PATHS, Right};
+use super::step::{DrillFault, EDGE, PATHS, Right};
 use crate::experiment::Result;
 use crate::experiment::faults::in_parallel;
 use crate::experiment::target::retry;
@@ -68,14 +68,32 @@ impl DrillSite<'_> {
         let patience = self.options.patience;
         let since = self.cameras.now();
         DrillRule::TrueExitCodes.unless(retry(patience, || self.check_settings()))?;
-        DrillRule::Works.unless(retry(patience, || self.check_live(since)))?;
+        DrillRule::Works.unless(retry(patience, || self.check_live(self.model.nodes(), since)))?;
         DrillRule::RightPeople.unless(retry(patience, || self.check_access()))?;
-        DrillRule::Works
-            .unless(PATHS.iter().try_for_each(|path| retry(patience, || self.check_recording(path, since))))?;
+        DrillRule::Works.unless(self.wait_recorded(&self.contact(), since))?;
         if self.next_audit <= Instant::now() {
             self.audit()?;
         }
         DrillRule::Works.unless(retry(patience.max(PROBLEM_PATIENCE_MIN), || self.check_problems()))
+    }
+
+    /// While one node half works, waits until all cameras play and are recorded.
+    pub(super) fn judge_during(&mut self, fault: &DrillFault) -> Result<()> {
+        let Some(impaired) = fault.impaired_node() else { return Ok(()) };
+        let (patience, since) = (self.options.patience, self.cameras.now());
+        let is_cut_off = |node: &str| node == impaired && matches!(fault, DrillFault::ClosedRelayPort { .. });
+        retry(patience, || self.check_live(self.model.nodes().filter(|node| !is_cut_off(node)), since))?;
+        if is_cut_off(impaired) {
+            let api = self.machines.client(impaired, Listener::Api, None)?;
+            retry(patience, || {
+                require(api.text("/ready").is_err(), || format!("node {impaired} is ready without relays"))
+            })?;
+        }
+        self.wait_recorded(&self.contact_besides(impaired), since)
+    }
+
+    fn wait_recorded(&mut self, contact: &str, since: u32) -> Result<()> {
+        PATHS.iter().try_for_each(|path| retry(self.options.patience, || self.check_recording(contact, path, since)))
     }
 
     /// Fails unless the list of problems has one of these codes.
@@ -115,11 +133,9 @@ impl DrillSite<'_> {
         Ok(())
     }
 
-    fn check_live(&self, since: u32) -> Result<()> {
-        self.model
-            .nodes()
-            .try_for_each(|node| self.machines.client(node, Listener::Api, None)?.text("/ready").map(drop))?;
-        let views: Vec<_> = self.model.nodes().flat_map(|node| PATHS.map(|path| (node, path))).collect();
+    fn check_live<'n>(&self, nodes: impl Iterator<Item = &'n str> + Clone, since: u32) -> Result<()> {
+        nodes.clone().try_for_each(|node| self.machines.client(node, Listener::Api, None)?.text("/ready").map(drop))?;
+        let views: Vec<_> = nodes.flat_map(|node| PATHS.map(|path| (node, path))).collect();
         let outcomes = in_parallel(&views, |&(node, path)| {
             match (self.shown(node, path), self.watch(node, &Credential::Login(self.machines.admin()), path, since)) {
                 (None, Err(_)) => Ok(()),
@@ -170,9 +186,9 @@ impl DrillSite<'_> {
         outcomes.into_iter().collect()
     }
 
-    fn check_recording(&mut self, path: &str, since: u32) -> Result<()> {
+    fn check_recording(&mut self, contact: &str, path: &str, since: u32) -> Result<()> {
         let Some(camera) = self.model.live(path) else { return Ok(()) };
-        let frames = self.fetch(path, RECENT)?;
+        let frames = self.fetch(contact, path, RECENT)?;
         self.ledger.add(path, &frames);
         let is_recorded = frames.range((camera, since)..=(camera, u32::MAX)).next().is_some();
         require(is_recorded, || format!("{path} is not recorded")).inspect_err(|_| std::thread::sleep(REFETCH_PAUSE))
@@ -183,7 +199,7 @@ impl DrillSite<'_> {
         let begun = Instant::now();
         for path in PATHS {
             let settled = retry(self.options.patience, || {
-                let frames = self.fetch(path, ALL)?;
+                let frames = self.fetch(&self.contact(), path, ALL)?;
                 self.ledger.follow(&self.model.settings, self.cameras.now());
                 self.ledger.settle(path, &frames, self.cameras.now()).inspect_err(|_| std::thread::sleep(REFETCH_PAUSE))
             });
@@ -305,10 +321,10 @@ impl DrillSite<'_> {
     }
 
     /// Downloads the newest footage of a path.
-    fn fetch(&self, path: &str, length: Duration) -> Result<Frames> {
+    fn fetch(&self, contact: &str, path: &str, length: Duration) -> Result<Frames> {
         let start = jiff::Timestamp::now() - length;
         let route = format!("/get?path={path}&start={start:.0}&duration=90000&gaps=skip");
-        let clip = self.play_back(&self.contact(), &Credential::Login(self.machines.admin()), &route)?;
+        let clip = self.play_back(contact, &Credential::Login(self.machines.admin()), &route)?;
         Ok(frames_in(&clip.ok_or("the administrator is refused")?))
     }
 }

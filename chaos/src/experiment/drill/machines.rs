@@ -18,6 +18,7 @@ use crate::experiment::target::ports::PortBlock;
 use crate::experiment::target::{ApiClient, isolate, retry, temporary_folder};
 use crate::sys::disk::SharedDisk;
 use crate::sys::process::{self, Signal};
+use crate::sys::stalls::Stalls;
 
 /// A change may wait a minute for its commit.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(90);
@@ -26,6 +27,7 @@ const COMMAND_TIMEOUT: Duration = Duration::from_secs(90);
 #[derive(Clone, Copy)]
 pub(super) enum Listener {
     Mesh = 0,
+    Relay = 1,
     Api = 2,
     Rtsp = 3,
     Playback = 4,
@@ -38,6 +40,7 @@ pub(super) struct Machines {
     pub(super) transcript: Transcript,
     ports: BTreeMap<&'static str, PortBlock>,
     processes: BTreeMap<String, (Child, Held)>,
+    stalls: Option<Stalls>,
     disk: Option<SharedDisk>,
     guardian: Guardian,
 }
@@ -58,6 +61,7 @@ impl Machines {
             transcript: Transcript::default(),
             ports,
             processes: BTreeMap::new(),
+            stalls: None,
             disk: None,
             guardian,
         };
@@ -142,6 +146,18 @@ impl Machines {
         }
     }
 
+    /// Makes a node stall again and again.
+    pub(super) fn begin_stalls(&mut self, node: &str) {
+        let stalls = format!("while sleep 0.4; do kill -STOP ${node}; sleep 0.2; kill -CONT ${node}; done & stalls=$!");
+        self.transcript.push(stalls);
+        self.stalls = self.processes.get(node).map(|(child, _)| Stalls::begin(child.id()));
+    }
+
+    pub(super) fn end_stalls(&mut self, node: &str) {
+        self.transcript.push(format!("kill $stalls; kill -CONT ${node}"));
+        self.stalls = None;
+    }
+
     pub(super) fn is_started(&self, node: &str) -> bool {
         self.processes.contains_key(node)
     }
@@ -213,6 +229,7 @@ impl Machines {
 
 impl Drop for Machines {
     fn drop(&mut self) {
+        self.stalls = None;
         CORES.into_iter().chain(POOL).chain([EDGE]).for_each(|node| self.stop(node, Signal::Kill));
     }
 }

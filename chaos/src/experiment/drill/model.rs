@@ -201,7 +201,13 @@ impl Model {
         match fault {
             // Half of such a step proves nothing.
             _ if matches!(step, DrillStep::RoundTrip | DrillStep::Undo { .. }) => false,
-            DrillFault::NodeDown { node } | DrillFault::FullDisk { node } => {
+            // Of two nodes, neither can tell whose port is closed.
+            DrillFault::ClosedRelayPort { .. } if self.cores.len() < 3 => false,
+            DrillFault::NodeDown { node }
+            | DrillFault::FullDisk { node }
+            | DrillFault::StallingNode { node }
+            | DrillFault::UnwritableRecordings { node }
+            | DrillFault::ClosedRelayPort { node } => {
                 self.cores.len() > 1 && self.cores.contains(node) && !step.is_on_nodes()
             }
             DrillFault::EdgeCutOff => self.scope.is_some() && !step.is_on_nodes(),

@@ -105,7 +105,7 @@ impl DrillSite<'_> {
     /// Whether a fault is a reason to refuse a step.
     fn obstructs(&self, fault: &DrillFault, step: &DrillStep) -> bool {
         match fault {
-            DrillFault::SlowDisks => false,
+            DrillFault::SlowDisks | DrillFault::StallingNode { .. } => false,
             _ if matches!(step, DrillStep::Protect { .. } | DrillStep::Export { .. }) => true,
             DrillFault::NodeDown { .. } => self.model.cores.len() < 3,
             DrillFault::FullDisk { .. } => true,
@@ -122,6 +122,7 @@ impl DrillSite<'_> {
         let codes = self.begin_fault(fault)?;
         std::thread::sleep(FAULT_TIME_MIN);
         retry(self.options.patience, || self.check_named(codes))?;
+        self.judge_during(fault)?;
         let outcome = self.perform(step, next);
         self.end_fault(fault)?;
         if !step.is_on_nodes() && outcome.as_ref().is_err_and(|why| why.contains(" may ")) {

@@ -168,6 +168,21 @@ pub(super) enum DrillFault {
     NoSpaceToRecord,
     AbsentStorage,
     CameraOutage { path: String },
+    StallingNode { node: String },
+    UnwritableRecordings { node: String },
+    ClosedRelayPort { node: String },
+}
+
+impl DrillFault {
+    /// The node that half works, if that is the fault. Cameras must then play and be recorded while it lasts.
+    pub(super) fn impaired_node(&self) -> Option<&str> {
+        match self {
+            Self::StallingNode { node } | Self::UnwritableRecordings { node } | Self::ClosedRelayPort { node } => {
+                Some(node)
+            }
+            _ => None,
+        }
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

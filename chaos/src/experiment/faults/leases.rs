@@ -42,6 +42,17 @@ impl Injection<'_> {
         self.lease(&holders, &json!({"partition": true}), "packets")
     }
 
+    /// Drops all media between the selected nodes and the others. Control messages still pass.
+    pub(super) fn block_relays(&self) -> Evidence {
+        let (local, others) = (self.local()?, self.others());
+        let towards = |node: &Arc<Node>, peers: &[Arc<Node>]| {
+            (node.clone(), peers.iter().map(|peer| local.relay_address(&peer.name)).collect())
+        };
+        let selected = self.nodes.iter().map(|node| towards(node, &others));
+        let holders: Vec<LeaseHolder> = selected.chain(others.iter().map(|node| towards(node, &self.nodes))).collect();
+        self.lease(&holders, &json!({"partition": true, "direction": "both"}), "packets")
+    }
+
     pub(super) fn disturb_disks(&self) -> Evidence {
         let effects = json!({
             "plane": "disk",

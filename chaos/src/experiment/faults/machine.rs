@@ -1,4 +1,4 @@
-//! Host-level faults for local nodes: clock steps, certificate expiry, lost and full disks, and CPU stress.
+//! Host-level faults for local nodes: clock steps, certificate expiry, disk faults, stalls and CPU stress.
 
 use std::time::{Duration, Instant};
 
@@ -11,6 +11,8 @@ use super::{Evidence, Injection, in_parallel};
 use crate::experiment::Result;
 use crate::experiment::target::{Interruption, LocalCluster, Node};
 use crate::probe::clock::{now_ns, thread_cpu};
+use crate::sys::blocked_folder::{block_folder, unblock_folder};
+use crate::sys::stalls::Stalls;
 
 /// A node's certificate is valid for 90 days.
 const CERTIFICATE_AGE: SignedDuration = SignedDuration::from_hours(200 * 24);
@@ -66,6 +68,22 @@ impl Injection<'_> {
             std::fs::remove_dir_all(&folder).map_err(|error| format!("cannot delete the node's recordings: {error}"))
         })?;
         Ok("a new process runs without the recordings".into())
+    }
+
+    /// Keeps the node from creating files in the default folder of recordings.
+    pub(super) fn block_recordings(&self, node: &Node) -> Evidence {
+        let folder = self.local()?.file(&node.name, "recordings");
+        let failed = |error| format!("{}: {error}", folder.display());
+        block_folder(&folder).map_err(failed)?;
+        self.hold();
+        unblock_folder(&folder).map_err(failed)?;
+        Ok("a file was in the place of the recordings".into())
+    }
+
+    pub(super) fn stall(&self, node: &Node) -> Evidence {
+        let _stalls = Stalls::begin(self.local()?.pid(&node.name)?);
+        self.hold();
+        Ok("the process was paused for 200 ms of every 600".into())
     }
 
     /// Takes all free space on the disk of the node's data folder, as another program would.

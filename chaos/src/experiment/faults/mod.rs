@@ -45,7 +45,7 @@ pub(super) fn inject(run: &Arc<Run>, planned: &Planned) {
         faults.len() - 1
     };
     let evidence = selected.and_then(|nodes| Injection { run, step, planned, nodes, index }.apply());
-    if step.action.stops_process() {
+    if step.action.signals_process() {
         run.stopped.lock().retain(|name| !names.contains(name));
     }
     match &evidence {
@@ -71,7 +71,7 @@ fn select(run: &Run, step: &Step, seed: u64) -> Result<Vec<Arc<Node>>> {
     let mut stopped = run.stopped.lock();
     candidates.retain(|node| !stopped.contains(&node.name));
     let nodes = choose(candidates, (step.mode, step.value), run.target.nodes().len(), &mut Seeded::new(seed))?;
-    stopped.extend(nodes.iter().filter(|_| step.action.stops_process()).map(|node| node.name.clone()));
+    stopped.extend(nodes.iter().filter(|_| step.action.signals_process()).map(|node| node.name.clone()));
     Ok(nodes)
 }
 
@@ -86,10 +86,12 @@ impl Injection<'_> {
             NodeKill => self.on_each(|node| self.restart(node, Interruption::Kill, || Ok(()))),
             NodeRestart => self.on_each(|node| self.restart(node, Interruption::Terminate, || Ok(()))),
             NodePause => self.on_each(|node| self.pause(node)),
+            NodeStall => self.on_each(|node| self.stall(node)),
             NodeDrain => self.on_each(|node| self.drain(node)),
             MembershipChange => self.on_each(|node| self.replace_member(node)),
             CertExpire => self.on_each(|node| self.expire_certificate(node)),
             RecordingLoss => self.on_each(|node| self.lose_recordings(node)),
+            RecordingBlock => self.on_each(|node| self.block_recordings(node)),
             DiskFill => self.on_each(|node| self.fill_disk(node)),
             ClockStep => self.on_each(|node| self.step_clock(node)),
             CpuStress => self.stress_processors(),
@@ -97,6 +99,7 @@ impl Injection<'_> {
                 self.disturb_network()
             }
             Bridge => self.bridge(),
+            RelayBlock => self.block_relays(),
             LinkCut | UplinkCut => self.on_each(|node| self.cut_line(node)),
             LineLimit => self.on_each(|node| self.limit_line(node)),
             AddressChange => self.on_each(|node| self.change_address(node)),

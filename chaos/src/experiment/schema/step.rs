@@ -68,11 +68,13 @@ pub(crate) enum Action {
     #[serde(alias = "pod-kill", alias = "pod-failure", alias = "container-kill")]
     NodeKill,
     NodePause,
+    NodeStall,
     NodeRestart,
     NodeDrain,
     MembershipChange,
     CertExpire,
     RecordingLoss,
+    RecordingBlock,
     #[serde(alias = "clock-skew")]
     ClockStep,
     CpuStress,
@@ -87,6 +89,7 @@ pub(crate) enum Action {
     Reset,
     Partition,
     Bridge,
+    RelayBlock,
     LinkCut,
     UplinkCut,
     LineLimit,
@@ -122,6 +125,11 @@ impl Action {
         self.replaces_process() || matches!(self, Self::NodePause)
     }
 
+    /// Whether no other such fault may act on the process meanwhile.
+    pub(crate) const fn signals_process(self) -> bool {
+        self.stops_process() || matches!(self, Self::NodeStall)
+    }
+
     /// Whether the node runs in a new process afterwards.
     pub(crate) const fn replaces_process(self) -> bool {
         use Action::*;
@@ -130,7 +138,7 @@ impl Action {
 
     /// Whether the node applies the fault itself, which requires `chaos: yes`.
     pub(crate) const fn is_leased(self) -> bool {
-        self.is_on_network() || matches!(self, Self::DiskSlow | Self::DiskFull | Self::FsyncFail)
+        self.is_on_network() || matches!(self, Self::RelayBlock | Self::DiskSlow | Self::DiskFull | Self::FsyncFail)
     }
 
     pub(crate) const fn is_on_network(self) -> bool {
@@ -150,7 +158,7 @@ impl Action {
 
     /// Whether the affected nodes are unable to serve clients during the fault.
     pub(crate) const fn takes_node_away(self) -> bool {
-        self.stops_process() || matches!(self, Self::NodeDrain | Self::Partition | Self::UplinkCut)
+        self.stops_process() || matches!(self, Self::NodeDrain | Self::Partition | Self::RelayBlock | Self::UplinkCut)
     }
 }
 

@@ -119,10 +119,18 @@ impl LocalCluster {
         Ok(self.privileged_api(issuer)?.send("POST", "/cluster/tokens", &request)?["token"].take())
     }
 
+    pub(crate) fn pid(&self, node: &str) -> Result<u32> {
+        Ok(self.processes.lock().get(node).map(|(child, _)| child.id()).ok_or("the node is not running")?)
+    }
+
+    /// The address of a node's relays on the loopback interface.
+    pub(crate) fn relay_address(&self, node: &str) -> String {
+        format!("127.0.0.1:{}", self.ports[node].port(1))
+    }
+
     /// Fills the small disk of a node's data folder.
     pub(crate) fn fill_disk(&self, node: &str) -> Result<Filler> {
-        let pid = self.processes.lock().get(node).map(|(child, _)| child.id()).ok_or("the node is not running")?;
-        Filler::create(pid, &self.file(node, "data"))
+        Filler::create(self.pid(node)?, &self.file(node, "data"))
             .map_err(|error| format!("cannot fill the disk of node {node}: {error}"))
     }
 

@@ -41,6 +41,7 @@ impl TargetSpec {
         }
         let lacks = |action: &Action| match (self, action) {
             (_, MembershipChange | CertExpire | ClockStep | CpuStress | RecordingLoss | DiskFill) => true,
+            (_, NodeStall | RecordingBlock | RelayBlock) => true,
             // A container's init process ignores SIGSTOP sent from inside the container.
             (Self::Kubernetes { .. }, NodePause) => true,
             (Self::Api { .. }, action) => action.stops_process(),
@@ -99,6 +100,7 @@ fn needs_loopback(experiment: &Experiment) -> Option<String> {
     let has_copy = experiment.workload.streams.iter().any(|stream| stream.copy_of.is_some());
     let parts = [
         (has_copy, "copyOf"),
+        (experiment.has_action(Action::RelayBlock), "relay-block"),
         (experiment.has_forward(), "forwardTo"),
         (!experiment.cluster.edges.is_empty(), "cluster.edges"),
         (experiment.needs_traces(), "a trace probe"),

@@ -35,7 +35,7 @@ fn long_drill_passes() {
 
 #[test]
 fn long_drill_upgrades_from_the_last_release() {
-    let journal = run_seed(3, 50, &format!(" --upgrade-from {}", tools::release("f2b4f03").display()));
+    let journal = run_seed(3, 50, &format!(" --upgrade-from {}", tools::release("66dc123e").display()));
     assert!(journal["weft"]["steps"]["upgrade"].as_u64() > Some(1));
 }
 
@@ -76,6 +76,17 @@ fn long_pool_outlives_its_core_nodes() {
            {"step": "remove-node", "node": "shop"}
            {"step": "restore"}
            {"step": "scale-pool", "nodes": 0, "kill": false}"#,
+    );
+}
+
+#[test]
+fn long_cameras_leave_nodes_that_half_work() {
+    replay(
+        r#"{"step": "bootstrap", "used": false}
+           {"step": "add-camera", "path": "yard", "camera": 2, "storage": null}
+           {"step": "wait", "during": {"fault": "unwritable-recordings", "node": "a"}}
+           {"step": "wait", "during": {"fault": "closed-relay-port", "node": "b"}}
+           {"step": "copies", "path": "yard", "copies": 2, "during": {"fault": "stalling-node", "node": "c"}}"#,
     );
 }
 
