@@ -130,6 +130,8 @@ pub(crate) struct StateMachine {
     observer: Arc<dyn Observer>,
     shared: SharedState,
     inner: Arc<RwLock<Inner>>,
+    /// Held while a snapshot is built or installed. openraft does both at once, and the older one must not be stored last.
+    snapshot_turn: Arc<tokio::sync::Mutex<()>>,
 }
 
 #[derive(Default)]
@@ -160,7 +162,7 @@ impl StateMachine {
         }
         let applied = inner.last.map(|id| id.index);
         let shared = SharedState::new(state, applied);
-        Ok(Self { disk, observer, shared, inner: Arc::new(RwLock::new(inner)) })
+        Ok(Self { disk, observer, shared, inner: Arc::new(RwLock::new(inner)), snapshot_turn: Arc::default() })
     }
 
     pub(crate) fn shared(&self) -> &SharedState {
@@ -254,6 +256,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         if stored_meta != *meta {
             return Err(io::Error::new(io::ErrorKind::InvalidData, "the Raft snapshot is not the expected one"));
         }
+        let _turn = self.snapshot_turn.lock().await;
         self.keep(stored_meta, snapshot).await?;
         *self.shared.state.write() = state;
         let mut inner = self.inner.write();
@@ -275,6 +278,7 @@ impl RaftSnapshotBuilder<TypeConfig> for StateMachine {
     type SnapshotData = Vec<u8>;
 
     async fn build_snapshot(&mut self) -> io::Result<Snapshot> {
+        let _turn = self.snapshot_turn.lock().await;
         let (meta, bytes) = {
             // Take both locks so that the state and its log id are consistent.
             let inner = self.inner.read();

@@ -117,3 +117,31 @@ async fn a_committed_configuration_survives_a_kill() {
     }
     assert_eq!(Storage::start(after_kill.path()).unwrap().load().unwrap().committed, Some(to_bytes(&id)));
 }
+
+#[tokio::test]
+async fn built_snapshot_never_replaces_a_newer_one() {
+    use openraft::RaftSnapshotBuilder as _;
+    use openraft::storage::RaftStateMachine as _;
+    use weft_proto::wire::raft as wire;
+
+    use super::state_machine::read_snapshot;
+    use super::types;
+
+    let open = |disk: Arc<dyn Disk>| StateMachine::open(disk, Arc::new(NoopObserver), None).unwrap();
+    let log_id = types::log_id(wire::LogId { term: 1, leader: crate::ownership::NodeId(1), index: 9 });
+    let entry = types::LogEntry { log_id, payload: types::Payload::Blank };
+    let mut leader = open(Arc::new(super::MemoryDisk));
+    leader.apply(futures_util::stream::iter([Ok((entry, None))])).await.unwrap();
+    let newer = leader.build_snapshot().await.unwrap();
+
+    let folder = tempfile::tempdir().unwrap();
+    let disk = Arc::new(Storage::start(folder.path()).unwrap());
+    let mut follower = open(disk.clone());
+    let mut builder = follower.get_snapshot_builder().await;
+    let (installed, built) =
+        tokio::join!(biased; follower.install_snapshot(&newer.meta, newer.snapshot), builder.build_snapshot());
+    installed.and(built).unwrap();
+
+    let (stored, _) = read_snapshot(&disk.load().unwrap().snapshot.unwrap()).unwrap();
+    assert_eq!(stored.last_log_id, Some(log_id));
+}

@@ -9,7 +9,7 @@ use std::rc::Rc;
 use weft_proto::time::WallClock;
 use weft_proto::wire::entry::NodeId;
 
-use super::{BootstrapError, accept_outdated};
+use super::BootstrapError;
 use crate::identity::{Authority, AuthoritySeed, CaCertificate, Leaf, LeafKey, TlsIdentity};
 use crate::mesh::JoinedCluster;
 use crate::state_files::{
@@ -236,11 +236,9 @@ pub fn is_edge_folder(folder: &Path) -> bool {
 pub async fn set_cluster_aside(storage: &Storage, state: &mut NodeState) -> io::Result<PathBuf> {
     state.cluster = None;
     state.founder = false;
-    let files = [AUTHORITY, AUTHORITY_KEY, EXTRA_AUTHORITIES, CERTIFICATE, KEY, PAIR, MEMBERS, JOIN_KEY];
-    let aside = storage.set_aside(&files, state).await?;
-    // Last, so that a replacement that was interrupted is repeated.
-    accept_outdated(storage)?;
-    Ok(aside)
+    storage
+        .set_aside(&[AUTHORITY, AUTHORITY_KEY, EXTRA_AUTHORITIES, CERTIFICATE, KEY, PAIR, MEMBERS, JOIN_KEY], state)
+        .await
 }
 
 /// Marks the data folder as that of an edge, with the mark of the last token that it has tried, or unmarks it.
