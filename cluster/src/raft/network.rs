@@ -52,6 +52,8 @@ pub(crate) struct RaftClient<T> {
     heartbeat_sent: Option<Instant>,
     acknowledged: Acknowledged,
     has_warned_of_reversion: bool,
+    /// How often the timeout for entries is doubled at present.
+    append_doublings: u32,
 }
 
 /// How often an edge gets a heartbeat. It never starts an election, and only needs to learn the commit index.
@@ -67,6 +69,9 @@ const RPC_TIMEOUT_MIN: Duration = Duration::from_millis(500);
 /// The multiplier for openraft's suggested timeout. It takes effect on high-latency links, where the result exceeds the
 /// minimum.
 const RPC_TIMEOUT_FACTOR: u32 = 4;
+
+/// The timeout for entries grows to 4 s, from which a disk counts as hung.
+const APPEND_DOUBLINGS_MAX: u32 = 3;
 
 /// The timeout for one snapshot part, after which the whole snapshot is resent. It is short so that a lost part does
 /// not delay a follower once the link recovers. It doubles after each timeout, up to 128 s, enough for one part at 16
@@ -115,6 +120,7 @@ impl<T: Transport> RaftClient<T> {
             heartbeat_sent: None,
             acknowledged: factory.acknowledged.clone(),
             has_warned_of_reversion: false,
+            append_doublings: 0,
         }
     }
 
@@ -133,6 +139,23 @@ impl<T: Transport> RaftClient<T> {
             let (transport, peer, request) = (self.transport.clone(), self.peer, append_to_wire(rpc));
             spawn_local(async move { transport.call(peer, ControlRequest::Append(request), EDGE_HEARTBEAT).await });
         }
+    }
+
+    /// A follower acknowledges entries once it has written them. If its disk needs longer than the timeout, each attempt
+    /// would fail, so the timeout doubles, and shrinks again only after a quick response.
+    async fn append_patiently(
+        &mut self,
+        rpc: AppendEntriesRequest<TypeConfig>,
+        usual: Duration,
+    ) -> Rpc<AppendResult<TypeConfig>> {
+        let (within, begun) = (usual * (1 << self.append_doublings), Instant::now());
+        let result = self.append(rpc, within).await;
+        self.append_doublings = match result {
+            Err(RPCError::Timeout(_)) => (self.append_doublings + 1).min(APPEND_DOUBLINGS_MAX),
+            Ok(_) if begun.elapsed() < usual / 2 => self.append_doublings.saturating_sub(1),
+            _ => self.append_doublings,
+        };
+        result
     }
 
     /// Sends as many of the entries as suit the link. openraft sends the rest again.
@@ -292,7 +315,7 @@ impl<T: Transport> RaftNetworkV2<TypeConfig> for RaftClient<T> {
         option: RPCOption,
     ) -> Rpc<AppendResult<TypeConfig>> {
         if !self.is_for_heartbeats {
-            return self.append(rpc, rpc_timeout(&option)).await;
+            return self.append_patiently(rpc, rpc_timeout(&option)).await;
         }
         if self.is_edge() {
             self.heartbeat_to_edge(rpc);
