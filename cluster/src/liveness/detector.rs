@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use weft_proto::time::Now;
 
+use super::stalls::StallMeter;
 use crate::ownership::NodeId;
 
 /// Failure detection timeouts.
@@ -91,8 +92,7 @@ pub struct FailureDetector {
     since: Now,
     peers: BTreeMap<NodeId, ObservedPeer>,
     interruptions: u64,
-    /// The number of pauses since the observer last ran for [`STALL_SERIES_GAP`] without one, and when the last ended.
-    stall_series: (u32, Now),
+    stalls: StallMeter,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -107,9 +107,6 @@ struct ObservedPeer {
 /// Grace period for the first connection to a node, which is dialed with backoff.
 const CONNECT_GRACE: Duration = Duration::from_secs(1);
 
-/// A series of pauses ends after this long without one.
-const STALL_SERIES_GAP: Duration = Duration::from_secs(10);
-
 impl FailureDetector {
     /// Creates a detector that observes from `now` on.
     pub const fn open(timings: LivenessTimings, now: Now) -> Self {
@@ -120,7 +117,7 @@ impl FailureDetector {
             since: now,
             peers: BTreeMap::new(),
             interruptions: 0,
-            stall_series: (0, now),
+            stalls: StallMeter::new(now),
         }
     }
 
@@ -147,7 +144,7 @@ impl FailureDetector {
             return;
         }
         self.interruptions += 1;
-        self.stall_series = (self.stalls_in_series(now).saturating_add(1), now);
+        self.stalls.paused(pause, now);
         for peer in self.peers.values_mut().filter(|peer| peer.heard < now) {
             peer.heard = peer.heard.after(pause).min(now);
         }
@@ -225,10 +222,9 @@ impl FailureDetector {
         self.interruptions
     }
 
-    /// Returns the number of pauses in the current series, or 0 if there has been none for a while.
-    pub fn stalls_in_series(&self, now: Now) -> u32 {
-        let (count, last) = self.stall_series;
-        if now.since(last) < STALL_SERIES_GAP { count } else { 0 }
+    /// Whether the observer is paused again and again.
+    pub fn keeps_stalling(&self, now: Now) -> bool {
+        self.stalls.is_stalling(now)
     }
 }
 
@@ -328,19 +324,6 @@ mod tests {
         run(&mut detector, 1800, 1800);
         assert_eq!(detector.health(B, 1, at(1800)), PeerHealth::Down);
         assert_eq!(detector.health(B, 1, at(9000)), PeerHealth::Down, "a pause does not revive the peer");
-    }
-
-    #[test]
-    fn series_of_stalls_ends_after_a_calm() {
-        let mut detector = watching();
-        for second in 2..=6 {
-            detector.tick(at(second * 1000));
-        }
-        assert_eq!(detector.stalls_in_series(at(6000)), 5);
-        run(&mut detector, 6050, 16_000);
-        assert_eq!(detector.stalls_in_series(at(16_000)), 0);
-        detector.tick(at(17_000));
-        assert_eq!(detector.stalls_in_series(at(17_000)), 1);
     }
 
     #[test]

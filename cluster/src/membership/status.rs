@@ -28,8 +28,8 @@ pub struct MemberStatus {
     pub level: u32,
     /// How often this node has stalled.
     pub interruptions: u64,
-    /// How often it has stalled since it last ran for ten seconds without a stall.
-    pub stalls_in_series: u32,
+    /// Whether it stalls so often that it loses over a tenth of its time.
+    pub keeps_stalling: bool,
     /// This node's Raft state.
     pub raft_status: RaftStatus,
     /// Whether this node's copy of the state shows this process as up. If not, it is still catching up or rejoining.
@@ -175,7 +175,7 @@ impl<T: Transport> Member<T> {
             nodes: state.members().iter().map(node).collect(),
             level: state.level(),
             interruptions: inner.heartbeats.interruptions(),
-            stalls_in_series: inner.heartbeats.stalls_in_series(now),
+            keeps_stalling: inner.heartbeats.keeps_stalling(now),
             is_up,
             behind: inner.lag.behind(raft_status.applied.unwrap_or(0)),
             detours: detours(&state, &raft_status, &map),

@@ -138,10 +138,8 @@ fn stalls_alone_raise_no_alarm() {
         let before = observe(world);
         world.despite(&faults, sleep(20 * SECOND)).await;
         assert_eq!(observe(world), before, "{faults:?}");
-        let stalls = |n: usize| world.member(world.machines[n].id).expect("the node runs").status().stalls_in_series;
-        assert!(
-            order[..stalling].iter().all(|n| stalls(*n) >= 10) && order[stalling..].iter().all(|n| stalls(*n) == 0)
-        );
+        let stalls = |n: &usize| world.member(world.machines[*n].id).expect("the node runs").status().keeps_stalling;
+        assert!(order[..stalling].iter().all(stalls) && !order[stalling..].iter().any(stalls));
     });
 }
 

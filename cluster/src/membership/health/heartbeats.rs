@@ -384,9 +384,9 @@ impl Heartbeats {
         self.window.interruptions()
     }
 
-    /// How often this node has stalled without a calm in between.
-    pub(crate) fn stalls_in_series(&self, now: Now) -> u32 {
-        self.window.stalls_in_series(now)
+    /// Whether this node is paused again and again.
+    pub(crate) fn keeps_stalling(&self, now: Now) -> bool {
+        self.window.keeps_stalling(now)
     }
 }
 

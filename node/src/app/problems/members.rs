@@ -14,9 +14,6 @@ use super::unconnected::Symptoms;
 /// NTP keeps clocks within a tenth of this.
 const CLOCK_OFFSET_MAX: Duration = Duration::from_millis(500);
 
-/// A node that has stalled this often in a series keeps stalling.
-const STALLS_MIN: u32 = 10;
-
 /// A node that has just joined may have to fetch the whole state before it is up.
 const JOIN_DELAY: Duration = Duration::from_secs(30);
 
@@ -77,7 +74,7 @@ impl<'a> Members<'a> {
     pub(super) fn stalls(&self) -> Option<ProblemFinding> {
         let cause = "its process is paused again and again, which delays its streams and the cluster's decisions";
         let remedy = "look for a CPU limit, swapping, or other load on its machine or its host";
-        let is_stalling = self.status.stalls_in_series >= STALLS_MIN && self.status.nodes.len() > 1;
+        let is_stalling = self.status.keeps_stalling && self.status.nodes.len() > 1;
         is_stalling.then(|| self.own(ProblemCode::NodeStalling, cause, remedy))
     }
 

@@ -32,7 +32,7 @@ pub(super) fn healthy() -> MemberStatus {
         nodes: ids.into_iter().zip(["a", "b", "c"]).map(node).collect(),
         level: 5,
         interruptions: 0,
-        stalls_in_series: 0,
+        keeps_stalling: false,
         raft_status: RaftStatus { leader: Some(ids[0]), voters: ids.into(), ..RaftStatus::default() },
         is_up: true,
         behind: None,
