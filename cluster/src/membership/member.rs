@@ -132,6 +132,12 @@ pub enum MemberExit {
          entries, so it must join again as a new member"
     )]
     Outdated,
+    /// Raft's task has panicked.
+    #[error(
+        "Raft has crashed on this node. If that happens again, its log contradicts the cluster's, as after other nodes \
+         were restored from disk snapshots: run `weft cluster leave --force` here, and let the node join again"
+    )]
+    Crashed,
     /// The node was removed.
     #[error("the node was removed from the cluster")]
     Removed,
@@ -384,6 +390,9 @@ impl<T: Transport> Member<T> {
     }
 
     fn tick(&self) {
+        if self.shared.consensus.has_crashed() {
+            return self.end(MemberExit::Crashed);
+        }
         let (now, wall_micros) = (self.now(), self.wall_micros());
         let raft_status = self.shared.consensus.raft_status();
         if self.shared.inner.lock().voters != raft_status.voters {

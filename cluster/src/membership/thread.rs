@@ -19,7 +19,7 @@ use weft_proto::wire::hello::ClusterId;
 
 use super::bootstrap::{
     Bootstrap, BootstrapError, BootstrapOptions, IdentityFiles, JoinServer, RekeyCommand, RekeyError, RekeySender,
-    mark_outdated,
+    accept_outdated, mark_outdated,
 };
 use super::config::MemberConfig;
 use super::fleet::SettingsProjector;
@@ -302,6 +302,11 @@ async fn run(
         Err(error) => return drop(started.send(Err(error))),
     };
     let identity = join_server.as_ref().map(|((_, identity_files, _), _)| identity_files.current.clone());
+    if let (Some(_), Some(storage)) = (&identity, &storage)
+        && let Err(error) = accept_outdated(storage)
+    {
+        error!(%error, "cannot remove the file `outdated` from the data folder: remove it before the next start");
+    }
     let rekey_sender = join_server.as_ref().map(|((join_server, ..), _)| join_server.rekey_sender.clone());
     if let Some(((mut join_server, identity_files, taken), cluster)) = join_server {
         let rejoin = join_server.rejoin.take();

@@ -269,6 +269,12 @@ impl<T: Transport> Consensus<T> {
         }
     }
 
+    /// Whether Raft's task has panicked. Its status then stays as it last was.
+    pub(crate) fn has_crashed(&self) -> bool {
+        let metrics = self.raft.metrics();
+        metrics.is_closed() && metrics.borrow_watched().running_state.is_ok()
+    }
+
     /// The time that commits and reads get on top of their deadlines, for the distance to the other core nodes and for
     /// this node's disk.
     pub fn allowance(&self) -> Duration {

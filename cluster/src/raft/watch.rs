@@ -82,6 +82,11 @@ impl<T> Sender<T> {
 }
 
 impl<T> Receiver<T> {
+    /// Whether all senders are dropped.
+    pub(super) fn is_closed(&self) -> bool {
+        self.channel.senders.load(Ordering::Acquire) == 0
+    }
+
     /// Waits for an unseen value. Returns false once all senders are dropped.
     pub(crate) async fn next(&mut self) -> bool {
         loop {
@@ -94,7 +99,7 @@ impl<T> Receiver<T> {
                 self.seen = version;
                 return true;
             }
-            if self.channel.senders.load(Ordering::Acquire) == 0 {
+            if self.is_closed() {
                 return false;
             }
             changed.await;

@@ -203,6 +203,7 @@ pub(super) fn leave(loaded: &LoadedConfig, is_confirmed: bool, force: bool) -> R
     }
     let storage = open(&loaded.config)?;
     if !storage.has_log().map_err(failed)? {
+        accept_outdated(&storage).map_err(failed)?;
         return Ok("this node is in no cluster".to_owned());
     }
     let mut known = storage.recall().map_err(failed)?;
@@ -228,6 +229,7 @@ pub(super) fn leave(loaded: &LoadedConfig, is_confirmed: bool, force: bool) -> R
     }
     known.id = draw_id();
     let aside = block_on(set_cluster_aside(&storage, &mut known))?.map_err(failed)?;
+    accept_outdated(&storage).map_err(failed)?;
     Ok(format!("this node has left its cluster, whose log and keys are now in {}", aside.display()))
 }
 

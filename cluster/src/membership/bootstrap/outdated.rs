@@ -13,7 +13,8 @@ use crate::state_files::OUTDATED;
 use crate::storage::{Storage, remove_if_present};
 
 impl BootstrapOptions {
-    /// If a peer has found the data folder outdated, sets its log and keys aside, and takes the id `new_id`.
+    /// If a peer has found the data folder outdated, sets its log and keys aside, and takes the id `new_id`. The mark
+    /// stays until the node has joined, so that a failed attempt does not leave its footage with a node that admits everybody.
     pub async fn replace_if_outdated(&mut self, new_id: NodeId) -> Result<(), BootstrapError> {
         let Some(storage) = &self.storage else { return Ok(()) };
         if !self.folder.join(OUTDATED).try_exists()? {
@@ -37,7 +38,7 @@ pub(in crate::membership) async fn mark_outdated(storage: &Storage) {
     }
 }
 
-/// Lets the node use its data folder again, because the folder no longer belongs to the cluster that knew better.
+/// Lets the node use its data folder again, once it has joined as a new member or has been told to be on its own.
 pub fn accept_outdated(storage: &Storage) -> io::Result<()> {
     remove_if_present(&storage.folder().join(OUTDATED))
 }

@@ -107,7 +107,7 @@ async fn bad_hellos_are_refused_with_reason() {
         (hello(3), "no valid certificate"),
         (Hello { cluster: ClusterId([2; 16]), ..hello(2) }, "belongs to another cluster"),
         (Hello { level_min: 5, level_max: 6, ..hello(2) }, "no common protocol level"),
-        (Hello { incarnation: 0, ..hello(2) }, "old process"),
+        (Hello { incarnation: 0, ..hello(2) }, "second process"),
         (hello(2), "second process"),
         (Hello { purpose: ConnectionPurpose::Lifeline, ..hello(2) }, "does not speak Weft's cluster protocol"),
     ];

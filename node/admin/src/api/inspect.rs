@@ -60,7 +60,9 @@ async fn inspect(
     };
     Err(ApiError::NotFound(match merged["sourceError"].as_str() {
         Some(reason) => format!("the source of this path is failing: {reason}"),
-        None if merged["ready"] == true && error == SubscribeError::NoStream => {
+        None if merged["ready"] == true
+            && matches!(error, SubscribeError::NoStream | SubscribeError::OwnerUnreachable) =>
+        {
             "the path has a stream on another node, but it does not arrive here: see `weft problems`".to_owned()
         }
         None => error.to_string(),

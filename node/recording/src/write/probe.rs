@@ -14,6 +14,7 @@ use weft_base::sys;
 use weft_base::text::size;
 use weft_cluster::fitness::Task;
 use weft_cluster::membership::{Cluster, LOAD_INTERVAL};
+use weft_cluster::ownership::SourceRule;
 use weft_cluster::task::spawn_blocking;
 use weft_config::Config;
 use weft_config::record::RecordConfig;
@@ -33,7 +34,7 @@ struct FolderProbe {
     context: Arc<WriteContext>,
     folders: BTreeMap<RecordKey, ProbedFolder>,
     /// The paths whose own folder cannot be written, although the one above it can.
-    paths: BTreeMap<PathName, RecordKey>,
+    paths: BTreeMap<PathName, (RecordKey, ProbedFolder)>,
 }
 
 struct ProbedFolder {
@@ -89,11 +90,12 @@ fn folders_in_use(config: &Config, cluster: &Cluster) -> Vec<RecordConfig> {
     if !Task::KeepFootage.suits(&state, me) {
         return Vec::new();
     }
-    let elsewhere = config.paths.node_rules().filter(|(_, rule)| !rule.permits(&state, me));
-    let elsewhere: BTreeSet<String> = elsewhere.map(|(path, _)| path.to_string()).collect();
+    let named = config.paths.node_rules().map(|(path, rule)| (path.to_string(), rule.permits(&state, me)));
+    let (named, takes_others) = (named.collect::<BTreeMap<_, _>>(), SourceRule::default().permits(&state, me));
     drop(state);
+    let may_own = |name: &str| named.get(name).copied().unwrap_or(takes_others);
     let mut seen = BTreeSet::new();
-    let recorded = config.paths.records().filter(|(name, it)| it.needs_recorder(false) && !elsewhere.contains(*name));
+    let recorded = config.paths.records().filter(|(name, it)| it.needs_recorder(false) && may_own(name));
     recorded.filter(|(_, record)| seen.insert(record.folder_key)).map(|(_, record)| record.clone()).collect()
 }
 
@@ -115,13 +117,13 @@ impl FolderProbe {
 
     fn report(&self) -> RecordReport {
         let folders = self.folders.iter().filter(|(_, folder)| folder.fault.is_some()).map(|(key, _)| *key);
-        RecordReport::of(folders.chain(self.paths.values().copied()))
+        RecordReport::of(folders.chain(self.paths.values().map(|(key, _)| *key)))
     }
 
     fn check(&mut self, config: &Config, folders: &[RecordConfig]) {
         let raised = self.context.files.problems.raised().into_iter().map(|raised| raised.finding);
         let stopped = raised.filter(|finding| finding.code == ProblemCode::NotRecorded);
-        let stopped: Vec<PathName> = stopped.filter_map(|finding| PathName::new(&finding.subject).ok()).collect();
+        let stopped: BTreeSet<PathName> = stopped.filter_map(|finding| PathName::new(&finding.subject).ok()).collect();
         let suspects: BTreeSet<RecordKey> = stopped.iter().map(|path| config.record(path).folder_key).collect();
 
         let mut earlier = std::mem::take(&mut self.folders);
@@ -132,12 +134,15 @@ impl FolderProbe {
             self.folders.insert(record.folder_key, folder);
         }
 
-        for path in std::mem::take(&mut self.paths).into_keys().chain(stopped) {
+        for path in std::mem::take(&mut self.paths).into_keys().chain(stopped.clone()) {
             let record = config.record(&path);
             let works_above = self.folders.get(&record.folder_key).is_some_and(|folder| folder.fault.is_none());
             let Some(template) = record.template.as_ref().ok().filter(|_| works_above) else { continue };
-            if try_write(&template.root(Some(&path)).folder).is_err() {
-                self.paths.insert(path.clone(), record.folder_key.target(&path).path);
+            let name = template.root(Some(&path)).folder;
+            if let Err(fault) = try_write(&name) {
+                let has_stopped_recorder = stopped.contains(&path);
+                let folder = ProbedFolder { name, written: None, fault: Some(fault), has_stopped_recorder };
+                self.paths.insert(path.clone(), (record.folder_key.target(&path).path, folder));
             }
         }
         self.raise_problems();
@@ -146,7 +151,8 @@ impl FolderProbe {
     /// The problems of stopped recorders already name the cause.
     fn raise_problems(&self) {
         let problems = &self.context.files.problems;
-        let unreported = self.folders.values().filter(|folder| !folder.has_stopped_recorder);
+        let folders = self.folders.values().chain(self.paths.values().map(|(_, folder)| folder));
+        let unreported = folders.filter(|folder| !folder.has_stopped_recorder);
         let faults: BTreeMap<&str, _> = unreported.filter_map(|it| Some((&*it.name, it.fault.as_ref()?))).collect();
         problems.resolve_if(ProblemCode::CannotRecord, |name| !faults.contains_key(name));
         for (name, FolderFault { cause, remedy }) in faults {

@@ -73,6 +73,7 @@ fn long_camera_leaves_the_folder_that_only_it_cannot_write() {
     let unfit = add_camera(&cluster, &cameras, "door", json!({}));
     block_folder(&recordings(&cluster.nodes[unfit]).join("door")).unwrap();
     wait_recorded_elsewhere(&cluster, "door", unfit);
+    wait_start(cluster.nodes[0].api_address(), "cannotRecord", &["recordings/door"]);
     if add_camera(&cluster, &cameras, "yard", json!({})) != unfit {
         cluster.move_to(unfit, "yard");
     }

@@ -89,8 +89,32 @@ fn long_node_that_joined_with_a_token_asks_for_another() {
     let log = wait::until("the node to exit", 60, || cluster.nodes[joined].ended());
     assert!(log.contains("weft cluster token"), "{log}");
 
+    // After a failed attempt it must not found a cluster of its own, which would admit everybody to its footage.
+    for arguments in [&["--join", &token][..], &[]] {
+        cluster.nodes[joined].start_with(arguments);
+        wait::until("the node to exit", 60, || cluster.nodes[joined].ended());
+    }
+
     let token = cluster.nodes[0].token(60);
     cluster.nodes[joined].start_with(&["--join", &token]);
     cluster.wait("the node to be ready", |cluster| cluster.nodes[joined].ready() == Some(200));
     cluster.wait("one member of that name", |cluster| ids(&cluster.nodes[0], "d").len() == 1);
+}
+
+#[test]
+fn long_intact_node_is_not_ready_beside_a_restored_majority() {
+    let _limit = Deadline::seconds(150);
+    let mut cluster = Cluster::form_with_real_timers(&["a", "b", "c"]);
+    cluster.expect_restore();
+    let intact = cluster.leader();
+    let restored = [1, 2].map(|step| (intact + step) % 3);
+    restored.iter().for_each(|at| take_snapshot(&cluster.nodes[*at]));
+    write_entries(&cluster, intact);
+    cluster.nodes[intact].freeze();
+    restored.iter().for_each(|at| restore_snapshot(&mut cluster.nodes[*at]));
+    restored.iter().for_each(|at| cluster.nodes[*at].start());
+    cluster.wait("a quorum", |cluster| restored.iter().all(|at| cluster.nodes[*at].ready() == Some(200)));
+    cluster.nodes[intact].thaw();
+    let log = wait::until("the node to exit", 60, || cluster.nodes[intact].ended());
+    assert!(log.contains("weft cluster leave --force"), "{log}");
 }
