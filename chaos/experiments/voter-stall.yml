@@ -1,14 +1,17 @@
 kind: Experiment
 metadata:
   name: voter-stall
-  description: One voter keeps stalling, and the node that pulls a camera is killed. The third node takes over.
+  description: One follower keeps stalling, and the other is killed. Its camera moves to another node.
   labels: {rule: half-working}
 workload:
+  # One for each node.
   streams:
-    - {path: cam, pulled: true, read: [rtsp], config: {record: true, recordCopies: 2, sourceNodes: [a, b]}}
+    - {path: door, pulled: true, read: [rtsp], config: {record: true, recordCopies: 2}}
+    - {path: yard, pulled: true, read: [rtsp], config: {record: true, recordCopies: 2}}
+    - {path: gate, pulled: true, read: [rtsp], config: {record: true, recordCopies: 2}}
 method:
-  - {action: node-stall, selector: {nodes: [c]}, at: 0s, duration: 18s}
-  - {action: node-kill, selector: {role: owner-of(cam)}, at: 2s..3s, duration: 14s}
+  - {action: node-stall, selector: {role: raft-follower}, at: 0s, duration: 18s}
+  - {action: node-kill, selector: {role: raft-follower}, at: 2s..3s, duration: 14s}
 verdict:
   expect: pass
   probes:
