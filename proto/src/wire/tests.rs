@@ -12,7 +12,7 @@ use super::entry::{
     TokenHash, TokenSigningKey,
 };
 use super::links::{ForwardedCall, LinkReport, ReportedLink};
-use super::load::{LoadReport, PathFilter, ViewerPort};
+use super::load::{LoadReport, PathFilter, RecordKey, RecordReport, ViewerPort};
 use super::raft::{
     AppendRequest, AppendResponse, LogEntry, LogId, LogPayload, Membership, SnapshotPart, TransferRequest, Vote,
     VoteRequest, VoteResponse,
@@ -277,7 +277,7 @@ fn signals() -> Vec<Signal> {
         Signal::Behind(900),
         Signal::Load(load),
         Signal::Stalled(()),
-        Signal::CannotRecord(load::RecordReport::of([load::RecordKey::of_folder(&["./recordings/"])])),
+        Signal::CannotRecord(RecordReport::of([RecordKey::of_folder(&["./recordings/"])])),
         Signal::Outdated(()),
     ]
 }

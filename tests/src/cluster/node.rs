@@ -342,6 +342,11 @@ impl Node {
         self.process.as_ref().expect("the node runs")
     }
 
+    /// Waits for a panic, which then does not fail the test.
+    pub fn expect_panic(&mut self, seconds: u64) {
+        self.process.as_mut().expect("the node runs").expect_panic(seconds);
+    }
+
     /// Returns the log if the node has exited on its own.
     pub fn ended(&mut self) -> Option<String> {
         self.process.as_mut()?.ended()?;

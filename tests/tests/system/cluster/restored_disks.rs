@@ -115,6 +115,8 @@ fn long_intact_node_is_not_ready_beside_a_restored_majority() {
     restored.iter().for_each(|at| cluster.nodes[*at].start());
     cluster.wait("a quorum", |cluster| restored.iter().all(|at| cluster.nodes[*at].ready() == Some(200)));
     cluster.nodes[intact].thaw();
+    // openraft asserts that it never drops a committed entry.
+    cluster.nodes[intact].expect_panic(60);
     let log = wait::until("the node to exit", 60, || cluster.nodes[intact].ended());
     assert!(log.contains("weft cluster leave --force"), "{log}");
 }
