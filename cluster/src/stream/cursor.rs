@@ -340,7 +340,7 @@ impl Cursor {
         self.paced_at = now;
         match (self.join.times, log.get(self.next)) {
             (Times::Squeezed, Some(first)) => self.compress_burst(log, first.dts_micros, now),
-            (Times::Replayed(how), Some(first)) => self.compress_after_probe(log, first, how, now),
+            (Times::Probed { .. }, Some(first)) => self.compress_after_probe(log, first, now),
             _ => {}
         }
     }

@@ -49,7 +49,7 @@ pub use event_rate::EventRate;
 pub use history::History;
 pub use history_budget::HistoryHold;
 pub use log::{EntryPoint, FrameForecast, Log, LogLimits};
-pub use start::{Join, ReplayOptions, Start, StartLimits, StartMode, TimeCompression, Times};
+pub use start::{Join, Start, StartLimits, StartMode, TimeCompression, Times};
 pub use time_origin::TimeOrigin;
 pub use wake::{StreamKey, WorkerWaker};
 pub use writer::Writer;

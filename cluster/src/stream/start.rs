@@ -40,16 +40,10 @@ pub enum Times {
     /// Compressed towards the live edge, for players that show frames as they arrive.
     Squeezed,
     /// Compressed only after the first frames, for clients that derive the frame rate from those.
-    Replayed(ReplayOptions),
-}
-
-/// The part of a burst that keeps its spacing.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct ReplayOptions {
-    /// The time that the client probes, if that is longer than the usual number of frames.
-    pub ahead: Duration,
-    /// A group up to this age keeps all its timestamps. A video-only player lags by that much.
-    pub whole: Duration,
+    Probed {
+        /// A group up to this age keeps all its timestamps. A video-only player lags by that much.
+        whole: Duration,
+    },
 }
 
 /// A start rule that the user can select.
@@ -81,9 +75,7 @@ impl Join {
     pub const fn beginning(mut self, with: StartMode) -> Self {
         match with {
             StartMode::Automatic => {}
-            StartMode::Whole => {
-                self.times = Times::Replayed(ReplayOptions { ahead: Duration::ZERO, whole: Duration::MAX });
-            }
+            StartMode::Whole => self.times = Times::Probed { whole: Duration::MAX },
             StartMode::Quick => self.times = Times::Squeezed,
             StartMode::Live => self.from = Start::Live,
         }

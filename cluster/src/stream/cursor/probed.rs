@@ -10,7 +10,7 @@ use weft_proto::time::Now;
 
 use super::super::entry::Entry;
 use super::super::log::{EntryPoint, Log};
-use super::super::start::{BURST, ReplayOptions, TimeCompression, Times};
+use super::super::start::{BURST, TimeCompression, Times};
 use super::Cursor;
 
 /// libavformat probes 29 frames over RTSP, and 41 in FLV. The rest is for B-frames.
@@ -25,12 +25,12 @@ pub(super) const RECEIVE_BUFFER_BYTES: usize = 384 << 10;
 impl Cursor {
     /// Whether the group that starts at this time is too old to keep all its timestamps.
     pub(super) fn is_long_group(&self, log: &Log, start_micros: i64, now: Now) -> bool {
-        let Times::Replayed(how) = self.join.times else { return false };
+        let Times::Probed { whole } = self.join.times else { return false };
         // Audio may be ahead of the video.
         let newest_frame = || Some(log.get(log.frame_forecast()?.index)?.dts_micros);
         let end = if log.expected(now).is_some() { log.live_micros(now) } else { newest_frame() };
         let age = end.and_then(|end| u64::try_from(end.saturating_sub(start_micros)).ok());
-        age.is_some_and(|age| Duration::from_micros(age) > how.whole)
+        age.is_some_and(|age| Duration::from_micros(age) > whole)
     }
 
     /// Whether more of a group must arrive before its timestamps can be chosen.
@@ -39,7 +39,7 @@ impl Cursor {
     }
 
     /// Chooses the timestamps of a burst that starts with `first`.
-    pub(super) fn compress_after_probe(&mut self, log: &Log, first: &Entry, how: ReplayOptions, now: Now) {
+    pub(super) fn compress_after_probe(&mut self, log: &Log, first: &Entry, now: Now) {
         let Some(live) = log.live_micros(now) else { return };
         self.audio_from = live - BURST.as_micros() as i64;
         self.audio_is_true = true;
@@ -51,11 +51,10 @@ impl Cursor {
         self.audio_from = first.dts_micros;
         let Some(probe_end) = probe_end(log, self.next) else { return };
         let interval = ((probe_end - first.dts_micros) / PROBED_FRAMES as i64).max(1);
-        let from = probe_end.max(first.dts_micros.saturating_add(how.ahead.as_micros() as i64));
-        let frames = u32::try_from((live - from) / interval + 1).unwrap_or(0);
-        self.squeeze = TimeCompression::new(from, live, BURST.max(FRAME_SPACING * frames));
+        let frames = u32::try_from((live - probe_end) / interval + 1).unwrap_or(0);
+        self.squeeze = TimeCompression::new(probe_end, live, BURST.max(FRAME_SPACING * frames));
         self.audio_from = self.squeeze.map_or(first.dts_micros, |squeeze| squeeze.audio_from());
-        self.probed_audio = first.dts_micros..from;
+        self.probed_audio = first.dts_micros..probe_end;
     }
 }
 

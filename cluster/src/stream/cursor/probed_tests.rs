@@ -5,11 +5,8 @@ use super::super::Delivery;
 use super::*;
 use weft_proto::time::ClockRate;
 
-const PROBING: Join = Join {
-    from: Start::NewestGroup,
-    times: Times::Replayed(ReplayOptions { ahead: Duration::ZERO, whole: Duration::from_secs(2) }),
-    pace: None,
-};
+const PROBING: Join =
+    Join { from: Start::NewestGroup, times: Times::Probed { whole: Duration::from_secs(2) }, pace: None };
 
 /// Returns the timed deliveries of a reader that joins at frame `joins` and polls every 10 ms until frame `until`.
 /// `groups` lists the keyframes.

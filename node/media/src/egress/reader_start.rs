@@ -10,7 +10,7 @@
 
 use std::time::Duration;
 
-use weft_cluster::stream::{Join, ReplayOptions, Start, Times};
+use weft_cluster::stream::{Join, Start, Times};
 
 /// Recorders get a GOP of this age with its timestamps, and viewers lag by that much: the usual two seconds, and jitter.
 const WHOLE_GOP_MAX: Duration = Duration::from_millis(2_100);
@@ -34,7 +34,7 @@ impl ClientLibrary {
     /// without congestion control.
     pub const fn join(self, pace: Option<u32>) -> Join {
         let times = match self {
-            Self::Libavformat => Times::Replayed(ReplayOptions { ahead: Duration::ZERO, whole: WHOLE_GOP_MAX }),
+            Self::Libavformat => Times::Probed { whole: WHOLE_GOP_MAX },
             Self::Other => Times::Squeezed,
         };
         Join { from: Start::NewestGroup, times, pace }
