@@ -120,8 +120,10 @@ impl WatchedAudio {
         let until = video.saturating_sub(self.lag);
         let gap = self.gap.get_or_insert(AudioGap { since: now, video_length: 0, is_filling: false });
         gap.video_length += step.clamp(0, STEP_MICROS_MAX);
-        let Some(end) = self.audio.end_micros().filter(|_| step < LAG_MICROS_MAX) else {
-            return self.audio.skip_to(until);
+        let end = match self.audio.end_micros() {
+            Some(end) if step < LAG_MICROS_MAX => end,
+            // Silence starts with the video, and again after a jump.
+            _ => return self.audio.skip_to(until),
         };
         // A backlog may have seconds of video before its audio, so the time must also have passed.
         let waited = gap.video_length.min(now.since(gap.since).as_micros() as i64);

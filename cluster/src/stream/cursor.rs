@@ -218,8 +218,8 @@ impl Cursor {
             }
             self.next += 1;
             if self.admits(entry, now) {
-                if let Some(left) = left.as_mut().filter(|_| entry.is_dependent()) {
-                    *left = left.saturating_sub(entry.unit.payload.len());
+                if entry.is_dependent() {
+                    left = left.map(|left| left.saturating_sub(entry.unit.payload.len()));
                 }
                 out.push(self.delivery(entry));
             }
@@ -258,8 +258,11 @@ impl Cursor {
 
     /// Returns the compression that applies to an entry.
     fn compression_of(&self, entry: &Entry) -> Option<TimeCompression> {
+        let is_true_audio = self.audio_is_true && !entry.is_dependent();
+        if is_true_audio && !self.probed_audio.contains(&entry.dts_micros) {
+            return None;
+        }
         self.squeeze
-            .filter(|_| entry.is_dependent() || !self.audio_is_true || self.probed_audio.contains(&entry.dts_micros))
     }
 
     /// Whether the starting group is still in transit from another node, or from the publisher.

@@ -10,14 +10,14 @@ const STALL_INTERVALS: i64 = 3;
 /// The most that one audio frame adds to a stall, because the audio may have paused with the video.
 const STEP_MICROS_MAX: i64 = 500_000;
 
-/// What a unit means for the marks.
+/// Whether segment and part marks are placed on a unit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum MarkRole {
-    /// It carries none.
+    /// The unit gets no marks.
     Follows,
-    /// It carries those that are due.
+    /// The unit gets the marks that are due.
     Leads,
-    /// Its track takes over from another, with a new segment.
+    /// The unit's track takes over from another track, and starts a segment.
     TakesLead,
 }
 

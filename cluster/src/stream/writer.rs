@@ -1,5 +1,7 @@
 //! The owner's side of a log. Assigns each unit its path time, position, group and marks. Pure.
 
+mod progress;
+
 use std::time::Duration;
 
 use smallvec::SmallVec;
@@ -7,7 +9,6 @@ use weft_proto::id::{Epoch, Position};
 use weft_proto::media::marks::{Cadence, Lead, Numbers, SpreadsAudio, Stamper, Zero};
 use weft_proto::media::{Kind, Marks, Track, Tracks, Unit};
 use weft_proto::time::Now;
-use weft_proto::wire::relay::PathProgress;
 
 use super::audio_filler::AudioFiller;
 use super::entry::Entry;
@@ -15,7 +16,7 @@ use super::lead::LeadingTrack;
 use super::log::Log;
 use super::relayed::RelayedUnit;
 use super::stalled_video::{MarkRole, StalledVideo};
-use super::time_origin::{EARLIEST, TimeOrigin};
+use super::time_origin::TimeOrigin;
 use super::timestamps::TimestampMapper;
 use super::wall_clock::WallClockEstimator;
 
@@ -34,9 +35,6 @@ const WITHHELD_MAX: Duration = Duration::from_secs(2);
 
 /// A publisher that keeps its timestamps waits until they have passed the path's, if they are at most this far behind.
 const KEPT_OVERLAP_MICROS_MAX: i64 = 5_000_000;
-
-/// The shortest duration of a part, unless the configuration asks for less.
-const PART_MIN: Duration = Duration::from_millis(100);
 
 /// Turns the units of a path's publishers into entries of its log.
 #[derive(Debug)]
@@ -114,7 +112,8 @@ impl Writer {
         }
         self.generation += 1;
         let leading = LeadingTrack::first_of(&tracks);
-        let (timestamps, started) = (TimestampMapper::new(tracks.len()), SmallVec::from_elem(false, tracks.len()));
+        let timestamps = TimestampMapper::new(tracks.len());
+        let started = SmallVec::from_elem(false, tracks.len());
         let mut filler = AudioFiller::default();
         filler.set_tracks(&tracks);
         self.session = Some(PublisherState {
@@ -204,49 +203,6 @@ impl Writer {
         }
         self.withheld = None;
         false
-    }
-
-    /// Adopts another node's progress if it is further along.
-    pub fn reached_elsewhere(&mut self, reached: &PathProgress) {
-        if self.latest_micros.is_none_or(|latest| reached.path_micros > latest) {
-            self.latest_micros = Some(reached.path_micros);
-            self.stamper = Stamper::new(self.cadence, reached.numbers, true);
-        }
-    }
-
-    /// Starts a path without known history. Players may still poll an earlier path of this name, so numbers start above
-    /// any that it could have used. Has no effect once numbering has begun.
-    pub fn begin_new(&mut self, now: Now) {
-        if self.latest_micros.is_none() && self.stamper.numbers() == FIRST_NUMBERS {
-            self.first = self.highest(now);
-            self.stamper = Stamper::new(self.cadence, self.first, false);
-        }
-    }
-
-    /// Resumes a path whose progress was lost, with numbers above any that it could have used. Has no effect if this
-    /// node knows the progress.
-    pub fn resume_without_progress(&mut self, now: Now) {
-        if self.latest_micros.is_none() {
-            self.stamper = Stamper::new(self.cadence, self.highest(now), true);
-        }
-    }
-
-    /// Returns an upper bound for the segment and part numbers of any earlier path.
-    fn highest(&self, now: Now) -> Numbers {
-        let shortest = self.cadence.part.clamp(Duration::from_millis(1), PART_MIN);
-        let longest = self.wall_estimator.wall(now).unix_micros().saturating_sub(EARLIEST.unix_micros());
-        // The path's age is the fallback if the wall clock is unset.
-        let longest = u128::try_from(longest).unwrap_or(0).max(self.origin.age(now).as_micros());
-        let highest = u64::try_from(longest / shortest.as_micros()).unwrap_or(0);
-        // Discontinuities restart, because hls.js 1.7.0 to 1.7.4 walk an array of that length at each reload. A window
-        // that survives continues its own count.
-        Numbers { segment: highest, part: highest, ..FIRST_NUMBERS }
-    }
-
-    /// The progress from which another node can continue, or `None` before the first unit.
-    pub fn reached(&self) -> Option<PathProgress> {
-        let path_micros = self.latest_micros?;
-        Some(PathProgress { epoch: self.epoch, path_micros, numbers: self.stamper.numbers() })
     }
 
     /// Replaces the origin and returns true, unless the path has already had a unit.
@@ -340,7 +296,7 @@ impl Writer {
         let track = session.tracks.get(unit.track)?;
         let index = usize::from(unit.track.0);
         let dependent = track.codec.has_dependent_units();
-        let own_micros = Some(track.clock_rate.to_micros(unit.dts)).filter(|_| session.keeps_time);
+        let own_micros = session.keeps_time.then(|| track.clock_rate.to_micros(unit.dts));
         let overlap = own_micros.zip(self.latest_micros).map(|(own, latest)| latest.saturating_sub(own));
         let overlaps =
             !session.timestamps.is_tied() && overlap.is_some_and(|it| (0..KEPT_OVERLAP_MICROS_MAX).contains(&it));
@@ -390,7 +346,9 @@ impl Writer {
             false if !is_covered && first_audio() == Some(unit.track) => session.stalled_video.audio(dts_micros, now),
             false => MarkRole::Follows,
         };
-        if let Some(epoch) = self.next_epoch.filter(|_| role != MarkRole::Follows) {
+        if role != MarkRole::Follows
+            && let Some(epoch) = self.next_epoch
+        {
             self.begin_epoch(epoch);
         }
         let group_start = leads && self.begins_group(&unit, dependent, dts_micros);
@@ -449,207 +407,4 @@ impl Writer {
 }
 
 #[cfg(test)]
-mod tests {
-    use weft_proto::media::{Codec, H264Config, TrackId};
-    use weft_proto::time::WallClock;
-
-    use super::super::testing::{at, tracks, unit};
-    use super::*;
-
-    fn origin() -> TimeOrigin {
-        TimeOrigin::new(at(0), WallClock::default())
-    }
-
-    fn writer() -> Writer {
-        let mut writer = Writer::new(Epoch(5), origin(), Cadence::default());
-        writer.begin(tracks());
-        writer
-    }
-
-    #[test]
-    fn lost_progress_resumes_with_higher_numbers() {
-        let mut lost = Writer::new(Epoch(5), origin(), Cadence::default());
-        lost.resume_without_progress(at(180));
-        lost.begin(tracks());
-        let first = lost.admit(unit(0, 0, true, 10), at(181)).unwrap();
-        let segment = first.marks.and_then(|marks| marks.segment).unwrap();
-        assert_eq!((segment.number, segment.discontinuities, segment.discontinuity), (72, 1, true));
-        assert_eq!(first.dts_micros, 7_240_000, "timestamps follow the path's age");
-        // Known numbers simply continue.
-        lost.resume_without_progress(at(225));
-        lost.begin(tracks());
-        let next = lost.admit(unit(0, 0, true, 10), at(225)).unwrap();
-        assert_eq!(next.marks.and_then(|marks| marks.segment).map(|segment| segment.number), Some(73));
-    }
-
-    #[test]
-    fn old_path_keeps_its_age() {
-        let (hours, now) = (30 * 3_600_000_000_i64, at(0));
-        let today = WallClock::from_unix_micros(1_800_000_000_000_000);
-        let then = WallClock::from_unix_micros(today.unix_micros() - hours);
-        let mut writer = Writer::new(Epoch(5), TimeOrigin::remembered(then, now, today), Cadence::default());
-        writer.resume_without_progress(now);
-        writer.begin(tracks());
-        let first = writer.admit(unit(0, 0, true, 10), now).unwrap();
-        assert_eq!(first.dts_micros, hours);
-        let segment = first.marks.and_then(|marks| marks.segment).unwrap();
-        assert!(segment.number >= 30 * 3_600 * 10, "above any earlier part number");
-    }
-
-    #[test]
-    fn recreated_path_uses_higher_numbers() {
-        let today = |n| WallClock::from_unix_micros(1_800_000_000_000_000 + n * 40_000);
-        let begun = |frame: i64| {
-            let now = at(frame as u64);
-            let mut writer = Writer::new(Epoch(5), TimeOrigin::new(now, today(frame)), Cadence::default());
-            writer.begin_new(now);
-            writer.begin(tracks());
-            writer
-        };
-        let segments = |writer: &mut Writer, frames: std::ops::Range<i64>| -> Vec<_> {
-            let admit = |n: i64| writer.admit(unit(0, n * 3600, n % 25 == 0, 10), at(n as u64)).unwrap().marks?.segment;
-            frames.filter_map(admit).collect()
-        };
-        let before = segments(&mut begun(0), 0..3_000);
-        assert!(!before[0].discontinuity, "a new path has no discontinuity");
-        let after = segments(&mut begun(3_000), 3_000..3_100);
-        assert!(after[0].number > before[before.len() - 1].number);
-        assert_eq!([before[0].discontinuities, after[0].discontinuities], [0, 0]);
-    }
-
-    #[test]
-    fn new_epoch_starts_a_segment() {
-        let mut writer = writer();
-        let admit = |writer: &mut Writer, track: u8, n: i64| {
-            let ticks = if track == 0 { n * 3600 } else { n * 1920 };
-            writer.admit(unit(track, ticks, n == 0, 10), at(n as u64)).unwrap()
-        };
-        for n in 0..3 {
-            admit(&mut writer, 0, n);
-        }
-        writer.set_epoch(Epoch(6));
-        let audio = admit(&mut writer, 1, 3);
-        assert_eq!(audio.position.epoch, Epoch(5), "audio stays in the open segment");
-        let first = admit(&mut writer, 0, 3);
-        assert_eq!((first.position.epoch, first.position.seq), (Epoch(6), 4));
-        let segment = first.marks.and_then(|marks| marks.segment).unwrap();
-        assert_eq!((segment.number, segment.independent, segment.discontinuity), (1, false, false));
-        let next = writer.admit(unit(0, 4 * 3600, true, 10), at(4)).unwrap();
-        assert_eq!(next.marks.and_then(|marks| marks.segment).map(|segment| segment.number), Some(2));
-    }
-
-    #[test]
-    fn timestamps_start_at_path_age() {
-        let mut writer = writer();
-        let first = writer.admit(unit(0, 77_000_000, true, 10), at(25)).unwrap();
-        let second = writer.admit(unit(0, 77_003_600, false, 10), at(26)).unwrap();
-        assert_eq!(first.dts_micros, 1_000_000);
-        assert_eq!(second.unit.dts - first.unit.dts, 3600);
-        let audio = writer.admit(unit(1, 41_066_667, true, 10), at(26)).unwrap();
-        assert!((audio.dts_micros - first.dts_micros).abs() <= 21, "the tracks keep their offset");
-    }
-
-    #[test]
-    fn next_publisher_starts_with_discontinuity() {
-        let mut writer = writer();
-        writer.admit(unit(0, 0, true, 10), at(0)).unwrap();
-        let last = writer.admit(unit(0, 90_000, false, 10), at(2)).unwrap();
-        assert_eq!(writer.begin(tracks()), 2);
-        let next = writer.admit(unit(0, 5, true, 10), at(3)).unwrap();
-        assert!(next.dts_micros - last.dts_micros >= SPLICE_GAP_MICROS - 11);
-        assert!(next.marks.unwrap().segment.unwrap().discontinuity);
-        assert_eq!(next.marks.unwrap().segment.unwrap().number, 1);
-        assert_eq!((next.generation, next.position), (2, Position { epoch: Epoch(5), seq: 2 }));
-    }
-
-    #[test]
-    fn only_video_waits_for_keyframe() {
-        let mut writer = writer();
-        assert!(writer.admit(unit(0, 0, false, 10), at(0)).is_none());
-        assert!(writer.admit(unit(1, 0, true, 10), at(0)).is_some());
-        assert!(writer.admit(unit(0, 3600, true, 10), at(1)).unwrap().group_start);
-    }
-
-    #[test]
-    fn backward_jump_stays_monotonic() {
-        let mut writer = writer();
-        writer.admit(unit(0, 900_000_000, true, 10), at(0)).unwrap();
-        let before = writer.admit(unit(0, 900_003_600, false, 10), at(1)).unwrap();
-        let after = writer.admit(unit(0, 0, true, 10), at(2)).unwrap();
-        let later = writer.admit(unit(0, 3600, false, 10), at(3)).unwrap();
-        assert_eq!((after.unit.dts - before.unit.dts, later.unit.dts - after.unit.dts), (3600, 3600));
-        assert_eq!(after.marks.and_then(|marks| marks.segment), None, "nothing is missing, so no segment starts");
-    }
-
-    #[test]
-    fn audio_only_groups_last_one_second() {
-        let mut writer = Writer::new(Epoch(1), origin(), Cadence::default());
-        let audio = tracks().get(TrackId(1)).unwrap().clone();
-        writer.begin(Tracks::new(vec![audio]).unwrap());
-        let groups = (0..150).filter(|n| writer.admit(unit(0, n * 960, true, 10), at(*n as u64)).unwrap().group_start);
-        assert_eq!(groups.collect::<Vec<_>>(), [0, 50, 100]);
-    }
-
-    #[test]
-    fn new_parameters_cause_discontinuity() {
-        let mut writer = writer();
-        writer.admit(unit(0, 0, true, 10), at(0)).unwrap();
-        let changed =
-            tracks().with_codec(TrackId(0), Codec::H264(H264Config { sps: vec![], pps: vec![b"x"[..].into()] }));
-        writer.set_tracks(changed.clone());
-        let next = writer.admit(unit(0, 3600, true, 10), at(1)).unwrap();
-        assert!(next.marks.unwrap().segment.unwrap().discontinuity);
-        writer.set_tracks(changed);
-        assert_eq!(writer.admit(unit(0, 7200, true, 10), at(2)).unwrap().marks, None, "nothing changed");
-    }
-
-    #[test]
-    fn other_tracks_flow_through_a_change() {
-        let mut writer = writer();
-        let (video, stereo) = (tracks().get(TrackId(0)).unwrap().clone(), tracks().get(TrackId(1)).unwrap().clone());
-        let first = writer.admit(unit(0, 90_000, true, 10), at(0)).unwrap();
-        writer.admit(unit(1, 48_000, true, 10), at(0)).unwrap();
-        let slower = Track { clock_rate: weft_proto::time::ClockRate::new(8_000).unwrap(), ..stereo };
-        writer.set_tracks(Tracks::new(vec![slower, video]).unwrap());
-        let frame = writer.admit(unit(1, 93_600, false, 10), at(1)).unwrap();
-        let audio = writer.admit(unit(0, 8_320, true, 10), at(1)).unwrap();
-        assert_eq!([frame.dts_micros, audio.dts_micros], [first.dts_micros + 40_000; 2]);
-        assert_eq!(frame.generation, first.generation);
-    }
-
-    /// The first track starts at 2 s, is silent from 4 s, and returns at 6 s.
-    #[test]
-    fn marks_continue_while_the_first_rendition_is_silent() {
-        let mut writer = Writer { lead_changes: true, ..Writer::new(Epoch(5), origin(), Cadence::default()) };
-        writer.begin(Tracks::new(vec![tracks().get(TrackId(0)).unwrap().clone(); 2]).unwrap());
-        let frames = (0..200).flat_map(|n| [(0, n), (1, n)]).filter(|(track, n)| *track == 1 || n / 50 % 2 == 1);
-        let admit = |(track, n): (u8, i64)| writer.admit(unit(track, n * 3600, n % 25 == 0, 10), at(n as u64));
-        let marked: Vec<Entry> = frames.filter_map(admit).filter(|entry| entry.marks.is_some()).collect();
-        assert!(marked.windows(2).all(|pair| (1..=800_000).contains(&(pair[1].dts_micros - pair[0].dts_micros))));
-        let groups = marked.iter().filter(|entry| entry.group_start).map(|it| (it.unit.dts / 90_000, it.unit.track.0));
-        assert_eq!(groups.collect::<Vec<_>>(), [(1, 1), (2, 0), (3, 0), (5, 1), (6, 0), (7, 0)]);
-    }
-
-    #[test]
-    fn kept_timestamps_never_take_the_path_back() {
-        let mut writer = Writer::new(Epoch(5), origin(), Cadence::default());
-        let mut publish = |frames: &[i64]| {
-            writer.begin(tracks());
-            writer.keep_timestamps();
-            let admit = |n: &i64| Some(writer.admit(unit(0, n * 3600, true, 10), at(0))?.unit.dts / 3600);
-            frames.iter().map(admit).collect::<Vec<_>>()
-        };
-        assert_eq!(publish(&[9_000, 9_001]), [Some(9_000), Some(9_001)]);
-        assert_eq!(publish(&[9_001, 9_002]), [None, Some(9_002)]);
-        assert_eq!(publish(&[7]), [Some(9_007)], "the original has restarted");
-        assert_eq!(publish(&[9_100, 9_400, 9_401]), [Some(9_100), Some(9_400), Some(9_401)], "a pause is kept");
-    }
-
-    #[test]
-    fn lost_units_leave_a_hole_in_positions() {
-        let mut writer = writer();
-        writer.admit(unit(0, 0, true, 10), at(0)).unwrap();
-        writer.lose(3);
-        assert_eq!(writer.admit(unit(0, 3600, false, 10), at(1)).unwrap().position.seq, 4);
-    }
-}
+mod tests;

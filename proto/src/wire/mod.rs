@@ -93,10 +93,10 @@ fn from_bytes_with_rest<T: bincode::Decode<()>>(bytes: &[u8]) -> Option<(T, &[u8
 /// - Level 6: pool nodes.
 /// - Level 7: late audio beside filled silence, and `none` for audio.
 pub fn levels() -> (u32, u32) {
-    let (lowest, highest) = (1, AUDIO_LEVEL);
+    let highest = AUDIO_LEVEL;
     #[cfg(debug_assertions)]
     let highest = highest + u32::from(next_level::is_enabled());
-    (lowest, highest)
+    (1, highest)
 }
 
 /// The first level at which all nodes accept HLS tokens that are not bound to an address.

@@ -106,10 +106,11 @@ impl TrackFilter {
     }
 
     fn kept(self, tracks: &Tracks) -> impl Iterator<Item = TrackId> {
-        let kept = tracks.iter().filter(move |(id, track)| match self {
-            Self::Video(position) => track.kind() != Kind::Video || Some(*id) == tracks.video_at_most(position),
-            Self::NoAudio => track.kind() != Kind::Audio,
-        });
+        let (removed_kind, exception) = match self {
+            Self::Video(position) => (Kind::Video, tracks.video_at_most(position)),
+            Self::NoAudio => (Kind::Audio, None),
+        };
+        let kept = tracks.iter().filter(move |(id, track)| track.kind() != removed_kind || Some(*id) == exception);
         kept.map(|(id, _)| id)
     }
 }

@@ -1,0 +1,58 @@
+//! Where a writer's times and numbers start: after another node's progress, or above any that were used before.
+
+use std::time::Duration;
+
+use weft_proto::media::marks::{Numbers, Stamper};
+use weft_proto::time::Now;
+use weft_proto::wire::relay::PathProgress;
+
+use super::super::time_origin::EARLIEST;
+use super::{FIRST_NUMBERS, Writer};
+
+/// The shortest duration of a part, unless the configuration asks for less.
+const PART_MIN: Duration = Duration::from_millis(100);
+
+impl Writer {
+    /// Adopts another node's progress if it is further along.
+    pub fn reached_elsewhere(&mut self, reached: &PathProgress) {
+        if self.latest_micros.is_none_or(|latest| reached.path_micros > latest) {
+            self.latest_micros = Some(reached.path_micros);
+            self.stamper = Stamper::new(self.cadence, reached.numbers, true);
+        }
+    }
+
+    /// Starts a path without known history. Players may still poll an earlier path of this name, so numbers start above
+    /// any that it could have used. Has no effect once numbering has begun.
+    pub fn begin_new(&mut self, now: Now) {
+        if self.latest_micros.is_none() && self.stamper.numbers() == FIRST_NUMBERS {
+            self.first = self.highest(now);
+            self.stamper = Stamper::new(self.cadence, self.first, false);
+        }
+    }
+
+    /// Resumes a path whose progress was lost, with numbers above any that it could have used. Has no effect if this
+    /// node knows the progress.
+    pub fn resume_without_progress(&mut self, now: Now) {
+        if self.latest_micros.is_none() {
+            self.stamper = Stamper::new(self.cadence, self.highest(now), true);
+        }
+    }
+
+    /// Returns an upper bound for the segment and part numbers of any earlier path.
+    fn highest(&self, now: Now) -> Numbers {
+        let shortest = self.cadence.part.clamp(Duration::from_millis(1), PART_MIN);
+        let longest = self.wall_estimator.wall(now).unix_micros().saturating_sub(EARLIEST.unix_micros());
+        // The path's age is the fallback if the wall clock is unset.
+        let longest = u128::try_from(longest).unwrap_or(0).max(self.origin.age(now).as_micros());
+        let highest = u64::try_from(longest / shortest.as_micros()).unwrap_or(0);
+        // Discontinuities restart, because hls.js 1.7.0 to 1.7.4 walk an array of that length at each reload. A window
+        // that survives continues its own count.
+        Numbers { segment: highest, part: highest, ..FIRST_NUMBERS }
+    }
+
+    /// The progress from which another node can continue, or `None` before the first unit.
+    pub fn reached(&self) -> Option<PathProgress> {
+        let path_micros = self.latest_micros?;
+        Some(PathProgress { epoch: self.epoch, path_micros, numbers: self.stamper.numbers() })
+    }
+}
