@@ -23,14 +23,20 @@ const GZIP_HEADER: [u8; 10] = [0x1f, 0x8b, 8, 0, 0, 0, 0, 0, 0, 0xff];
 /// Compresses playlists, and remembers the most recent ones.
 #[derive(Debug, Default)]
 pub(crate) struct PlaylistCompressor {
-    recent: Mutex<VecDeque<Arc<SharedBlocks>>>,
+    recent: Mutex<VecDeque<RecentPlaylist>>,
+}
+
+#[derive(Debug)]
+struct RecentPlaylist {
+    /// The playlist without query strings.
+    text: Box<str>,
+    query_length: usize,
+    /// `None` if each viewer needs its own compression.
+    blocks: Option<Arc<SharedBlocks>>,
 }
 
 #[derive(Debug)]
 struct SharedBlocks {
-    /// The playlist without query strings.
-    text: Box<str>,
-    query_length: usize,
     /// Ends with the header of the query string's block.
     before: Vec<u8>,
     after: Vec<u8>,
@@ -47,19 +53,25 @@ impl PlaylistCompressor {
     }
 
     fn shared_blocks(&self, playlist: &PlaylistTemplate, query: &str, filled: &str) -> Option<Arc<SharedBlocks>> {
+        // The check below relies on a query that differs from the placeholder in every byte.
+        if !query.is_ascii() {
+            return None;
+        }
         // The lock is held while compressing, because all blocked reloads wake at once.
         let mut recent = self.recent.lock();
         if let Some(known) = recent.iter().find(|it| it.query_length == query.len() && *it.text == *playlist.plain()) {
-            return Some(known.clone());
+            return known.blocks.clone();
         }
-        let blocks = Arc::new(SharedBlocks::new(playlist, query.len())?);
         // An encoder is free to spell a repetition out, which would leave bytes of the placeholder in the result.
-        if !query.is_ascii() || gunzip(&blocks.join(query, filled)).ok()? != filled {
-            return None;
-        }
+        let is_exact = |blocks: &SharedBlocks| gunzip(&blocks.join(query, filled)).is_ok_and(|text| text == filled);
+        let blocks = SharedBlocks::new(playlist, query.len()).filter(is_exact).map(Arc::new);
         recent.truncate(RECENT_MAX - 1);
-        recent.push_front(blocks.clone());
-        Some(blocks)
+        recent.push_front(RecentPlaylist {
+            text: playlist.plain().into(),
+            query_length: query.len(),
+            blocks: blocks.clone(),
+        });
+        blocks
     }
 }
 
@@ -82,7 +94,7 @@ impl SharedBlocks {
         before.push(0);
         before.extend(length.to_le_bytes());
         before.extend((!length).to_le_bytes());
-        Some(Self { text: playlist.plain().into(), query_length, before, after: encoder.finish().ok()? })
+        Some(Self { before, after: encoder.finish().ok()? })
     }
 
     fn join(&self, query: &str, filled: &str) -> Vec<u8> {
@@ -156,7 +168,9 @@ mod tests {
             let query: String = pattern.chars().cycle().take(query_length).collect();
             assert_eq!(gunzip(&compressor.compress(playlist, &query).unwrap()).unwrap(), playlist.fill(&query));
         }
-        compressor.recent.lock().len()
+        let recent = compressor.recent.lock();
+        assert_eq!(recent.len(), 1, "a failure to share is remembered too");
+        recent.iter().filter(|it| it.blocks.is_some()).count()
     }
 
     #[test]
