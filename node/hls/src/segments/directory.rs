@@ -58,11 +58,7 @@ pub(super) async fn mirror(muxers: Arc<Muxers>, muxer: Arc<Muxer>, root: PathBuf
             let edge = Some(state.window.live_edge().segment).filter(|edge| is_stable && written != Some(*edge))?;
             Some(super::MuxerResponse::Here((edge, listing(&muxer, state))))
         };
-        let super::MuxerResponse::Here((edge, listing)) = muxer.wait(newer).await else {
-            // The wait timed out, or viewers use all the slots for waiting.
-            tokio::time::sleep(std::time::Duration::from_millis(200)).await;
-            continue;
-        };
+        let super::MuxerResponse::Here((edge, listing)) = muxer.watch(newer).await else { break };
         written = Some(edge);
         if !writes_folder(&muxers, &muxer) {
             continue;

@@ -202,7 +202,11 @@ impl Muxer {
         }
     }
 
+    /// The time since the last request arrived or stopped waiting.
     pub(super) fn idle(&self, now: Now) -> Duration {
+        if self.waiting.load(Ordering::Acquire) > 0 {
+            return Duration::ZERO;
+        }
         now.since(Now::from_micros(self.last_request_micros.load(Ordering::Relaxed)))
     }
 
@@ -233,7 +237,7 @@ impl Muxer {
         let answer = match timeout(STALLED_RELOAD_WAIT * target, newest).await {
             Ok(MuxerResponse::NotFound) if self.has_ended() => {
                 // An ended muxer never wakes its waiters, and the next request may find the publisher back.
-                let Some(_waiter) = WaiterGuard::enter(&self.waiting) else { return MuxerResponse::RetryLater };
+                let Some(_waiter) = WaiterGuard::enter(self) else { return MuxerResponse::RetryLater };
                 tokio::time::sleep(STALLED_RELOAD_WAIT).await;
                 None
             }
@@ -326,23 +330,25 @@ impl Muxer {
             Ok(found) => return found,
             Err(longest) => longest,
         };
-        let Some(_waiter) = WaiterGuard::enter(&self.waiting) else { return MuxerResponse::RetryLater };
-        let found = timeout(longest, async {
-            loop {
-                let changed = self.changed.notified();
-                tokio::pin!(changed);
-                // Register before checking, so that no notification is missed.
-                changed.as_mut().enable();
-                if self.has_ended() {
-                    return MuxerResponse::NotFound;
-                }
-                if let Some(found) = read(&self.state.read()) {
-                    return found;
-                }
-                changed.await;
+        let Some(_waiter) = WaiterGuard::enter(self) else { return MuxerResponse::RetryLater };
+        timeout(longest, self.watch(read)).await.unwrap_or(MuxerResponse::RetryLater)
+    }
+
+    /// Like [`Self::wait`], but does not count as a request, and has no time limit.
+    pub(super) async fn watch<T>(&self, read: impl Fn(&State) -> Option<MuxerResponse<T>>) -> MuxerResponse<T> {
+        loop {
+            let changed = self.changed.notified();
+            tokio::pin!(changed);
+            // Register before checking, so that no notification is missed.
+            changed.as_mut().enable();
+            if self.has_ended() {
+                return MuxerResponse::NotFound;
             }
-        });
-        found.await.unwrap_or(MuxerResponse::RetryLater)
+            if let Some(found) = read(&self.state.read()) {
+                return found;
+            }
+            changed.await;
+        }
     }
 
     /// Applies the segmenter's output and wakes the waiters. `cutting` is the number of bytes the segmenter still
@@ -511,17 +517,18 @@ fn longest_wait(state: &State, key: &MuxerKey, segment_duration: Duration) -> Du
 const STALLED_RELOAD_WAIT: Duration = Duration::from_millis(700);
 
 /// Counts one blocked request while it is held.
-struct WaiterGuard<'a>(&'a AtomicUsize);
+struct WaiterGuard<'a>(&'a Muxer);
 
 impl<'a> WaiterGuard<'a> {
-    fn enter(count: &'a AtomicUsize) -> Option<Self> {
-        let place = Self(count);
-        (count.fetch_add(1, Ordering::Relaxed) < HLS_WAITING_MAX).then_some(place)
+    fn enter(muxer: &'a Muxer) -> Option<Self> {
+        let place = Self(muxer);
+        (muxer.waiting.fetch_add(1, Ordering::Relaxed) < HLS_WAITING_MAX).then_some(place)
     }
 }
 
 impl Drop for WaiterGuard<'_> {
     fn drop(&mut self) {
-        self.0.fetch_sub(1, Ordering::Relaxed);
+        self.0.touch();
+        self.0.waiting.fetch_sub(1, Ordering::Release);
     }
 }

@@ -63,7 +63,6 @@ pub(super) async fn run(
     let _waker_registration = worker.listen(subscription.key(), &waker);
     let (agreeing, fetching) = (Rc::new(Cell::new(false)), Rc::new(Cell::new(false)));
     let begun = clock.now();
-    let mut had_playlists = false;
     let (why, rests) = loop {
         let uses_capture_time = muxers.uses_capture_time(muxer.path());
         feed(&muxer, &mut subscription, &mut pipeline, uses_capture_time).await;
@@ -81,10 +80,6 @@ pub(super) async fn run(
         }
         let mut idle_max = config.close_after.unwrap_or(SECONDARY_IDLE_MAX);
         if is_member && muxer.has_playlists() {
-            // The first request may have waited for a keyframe until now.
-            if !std::mem::replace(&mut had_playlists, true) {
-                muxer.touch();
-            }
             let target = Duration::from_secs(muxer.read_state(|state| state.window.target_seconds()).into());
             idle_max = idle_max.min(MEMBER_IDLE_MIN.max(target * 3));
         }

@@ -89,6 +89,7 @@ fn watch(cache: SocketAddr) {
         list = Playlist::parse(&if list.part_target.is_some() {
             get(cache, &format!("{uri}?{}", next_part(&list)))
         } else {
+            // This is the load of a player: it cannot block, and so polls once in a target duration.
             thread::sleep(Duration::from_secs(list.target));
             get(cache, &uri)
         });

@@ -2,7 +2,6 @@
 
 use std::net::SocketAddr;
 use std::process::Command;
-use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use weft_tests::deadline::Deadline;
@@ -91,7 +90,8 @@ fn playlists_take_under_60_kilobits() {
     // Each is reloaded ten times in the two seconds of a segment.
     let mut bytes = 0;
     for uri in [&video, &audio].repeat(10) {
-        let url = format!("http://{}/cam/{uri}", server.hls_address());
+        let awaited = next_part(&Playlist::parse(&get(server.hls_address(), uri)));
+        let url = format!("http://{}/cam/{uri}&{awaited}", server.hls_address());
         let output = tools::run(Command::new("curl").args([
             "-fsS",
             "--noproxy",
@@ -104,7 +104,6 @@ fn playlists_take_under_60_kilobits() {
         let (text, size) = output.rsplit_once('\n').expect("a size");
         get(server.hls_address(), &Playlist::parse(text).segments[3].uri);
         bytes += size.parse::<u64>().expect("a size");
-        sleep(Duration::from_millis(100));
     }
     let bits_per_second = bytes * 8 / 2;
     print_figure(&format!("two playlists take {bits_per_second} bit/s"));
@@ -116,8 +115,12 @@ fn rendition_starts_with_a_keyframe() {
     let _limit = Deadline::seconds(90);
     let server = Server::with_paths("", SUB_STREAM);
     let _sub = publish(&server, "sub", 10);
-    // The sub stream's first keyframe is older than any segment.
-    sleep(Duration::from_secs(1));
+    // The sub stream's first keyframe must be older than any segment.
+    let received = || server.path("sub").and_then(|path| path["bytesReceived"].as_u64());
+    for _ in 0..10 {
+        let before = received();
+        wait::until("another frame", 20, || (received() > before).then_some(()));
+    }
     let _main = publish(&server, "cam", 1);
     let list = Playlist::parse(&get(server.hls_address(), &join(&server)));
     assert!(list.segments[0].uri.contains("_path"), "{}", list.text);
@@ -146,7 +149,6 @@ fn segments_outlast_an_idle_rendition() {
     let server = Server::with_paths("", SUB_STREAM);
     let _publishers = ["cam", "sub"].map(|path| publish(&server, path, 1));
     let list = Playlist::parse(&get(server.hls_address(), &join(&server)));
-    sleep(Duration::from_secs(6));
     server.wait_log(&["HLS muxer stopped"]);
     get(server.hls_address(), &list.segments[0].uri);
 }
