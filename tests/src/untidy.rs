@@ -43,6 +43,11 @@ pub struct UntidyFeed {
 }
 
 impl UntidyFeed {
+    /// Encodes the media in advance. That can take longer than a source waits for its first packet.
+    pub fn prepare() {
+        slices(MainAudio::Steady);
+    }
+
     /// Sends to this address in real time, from the calling thread's network namespace.
     pub fn start(to: SocketAddr, main: MainAudio) -> Self {
         let (slices, socket) = (slices(main), UdpSocket::bind("127.0.0.1:0").expect("a UDP socket"));

@@ -41,6 +41,7 @@ fn languages(input: &str) -> Vec<String> {
 
 #[test]
 fn every_protocol_reads_it() {
+    UntidyFeed::prepare();
     let (_limit, source, forwarded) = (Deadline::seconds(120), address(), address());
     let server = Server::with_paths(
         "",
