@@ -216,8 +216,9 @@ impl Cursor {
                 state.resume_at = Some(at);
                 break;
             }
+            let waited = now.since(log.appended_at(self.next).unwrap_or(now));
             self.next += 1;
-            if self.admits(entry, now) {
+            if self.admits(entry, waited) {
                 if entry.is_dependent() {
                     left = left.map(|left| left.saturating_sub(entry.unit.payload.len()));
                 }
@@ -374,7 +375,7 @@ impl Cursor {
     }
 
     /// Whether to deliver the entry. Drops undecodable units, and non-reference frames if the reader is late.
-    fn admits(&mut self, entry: &Entry, now: Now) -> bool {
+    fn admits(&mut self, entry: &Entry, waited: Duration) -> bool {
         self.follow_generation(entry);
         if entry.is_omitted() && self.videos == VideoSet::ALL {
             self.waiting |= bit(entry);
@@ -390,7 +391,7 @@ impl Cursor {
         if !entry.is_dependent() && self.omits_audio(entry) {
             return false;
         }
-        let late = entry.is_dependent() && self.next > self.burst_end && now.since(entry.arrived) > DISCARD_LAG;
+        let late = entry.is_dependent() && self.next > self.burst_end && waited > DISCARD_LAG;
         if late && entry.unit.discardable && self.join.times != Times::True {
             self.skipped += SkipReason::Discardable.count(1);
             return false;

@@ -5,6 +5,7 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 use weft_proto::id::Position;
 use weft_proto::media::marks::Cadence;
@@ -20,6 +21,9 @@ const POSITIONS_PER_ENTRY: u64 = 256;
 
 /// Entries per step, so that a backlog does not hold up the other tasks of the thread.
 const STEP_ENTRIES_MAX: usize = 32;
+
+/// How long the source keeps the entries that a slow transform has yet to read.
+const BACKLOG_MAX: Duration = Duration::from_secs(15);
 
 /// Computes a derived stream's units.
 pub trait Transform {
@@ -61,7 +65,7 @@ pub struct Derivation {
     awaits_group: bool,
     /// A group started with an entry that yielded no unit.
     is_group_pending: bool,
-    /// Units were missed before an entry that yielded no unit.
+    /// The next unit follows a loss, here or in the source.
     is_miss_pending: bool,
 }
 
@@ -77,7 +81,7 @@ pub struct DerivedUnits {
 impl Derivation {
     /// Starts a derived stream with the oldest entry of `source`.
     pub fn new(source: &Arc<Stream>) -> Self {
-        let bookmark = source.bookmark();
+        let bookmark = source.holding_bookmark(BACKLOG_MAX);
         let (next, log) = {
             let log = source.log.read();
             (log.first(), log.limits())
@@ -119,9 +123,10 @@ impl Derivation {
     /// Transforms some of the source's new entries and wakes the readers. Returns whether more are ready.
     pub fn step(&mut self, now: Now, transform: &mut impl Transform) -> bool {
         let log = self.source.log.read();
-        if let (skipped @ 1.., Some(_)) = (log.first().saturating_sub(self.next), self.last) {
+        if let skipped @ 1.. = log.first().saturating_sub(self.next) {
             SkipReason::Evicted.count(skipped);
             self.awaits_group = true;
+            self.is_miss_pending = true;
         }
         self.next = self.next.max(log.first());
         let is_awaited = |index| log.awaits_payload(index) && log.get(index).is_some_and(|it| transform.needs(it));
@@ -151,7 +156,7 @@ impl Derivation {
         if let Some(expected) = expected {
             log.expect(ExpectedLiveEdge { newest: derived_position(expected.newest), ..expected });
         }
-        entries.into_iter().for_each(|entry| log.push(Arc::new(entry)));
+        entries.into_iter().for_each(|entry| log.push_derived(Arc::new(entry), now));
         let is_overdrawn = self.output.budget.note(before, log.bytes());
         drop(log);
         self.publish_progress(self.next);
@@ -261,7 +266,7 @@ mod tests {
     use weft_proto::time::WallClock;
 
     use super::super::testing::{at, tracks, unit};
-    use super::super::{Budget, LogLimits, TimeOrigin};
+    use super::super::{Budget, Cursor, Join, LogLimits, Start, StartLimits, TimeOrigin, Times};
     use super::*;
 
     /// Keeps video, and replaces each audio unit with two.
@@ -302,22 +307,39 @@ mod tests {
         assert!(source.take_keyframe_wanted());
     }
 
-    #[test]
-    fn slow_derivation_resumes_at_keyframe() {
+    /// Reads a derived stream that computes nothing between its first frame and the end of `frames`.
+    fn read_after_stall(frames: i64, times: Times) -> Vec<(u64, bool)> {
         let (source, _) = source();
         // Silence for an audio track would take positions too.
         let video = tracks().iter().take(1).map(|(_, track)| track.clone()).collect();
         let generation = source.begin(Tracks::new(video).unwrap());
         let mut derivation = Derivation::new(&source);
-        for n in 0..500 {
-            let frame = unit(0, n * 3600, n % 70 == 0, 10);
-            source.push(generation, &mut vec![frame], at(n as u64)).unwrap();
-            if n == 0 {
-                derivation.step(at(0), &mut DoubleAudio);
+        let output = derivation.output().clone();
+        let mut cursor = Cursor::new(Join { from: Start::Everything, times, pace: None }, StartLimits::default());
+        let mut read = Vec::new();
+        for n in 0..frames {
+            let now = at(n as u64);
+            let frame = Unit { discardable: n % 2 == 1, ..unit(0, n * 3600, n % 70 == 0, 10) };
+            source.push(generation, &mut vec![frame], now).unwrap();
+            if n == 0 || n == frames - 1 {
+                while derivation.step(now, &mut DoubleAudio) {}
+                while output.read(&mut cursor, now, None, &mut read).more {}
             }
         }
-        while derivation.step(at(500), &mut DoubleAudio) {}
-        let entries = derivation.output().derived_between(position(1), position(500)).unwrap().entries;
-        assert_eq!((entries[0].0, entries.len()), (position(420), 80));
+        read.iter().map(|delivery| (source_position(delivery.entry.position).seq, delivery.entry.missed)).collect()
+    }
+
+    #[test]
+    fn slow_derivation_costs_its_readers_nothing() {
+        let all: Vec<_> = (0..300).map(|n| (n, false)).collect();
+        assert_eq!(read_after_stall(300, Times::True), all);
+        assert_eq!(read_after_stall(300, Times::Squeezed), all);
+    }
+
+    #[test]
+    fn stalled_derivation_reports_its_loss() {
+        let read = read_after_stall(500, Times::True);
+        assert_eq!(read[..3], [(0, false), (140, true), (141, false)], "it resumes at a keyframe");
+        assert_eq!(read.len(), 361);
     }
 }

@@ -56,6 +56,10 @@ impl Bookmarks {
         Bookmark(index)
     }
 
+    pub(super) fn is_empty(&self) -> bool {
+        self.oldest() == GONE
+    }
+
     /// The first index that any reader has yet to read.
     pub(super) fn oldest(&self) -> u64 {
         self.0.iter().map(|index| index.load(Ordering::Relaxed)).min().unwrap_or(GONE)

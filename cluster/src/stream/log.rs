@@ -80,6 +80,8 @@ pub struct Log {
     holders: Bookmarks,
     hold: Duration,
     entries: VecDeque<Arc<Entry>>,
+    /// When each entry of a derived stream was computed. Empty in other logs.
+    derived_at: VecDeque<Now>,
     /// Index of the first entry kept.
     first: u64,
     bytes: usize,
@@ -141,6 +143,7 @@ impl Log {
             holders: Bookmarks::new(),
             hold: Duration::ZERO,
             entries: VecDeque::new(),
+            derived_at: VecDeque::new(),
             first: 0,
             bytes: 0,
             newest_group: None,
@@ -183,7 +186,7 @@ impl Log {
 
     /// Registers a reader whose unread entries are kept for `hold`, within the size limit.
     pub(super) fn holding_bookmark(&mut self, hold: Duration) -> Bookmark {
-        self.hold = hold;
+        self.hold = if self.holders.is_empty() { hold } else { self.hold.max(hold) };
         self.holders.add()
     }
 
@@ -194,9 +197,26 @@ impl Log {
 
     /// Appends an entry and trims what the limits no longer allow.
     pub fn push(&mut self, entry: Arc<Entry>) {
+        let now = entry.arrived;
+        self.append(entry, now);
+    }
+
+    /// Appends an entry of a derived stream. It keeps its source's arrival time, but its age in this log counts from `now`.
+    pub(super) fn push_derived(&mut self, entry: Arc<Entry>, now: Now) {
+        self.derived_at.push_back(now);
+        self.append(entry, now);
+    }
+
+    /// When readers could first get the entry at `index`, if it is kept.
+    pub(super) fn appended_at(&self, index: u64) -> Option<Now> {
+        let offset = usize::try_from(index.checked_sub(self.first)?).ok()?;
+        self.derived_at.get(offset).copied().or_else(|| Some(self.entries.get(offset)?.arrived))
+    }
+
+    fn append(&mut self, entry: Arc<Entry>, now: Now) {
         let weight = entry.weight();
         if self.entries.back().is_none_or(|last| last.generation != entry.generation) {
-            self.publisher_since = entry.arrived;
+            self.publisher_since = now;
         }
         if entry.group_start {
             let before = self.newest_group.filter(|group| !group.overgrown && !self.limits.keep.is_zero());
@@ -223,7 +243,6 @@ impl Log {
         }
         self.live_micros = self.live_micros.max(entry.dts_micros);
         self.bytes += weight;
-        let now = entry.arrived;
         self.entries.push_back(entry);
         self.trim(now);
         self.trim_unneeded(now);
@@ -338,9 +357,9 @@ impl Log {
     fn trim(&mut self, now: Now) {
         let pinned = self.entry_point().map_or(u64::MAX, |point| self.complete_group.unwrap_or(point.index));
         let held_from = self.holders.oldest();
-        while let Some(first) = self.entries.front() {
+        while let Some(appended_at) = self.appended_at(self.first) {
             let keep = if self.first < held_from { self.limits.keep } else { self.limits.keep.max(self.hold) };
-            let old = now.since(first.arrived) > keep || self.bytes > self.bytes_max();
+            let old = now.since(appended_at) > keep || self.bytes > self.bytes_max();
             if !old || self.first >= pinned || self.entries.len() == 1 {
                 break;
             }
@@ -360,7 +379,7 @@ impl Log {
                 History::WholeGroups => !entry.group_start,
                 History::NewestGroup => *index < newest.index,
             };
-            let age = now.since(entry.arrived);
+            let age = now.since(self.appended_at(*index).unwrap_or(now));
             let is_cut = *index < newest.index && cut_age.is_some_and(|age_max| age > age_max);
             (is_before_start || is_cut) && age > HISTORY_MIN
         };
@@ -390,6 +409,7 @@ impl Log {
     fn drop_first(&mut self) {
         if let Some(entry) = self.entries.pop_front() {
             self.bytes -= entry.weight();
+            self.derived_at.pop_front();
             self.first += 1;
         }
     }

@@ -56,8 +56,10 @@ impl Cursor {
     fn waited(&self, log: &Log, now: Now, is_measured: bool) -> Duration {
         let may_wait = self.join.times == Times::True && self.backlog_max.is_none();
         let may_skip = !may_wait && (is_measured || self.next >= self.burst_end);
-        let next = log.get(self.next).filter(|_| may_skip);
-        next.map_or(Duration::ZERO, |entry| now.since(entry.arrived.max(self.joined_at)))
+        match log.appended_at(self.next) {
+            Some(appended_at) if may_skip => now.since(appended_at.max(self.joined_at)),
+            _ => Duration::ZERO,
+        }
     }
 
     /// Recovers a reader that cannot decode its stream, by resuming at the newest random access point. One that was
