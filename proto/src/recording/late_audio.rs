@@ -26,6 +26,7 @@ pub struct LateAudioQueue<T> {
     /// Where each track's late audio would continue.
     resumes: Vec<Option<i64>>,
     newest: Option<i64>,
+    absent_since: Option<i64>,
 }
 
 #[derive(Debug)]
@@ -39,7 +40,12 @@ struct HeldUnit<T> {
 impl<T> LateAudioQueue<T> {
     /// Creates an empty queue.
     pub const fn new() -> Self {
-        Self { held: VecDeque::new(), bytes: 0, resumes: Vec::new(), newest: None }
+        Self { held: VecDeque::new(), bytes: 0, resumes: Vec::new(), newest: None, absent_since: None }
+    }
+
+    /// Sets since when the stream has had silence and no audio, which may be before the queue's first unit.
+    pub const fn set_absent_since(&mut self, micros: Option<i64>) {
+        self.absent_since = micros;
     }
 
     /// Adds the next unit of the log.
@@ -52,7 +58,7 @@ impl<T> LateAudioQueue<T> {
         let is_silence = unit.is_filled_silence(tracks);
         let mut place = None;
         if is_silence {
-            resume.get_or_insert(start);
+            resume.get_or_insert(self.absent_since.map_or(start, |since| since.min(start)));
         } else if track.kind() == Kind::Audio {
             resume = Some(start);
         }

@@ -133,6 +133,11 @@ impl RecordingSegmenter {
         Self { omits_audio, ..self }
     }
 
+    /// Sets since when the stream has lacked audio, so that a new run of a mute camera does not wait for it again.
+    pub const fn set_audio_absent_since(&mut self, micros: Option<i64>) {
+        self.queue.set_absent_since(micros);
+    }
+
     /// Consumes the next unit with its current tracks. `zero` is the wall clock at timestamp zero.
     pub fn push(&mut self, unit: &Unit, tracks: &Tracks, zero: WallClock, out: &mut Vec<RecordingEvent>) {
         if self.omits_audio {

@@ -38,6 +38,9 @@ const RETRY_AFTER: Duration = Duration::from_secs(2);
 /// A write that takes longer counts as a stop.
 const STALL_AFTER: Duration = Duration::from_secs(30);
 
+/// How long a recorder that stops waits for progress of the audio conversion.
+const CONVERSION_WAIT: Duration = Duration::from_secs(10);
+
 /// A shorter silence is just the interval between two frames, and does not end a part.
 const SILENCE_MIN: Duration = Duration::from_millis(250);
 
@@ -54,6 +57,8 @@ pub(super) struct Recorder {
     publisher: RecordedPublisher,
     /// Whether the log has shown a unit of a later publisher.
     is_superseded: bool,
+    /// The arrival time of the last unit that was read.
+    read_until: Now,
     /// Whether a copy waits for the start of a group, as it does at first and after the relay has lost units.
     awaits_group: bool,
     /// Closing this channel stops the recorder.
@@ -62,6 +67,8 @@ pub(super) struct Recorder {
     dates: DateQueue<Arc<Entry>>,
     capture_clock: CaptureClock,
     segmenter: RecordingSegmenter,
+    /// The path time of the first filled silence after the last real audio.
+    audio_absent_since: Option<i64>,
     events: Vec<RecordingEvent>,
     /// `None` while the blocking pool has it.
     writer: Option<SegmentWriter>,
@@ -108,11 +115,13 @@ impl Recorder {
             stop: (!publisher.is_copy()).then(|| StopReport::new(writer.context.clone(), path.clone())),
             path,
             is_superseded: false,
+            read_until: Now::default(),
             awaits_group: publisher.is_copy(),
             updates,
             dates: DateQueue::default(),
             capture_clock: CaptureClock::default(),
             segmenter: segmenter(&config, &publisher),
+            audio_absent_since: None,
             publisher,
             config,
             events: Vec::new(),
@@ -159,12 +168,9 @@ impl Recorder {
             self.report_state("started");
         }
         let mut updates = self.updates.clone();
-        loop {
-            // Check this before reading, so that every unit from before the end is read.
-            let is_over = updates.has_changed().is_err() || subscription.ended().is_some();
-            let is_converting = is_over && subscription.stream().is_behind_source();
-            let has_more = self.read(&mut subscription).await || is_converting;
-            if self.is_superseded || is_over && !(has_more && self.publisher.has_left(fabric, &self.path)) {
+        while updates.has_changed().is_ok() && subscription.ended().is_none() {
+            let has_more = self.read(&mut subscription).await;
+            if self.is_superseded {
                 break;
             }
             if has_more {
@@ -187,6 +193,7 @@ impl Recorder {
                 }
             }
         }
+        self.read_rest(fabric, &mut subscription, &waker).await;
         self.dates.release();
         self.push_dated(&subscription).await;
         drop(subscription);
@@ -199,6 +206,22 @@ impl Recorder {
         }
     }
 
+    /// Records the units that arrived before the recorder was stopped, including those that are still being converted.
+    async fn read_rest(&mut self, fabric: &Fabric, subscription: &mut Subscription, waker: &WorkerWaker) {
+        let stopped_at = fabric.clock().now();
+        while !self.is_superseded && (self.read_until <= stopped_at || self.publisher.has_left(fabric, &self.path)) {
+            // Check this before reading, so that the conversion's last units are read.
+            let is_converting = subscription.stream().is_behind_source();
+            if self.read(subscription).await {
+                tokio::task::yield_now().await;
+            } else if !is_converting {
+                return;
+            } else if timeout(CONVERSION_WAIT, waker.rung(&mut Vec::new())).await.is_err() {
+                return self.report_slow_conversion();
+            }
+        }
+    }
+
     /// Records one batch. Returns whether the log has more units of this publisher.
     async fn read(&mut self, subscription: &mut Subscription) -> bool {
         let mut batch = Vec::new();
@@ -208,10 +231,15 @@ impl Recorder {
             self.interrupt(subscription).await;
         }
         for entry in batch.iter().map(|delivery| &delivery.entry) {
+            self.read_until = entry.arrived;
             if self.publisher.order(entry).is_ne() {
                 continue;
             }
-            if entry.missed && self.publisher.is_copy() && !self.awaits_group {
+            if entry.missed && !self.awaits_group {
+                // The log of a local publisher is complete, so only a derived stream can lack units.
+                if !self.publisher.is_copy() {
+                    self.report_slow_conversion();
+                }
                 self.interrupt(subscription).await;
             }
             self.awaits_group &= !entry.group_start;
@@ -244,6 +272,7 @@ impl Recorder {
         let event = *self.event.lock();
         for entry in entries {
             self.capture_clock.observe(&entry.unit, &entry.tracks);
+            self.observe_audio(&entry);
             // New settings wait for a keyframe, so that no frame is lost.
             if entry.group_start && self.updates.has_changed().unwrap_or(false) {
                 self.reconfigure().await;
@@ -260,6 +289,14 @@ impl Recorder {
             || matches!(self.clip, ClipState::Open { needs_keyframe: true });
         if !std::mem::replace(&mut self.has_requested_keyframe, needs_keyframe) && needs_keyframe {
             subscription.want_keyframe();
+        }
+    }
+
+    fn observe_audio(&mut self, entry: &Entry) {
+        if entry.unit.is_filled_silence(&entry.tracks) {
+            self.audio_absent_since.get_or_insert(entry.dts_micros);
+        } else if entry.tracks.get(entry.unit.track).is_some_and(|track| track.kind() == Kind::Audio) {
+            self.audio_absent_since = None;
         }
     }
 
@@ -338,6 +375,7 @@ impl Recorder {
         if self.retry_at.is_none_or(|at| at <= Instant::now()) {
             self.report_left_out(&entry.tracks);
             self.protected.observe(zero.unix_micros().saturating_add(entry.dts_micros), is_protected);
+            self.segmenter.set_audio_absent_since(self.audio_absent_since);
             self.segmenter.push(&entry.unit, &entry.tracks, zero, &mut self.events);
         }
     }
@@ -414,6 +452,13 @@ impl Recorder {
         if is_warning_due(&mut self.warned_slow_at) {
             let advice = "use a faster disk, or raise `logKeep` to bridge its pauses";
             warn!(path = %self.path, skipped, "the disk is too slow, the recording has a gap: {advice}");
+        }
+    }
+
+    fn report_slow_conversion(&mut self) {
+        if is_warning_due(&mut self.warned_slow_at) {
+            let advice = "free some CPU time, or set `recordAudio: original`";
+            warn!(path = %self.path, "the audio conversion is too slow, the recording has a gap: {advice}");
         }
     }
 

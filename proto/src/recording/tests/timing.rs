@@ -115,3 +115,24 @@ fn overlapping_runs_stay_whole() {
     segments.sort_by_key(SegmentSummary::sort_key);
     assert_eq!(span_times(&segments), [(0, 3 * SECOND), (100_000, 5_100_000)]);
 }
+
+#[test]
+fn new_run_of_a_mute_camera_is_written_promptly() {
+    let written_micros = |absent_since| {
+        let mut segmenter =
+            RecordingSegmenter::new(RecordingOptions { segment_duration: Duration::MAX, ..OPTIONS }, [1; 16]);
+        segmenter.set_audio_absent_since(absent_since);
+        let tracks = tracks();
+        let mut events = Vec::new();
+        for unit in units(5, 0) {
+            let is_silence = unit.track == TrackId(1);
+            segmenter.push(&Unit { discardable: is_silence, ..unit }, &tracks, ZERO, &mut events);
+        }
+        match events.last() {
+            Some(RecordingEvent::Part { duration_micros, .. }) => *duration_micros,
+            _ => 0,
+        }
+    };
+    assert_eq!(written_micros(None), 0, "the audio may only be late");
+    assert!(written_micros(Some(-60_000_000)) > 3_000_000);
+}

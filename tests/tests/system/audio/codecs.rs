@@ -1,15 +1,19 @@
 //! Each original codec and each protocol. ffmpeg encodes the original and decodes the result.
 
+use std::path::Path;
 use std::process::Command;
 
 use serde_json::json;
 use weft_tests::deadline::Deadline;
 use weft_tests::figures::print_figure;
+use weft_tests::media::QUIET;
+use weft_tests::process::Process;
 use weft_tests::server::Server;
-use weft_tests::signal::{self, HeardSignal};
+use weft_tests::signal::{self, H264, HeardSignal};
 use weft_tests::{http, ports, tools, wait};
 
-use super::publish;
+use super::{RTSP, publish};
+use crate::recording::support::change;
 
 /// Reads each URL, and checks its audio codec and the signal. An empty codec means no audio.
 fn check(server: &Server, readers: &[(String, &str)]) {
@@ -94,7 +98,7 @@ fn readers_share_one_conversion_while_they_need_it() {
 
     let mut reader = Command::new(tools::ffmpeg());
     reader.args(["-v", "error", "-i", &server.rtmp("live/cam"), "-c", "copy", "-f", "null", "-"]);
-    let reader = weft_tests::process::Process::start("ffmpeg", reader);
+    let reader = Process::start("ffmpeg", reader);
     let listed = wait::until("a conversion", 30, || Some(conversions()).filter(|list| list[0]["readers"] == 1));
     assert_eq!(
         json!([listed[0]["from"], listed[0]["to"], listed[0]["converting"]]),
@@ -121,6 +125,29 @@ fn readers_share_one_conversion_while_they_need_it() {
 }
 
 #[test]
+fn recording_waits_for_its_conversion() {
+    let _limit = Deadline::seconds(90);
+    let server = Server::with_paths("", "  cam: {record: yes, recordAudio: aac}\n");
+    // Twelve seconds come at once, and are still being converted when the recording is switched off.
+    let mut ffmpeg = Command::new(tools::ffmpeg9());
+    ffmpeg.args(QUIET).args("-re -readrate_initial_burst 12 -f lavfi -i".split(' '));
+    ffmpeg.arg("color=size=64x64:rate=5[out0];sine=sample_rate=48000[out1]");
+    ffmpeg.args(format!("{H264} -c:a pcm_s16be {RTSP}").split_whitespace()).arg(server.rtsp("cam"));
+    let _publisher = Process::start("ffmpeg publishing a burst", ffmpeg);
+    wait::until("the burst", 40, || server.path("cam")?["bytesReceived"].as_u64().filter(|bytes| *bytes > 12 * 96_000));
+    change(server.api_address(), "PATCH", "paths/patch/cam", &json!({"record": false}));
+    server.wait_log(&["recording stopped"]);
+    let files = std::fs::read_dir(server.folder().join("recordings/cam")).unwrap();
+    let frames: usize = files.map(|file| video_frames(&file.unwrap().path())).sum();
+    assert!(frames >= 11 * 5, "{frames} frames");
+}
+
+fn video_frames(file: &Path) -> usize {
+    let count = "-v error -select_streams v -count_packets -show_entries stream=nb_read_packets -of csv=p=0".split(' ');
+    tools::run(Command::new(tools::ffprobe()).args(count).arg(file)).trim().parse().expect("a number")
+}
+
+#[test]
 fn recording_is_converted_on_request() {
     let _limit = Deadline::seconds(90);
     let server = Server::with_paths("", "  cam: {record: yes, recordAudio: aac}\n");
@@ -130,6 +157,5 @@ fn recording_is_converted_on_request() {
     let file = std::fs::read_dir(server.folder().join("recordings/cam")).unwrap().next().unwrap().unwrap().path();
     assert_eq!(signal::audio_codec(&file), "aac");
     HeardSignal::of(&file).assert_true("the recording");
-    let count = "-v error -select_streams v -count_packets -show_entries stream=nb_read_packets -of csv=p=0".split(' ');
-    assert_eq!(tools::run(Command::new(tools::ffprobe()).args(count).arg(&file)).trim(), "100", "no frame is lost");
+    assert_eq!(video_frames(&file), 100, "no frame is lost");
 }
