@@ -57,8 +57,16 @@ def ffplay(url):
     return player(["ffplay", "-nostats", "-vf", "showinfo", url])
 
 
-def mpv(url):
-    return player(["mpv", "--no-config", "--vo=null", "--vf=lavfi=showinfo", "--msg-level=ffmpeg=v", url])
+def ffplay_short_probe(url):
+    return player(["ffplay", "-nostats", "-analyzeduration", "100000", "-vf", "showinfo", url])
+
+
+def mpv_short_probe(url):
+    return mpv(url, "--demuxer-lavf-analyzeduration=0.1")
+
+
+def mpv(url, *options):
+    return player(["mpv", "--no-config", "--vo=null", "--vf=lavfi=showinfo", "--msg-level=ffmpeg=v", *options, url])
 
 
 class LiveEdge:
@@ -100,7 +108,7 @@ def main():
         node.wait_online("cam")
         live = LiveEdge(node.url("rtsp", "/cam?start=whole"))
         for url in (node.url("rtsp", "/cam"), node.url("rtmp", "/cam"), node.url("hls", "/cam/stream.ts")):
-            for client in (opencv, pyav, ffplay, mpv):
+            for client in (opencv, pyav, ffplay, mpv, ffplay_short_probe, mpv_short_probe):
                 joins = [pool.submit(measure, client, url, live, age) for age in (1.5, 4, 8)]
                 print(url.partition(":")[0], client.__name__, *(join.result() for join in joins), sep=" | ", flush=True)
 
