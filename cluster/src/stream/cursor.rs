@@ -216,10 +216,11 @@ impl Cursor {
                 state.resume_at = Some(at);
                 break;
             }
+            let waited = now.since(log.appended_at(self.next).unwrap_or(now));
             self.next += 1;
-            if self.admits(entry, now) {
-                if let Some(left) = left.as_mut().filter(|_| entry.is_dependent()) {
-                    *left = left.saturating_sub(entry.unit.payload.len());
+            if self.admits(entry, waited) {
+                if entry.is_dependent() {
+                    left = left.map(|left| left.saturating_sub(entry.unit.payload.len()));
                 }
                 out.push(self.delivery(entry));
             }
@@ -258,8 +259,11 @@ impl Cursor {
 
     /// Returns the compression that applies to an entry.
     fn compression_of(&self, entry: &Entry) -> Option<TimeCompression> {
+        let is_true_audio = self.audio_is_true && !entry.is_dependent();
+        if is_true_audio && !self.probed_audio.contains(&entry.dts_micros) {
+            return None;
+        }
         self.squeeze
-            .filter(|_| entry.is_dependent() || !self.audio_is_true || self.probed_audio.contains(&entry.dts_micros))
     }
 
     /// Whether the starting group is still in transit from another node, or from the publisher.
@@ -340,7 +344,7 @@ impl Cursor {
         self.paced_at = now;
         match (self.join.times, log.get(self.next)) {
             (Times::Squeezed, Some(first)) => self.compress_burst(log, first.dts_micros, now),
-            (Times::Replayed(how), Some(first)) => self.compress_after_probe(log, first, how, now),
+            (Times::Probed { .. }, Some(first)) => self.compress_after_probe(log, first, now),
             _ => {}
         }
     }
@@ -371,7 +375,7 @@ impl Cursor {
     }
 
     /// Whether to deliver the entry. Drops undecodable units, and non-reference frames if the reader is late.
-    fn admits(&mut self, entry: &Entry, now: Now) -> bool {
+    fn admits(&mut self, entry: &Entry, waited: Duration) -> bool {
         self.follow_generation(entry);
         if entry.is_omitted() && self.videos == VideoSet::ALL {
             self.waiting |= bit(entry);
@@ -387,7 +391,7 @@ impl Cursor {
         if !entry.is_dependent() && self.omits_audio(entry) {
             return false;
         }
-        let late = entry.is_dependent() && self.next > self.burst_end && now.since(entry.arrived) > DISCARD_LAG;
+        let late = entry.is_dependent() && self.next > self.burst_end && waited > DISCARD_LAG;
         if late && entry.unit.discardable && self.join.times != Times::True {
             self.skipped += SkipReason::Discardable.count(1);
             return false;
