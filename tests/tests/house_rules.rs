@@ -191,7 +191,7 @@ fn cluster_names_no_protocol() {
 /// Cargo enforces the layers between the crates of `node`. These are the layers within them.
 #[test]
 fn node_modules_use_only_lower_layers() {
-    assert_layers("node/base/src", &["clock exit rate text", "sys", "unreadable", "json", "state"]);
+    assert_layers("node/base/src", &["clock exit query rate text", "sys", "unreadable", "json", "state"]);
     assert_layers("node/config/src", &["limits", "syntax", "keys", "settings", "records", "load", "change", "testing"]);
     assert_layers(
         "node/media/src",

@@ -16,14 +16,22 @@ pub struct IncomingQuery {
     pub from: NodeId,
     /// The request, encoded by the application.
     pub question: Bytes,
-    reply: oneshot::Sender<Vec<u8>>,
+    reply: oneshot::Sender<ControlResponse>,
 }
 
 impl IncomingQuery {
     /// Sends the response. One that exceeds [`QUERY_RESPONSE_BYTES_MAX`] is reported as a failure.
     pub fn answer(self, answer: Vec<u8>) {
-        // The caller may have stopped waiting.
-        let _ = self.reply.send(answer);
+        if answer.len() <= QUERY_RESPONSE_BYTES_MAX {
+            // The caller may have stopped waiting.
+            let _ = self.reply.send(ControlResponse::QueryResult(answer));
+        }
+    }
+
+    /// Tells the caller that this node does not know the query, or does not take it from that caller. No release takes
+    /// this for a result.
+    pub fn refuse(self) {
+        let _ = self.reply.send(ControlResponse::Unsupported(()));
     }
 
     /// Whether the caller is still waiting for the response.
@@ -52,9 +60,6 @@ impl Shared {
                 mpsc::error::TrySendError::Closed(_) => ControlResponse::Unable(()),
             };
         }
-        match answer.await {
-            Ok(answer) if answer.len() <= QUERY_RESPONSE_BYTES_MAX => ControlResponse::QueryResult(answer),
-            Ok(_) | Err(_) => ControlResponse::Unable(()),
-        }
+        answer.await.unwrap_or(ControlResponse::Unable(()))
     }
 }

@@ -33,22 +33,30 @@ const SAME_DISTANCE_MILLIS: u128 = 50;
 
 /// One node's response to a query.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct NodeResponse {
+pub struct NodeResponse<R = Bytes> {
     /// The responding node.
     pub node: NodeId,
     /// The node's label.
     pub name: String,
     /// The response body.
-    pub answer: Bytes,
+    pub answer: R,
 }
 
 /// The responses of the other nodes to a query.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct QueryResponses {
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct QueryResponses<R = Bytes> {
     /// The responses, in order of arrival.
-    pub parts: Vec<NodeResponse>,
+    pub parts: Vec<NodeResponse<R>>,
     /// The sorted labels of the nodes that did not respond in time.
     pub missing: Vec<String>,
+    /// Those of the missing nodes that refused the query.
+    pub refused: Vec<NodeId>,
+}
+
+impl<R> Default for QueryResponses<R> {
+    fn default() -> Self {
+        Self { parts: Vec::new(), missing: Vec::new(), refused: Vec::new() }
+    }
 }
 
 /// Sends queries to other nodes. Cheap to clone, and usable on any thread with a tokio runtime.
@@ -142,12 +150,12 @@ impl<T: Transport> QueryClient<T> {
     async fn gather(&self, asked: Vec<QueryFuture>, missing: Vec<String>, within: Duration) -> QueryResponses {
         let deadline = Instant::now() + within;
         if asked.is_empty() {
-            return QueryResponses { parts: Vec::new(), missing };
+            return QueryResponses { missing, ..QueryResponses::default() };
         }
         let allowance = self.longest_allowance(&asked);
         let Ok(Ok(turn)) = timeout_at(deadline + allowance, self.asking.acquire()).await else {
             let names = asked.into_iter().map(|(_, name, _)| name);
-            return QueryResponses { parts: Vec::new(), missing: sorted(missing.into_iter().chain(names)) };
+            return QueryResponses { missing: sorted(missing.into_iter().chain(names)), ..QueryResponses::default() };
         };
         let deadline = deadline.max(Instant::now() + within / 2);
         // A slow node must not keep other queries from their turn.
@@ -211,26 +219,27 @@ async fn gather(
     let cutoff = &cutoff.shared();
     let ask = |(node, name, question): QueryFuture| async move {
         let within = deadline.saturating_duration_since(Instant::now());
-        let answer = tokio::select! {
+        let response = tokio::select! {
             biased;
-            answer = transport.call(node, ControlRequest::Query(question), within) => answer,
-            () = cutoff.clone() => return Err(name),
+            response = transport.call(node, ControlRequest::Query(question), within) => response.ok(),
+            () = cutoff.clone() => None,
         };
-        match answer {
-            Ok(ControlResponse::QueryResult(answer)) => Ok(NodeResponse { node, name, answer: answer.into() }),
-            Ok(_) | Err(_) => Err(name),
-        }
+        (node, name, response)
     };
-    let mut answers = QueryResponses { parts: Vec::new(), missing };
+    let mut answers = QueryResponses { missing, ..QueryResponses::default() };
     let mut bytes = 0;
     let mut coming: FuturesUnordered<_> = asked.into_iter().map(ask).collect();
-    while let Some(one) = coming.next().await {
-        match one {
-            Ok(part) if bytes + part.answer.len() <= QUERY_BYTES_MAX => {
-                bytes += part.answer.len();
-                answers.parts.push(part);
+    while let Some((node, name, response)) = coming.next().await {
+        match response {
+            Some(ControlResponse::QueryResult(answer)) if bytes + answer.len() <= QUERY_BYTES_MAX => {
+                bytes += answer.len();
+                answers.parts.push(NodeResponse { node, name, answer: answer.into() });
             }
-            Ok(NodeResponse { name, .. }) | Err(name) => answers.missing.push(name),
+            Some(ControlResponse::Unsupported(())) => {
+                answers.refused.push(node);
+                answers.missing.push(name);
+            }
+            _ => answers.missing.push(name),
         }
     }
     answers.missing = sorted(answers.missing);

@@ -77,7 +77,7 @@ async fn failed_and_oversized_responses_are_missing() {
     assert_eq!(begun.elapsed().as_millis(), 200);
     let part = NodeResponse { node: NodeId(2), name: "2".into(), answer: Bytes::from_static(b"re: who?") };
     let missing = ["1", "3", "4", "5", "6"].map(str::to_owned).to_vec();
-    assert_eq!(answers, QueryResponses { parts: vec![part], missing });
+    assert_eq!(answers, QueryResponses { parts: vec![part], missing, refused: vec![NodeId(5)] });
     let quick = gather(&MockTransport, asked(&[4, 2]), vec![], Instant::now() + within, pending()).await;
     assert_eq!((quick.parts.len(), quick.missing), (1, vec!["4".to_owned()]));
     assert_eq!(begun.elapsed().as_millis(), 200, "an unreachable node must not cause a wait");

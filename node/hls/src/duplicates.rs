@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
+use weft_base::query::{self, Callers, PeerQuery, QueryRouter};
 use weft_cluster::membership::Cluster;
 use weft_cluster::ownership::NodeId;
 
@@ -28,11 +29,14 @@ const IDS_MAX: usize = 1500;
 /// How long the other nodes have to respond. Without a response, the viewer is counted here.
 const QUERY_TIMEOUT: Duration = Duration::from_millis(500);
 
+/// The response lists the positions of the sessions that the receiver counts in place of the sender.
 #[derive(Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-enum ViewersQuery {
-    /// The response lists the positions of the sessions that the responder counts in place of the sender.
-    HlsViewers(Vec<Uuid>),
+struct HlsViewers(Vec<Uuid>);
+
+impl PeerQuery for HlsViewers {
+    const NAME: &str = "hlsViewers";
+    const CALLERS: Callers = Callers::Trusted;
+    type Response = Vec<usize>;
 }
 
 /// Marks the sessions that another node counts, until the node stops.
@@ -54,11 +58,9 @@ pub(super) async fn mark(server: Arc<HlsServer>, cluster: Cluster) {
 }
 
 async fn check(server: &HlsServer, cluster: &Cluster, ids: &[Uuid]) {
-    let query = serde_json::to_vec(&ViewersQuery::HlsViewers(ids.to_vec())).unwrap_or_default();
     // An edge accepts only its own tokens.
-    let responses = cluster.query_client().query_core(&query, QUERY_TIMEOUT).await;
-    let lists = responses.parts.iter().filter_map(|part| serde_json::from_slice::<Vec<u16>>(&part.answer).ok());
-    let elsewhere: HashSet<usize> = lists.flatten().map(usize::from).collect();
+    let responses = query::ask_trusted(cluster, &HlsViewers(ids.to_vec()), QUERY_TIMEOUT).await;
+    let elsewhere: HashSet<usize> = responses.parts.into_iter().flat_map(|part| part.answer).collect();
     for (position, id) in ids.iter().enumerate() {
         if let Some(session) = server.sessions.peek(id) {
             session.set_counted_elsewhere(elsewhere.contains(&position));
@@ -66,11 +68,13 @@ async fn check(server: &HlsServer, cluster: &Cluster, ids: &[Uuid]) {
     }
 }
 
-/// Answers another node's query. Returns `None` if it is not about viewers.
-pub(super) fn answer(server: &HlsServer, from: NodeId, query: &[u8]) -> Option<Vec<u8>> {
-    let ViewersQuery::HlsViewers(ids) = serde_json::from_slice(query).ok()?;
+pub(super) fn add_queries(server: &Arc<HlsServer>, router: &mut QueryRouter) {
+    router.add(server, async |server, caller, HlsViewers(ids)| counted_here(&server, caller.node, &ids));
+}
+
+fn counted_here(server: &HlsServer, from: NodeId, ids: &[Uuid]) -> Option<Vec<usize>> {
     let own = *server.node.get()?;
     let has_precedence = |session: Arc<Session>| !session.record.details.is_resumed || own < from;
     let counted = (0..ids.len()).filter(|at| server.sessions.peek(&ids[*at]).is_some_and(has_precedence));
-    serde_json::to_vec(&counted.collect::<Vec<_>>()).ok()
+    Some(counted.collect())
 }

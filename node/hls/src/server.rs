@@ -13,6 +13,7 @@ use hyper::body::Incoming;
 use hyper::{Request, Response};
 use tokio_rustls::TlsAcceptor;
 use tracing::debug;
+use weft_base::query::QueryRouter;
 use weft_cluster::membership::Cluster;
 use weft_cluster::ownership::NodeId;
 use weft_cluster::task::spawn_local;
@@ -131,8 +132,8 @@ impl ProtocolServer for HlsServer {
         });
     }
 
-    fn answer_peer(self: Arc<Self>, from: NodeId, query: &[u8]) -> Option<LocalBoxFuture<'static, Vec<u8>>> {
-        Some(Box::pin(std::future::ready(duplicates::answer(&self, from, query)?)))
+    fn add_queries(self: Arc<Self>, router: &mut QueryRouter) {
+        duplicates::add_queries(&self, router);
     }
 
     fn client(self: Arc<Self>) -> Option<Arc<dyn ProtocolClient>> {

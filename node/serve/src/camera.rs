@@ -15,8 +15,10 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::timeout;
 use utoipa::ToSchema;
+use weft_base::query::{self, Caller, Callers, PeerQuery, QueryRouter};
 use weft_cluster::Fabric;
 use weft_cluster::membership::Cluster;
+use weft_cluster::ownership::State;
 use weft_proto::id::PathName;
 
 pub use self::status::{CameraEventState, CameraEvents, DeviceReport, EventHistory, WorkingEvents};
@@ -96,10 +98,21 @@ pub type CameraRequest = (CameraCommand, oneshot::Sender<CameraResult>);
 /// A command from another node.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct CameraQuery {
+struct CameraQuery {
     /// The path.
-    pub camera_of: String,
+    camera_of: String,
     command: CameraCommand,
+}
+
+impl PeerQuery for CameraQuery {
+    const NAME: &str = "cameraOf";
+    const CALLERS: Callers = Callers::Any;
+    const IS_FLAT: bool = true;
+    type Response = CameraResult;
+
+    fn permits(&self, caller: &Caller, _: &State) -> bool {
+        caller.scope.contains(&self.camera_of)
+    }
 }
 
 /// A camera that has answered a search.
@@ -173,14 +186,15 @@ impl Cameras {
         let Some((owner, (cluster, _))) = owner.zip(self.node.get()).filter(|(owner, it)| *owner != it.0.id()) else {
             return self.run(path, command).await;
         };
-        let query = serde_json::to_vec(&CameraQuery { camera_of: path.to_string(), command }).unwrap_or_default();
-        let responses = cluster.query_client().query_each(vec![(owner, query)], COMMAND_TIMEOUT + MESH_TIMEOUT).await;
-        responses.parts.first().and_then(|it| serde_json::from_slice(&it.answer).ok()).ok_or(CameraError::Silent)?
+        let query = CameraQuery { camera_of: path.to_string(), command };
+        query::ask(cluster, owner, &query, COMMAND_TIMEOUT + MESH_TIMEOUT).await.map_err(|_| CameraError::Silent)?
     }
 
-    /// Carries out another node's command.
-    pub async fn answer(self: Arc<Self>, query: CameraQuery) -> Option<Vec<u8>> {
-        serde_json::to_vec(&self.run(&PathName::new(&query.camera_of).ok()?, query.command).await).ok()
+    /// Carries out the commands of other nodes.
+    pub fn add_queries(self: &Arc<Self>, router: &mut QueryRouter) {
+        router.add(self, async |cameras, _, CameraQuery { camera_of, command }| {
+            Some(cameras.run(&PathName::new(&camera_of).ok()?, command).await)
+        });
     }
 
     async fn run(&self, path: &PathName, command: CameraCommand) -> CameraResult {

@@ -2,9 +2,8 @@
 
 use std::time::Duration;
 
-use serde::Serialize;
-use serde::de::DeserializeOwned;
 use tokio::time::Instant;
+use weft_base::query::{self, PeerQuery};
 use weft_cluster::membership::Cluster;
 
 /// Sends requests to the nearest core node. The default reaches none. Cheap to clone.
@@ -26,13 +25,12 @@ impl Uplink {
     }
 
     /// Tries one core node after another. The request must be safe to repeat.
-    pub(crate) async fn ask<R: DeserializeOwned>(&self, request: &impl Serialize, within: Duration) -> Option<R> {
-        let (client, deadline) = (self.0.as_ref()?.query_client(), Instant::now() + within);
-        let question = serde_json::to_vec(request).ok()?;
-        for core in client.nearest_cores() {
+    pub(crate) async fn ask<Q: PeerQuery>(&self, request: &Q, within: Duration) -> Option<Q::Response> {
+        let cluster = self.0.as_ref()?;
+        let deadline = Instant::now() + within;
+        for core in cluster.query_client().nearest_cores() {
             let left = deadline.checked_duration_since(Instant::now())?;
-            let responses = client.query_slowly(vec![(core, question.clone())], left).await;
-            if let Some(response) = responses.parts.first().and_then(|it| serde_json::from_slice(&it.answer).ok()) {
+            if let Ok(response) = query::ask_slowly(cluster, core, request, left).await {
                 return Some(response);
             }
         }

@@ -9,10 +9,11 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, interval, sleep};
+use weft_base::query::{self, Caller, Callers, PeerQuery, QueryRouter};
 use weft_base::state::StateFile;
 use weft_base::state::files::{CAMERA_EVENTS, CAMERA_STREAMS};
 use weft_cluster::membership::Cluster;
-use weft_cluster::ownership::NodeId;
+use weft_cluster::ownership::{NodeId, State};
 use weft_cluster::task::spawn_local;
 use weft_proto::id::PathName;
 use weft_serve::camera::{SavedStream, WorkingEvents};
@@ -31,13 +32,46 @@ const ITEMS_MAX: usize = 64;
 
 const SEND_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// News for another node. Older nodes do not answer it.
+/// Logins that cameras have refused.
 #[derive(Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub(super) enum CameraNewsQuery {
-    RefusedLogins(Vec<LoginReport>),
-    WorkingCameraEvents(Vec<WorkingEvents>),
-    CameraStreams(Vec<SavedStream>),
+struct RefusedLogins(Vec<LoginReport>);
+
+impl PeerQuery for RefusedLogins {
+    const NAME: &str = "refusedLogins";
+    const CALLERS: Callers = Callers::Any;
+    type Response = bool;
+
+    fn permits(&self, caller: &Caller, _: &State) -> bool {
+        self.0.iter().all(|item| caller.scope.contains(&item.path))
+    }
+}
+
+/// Cameras whose events have worked.
+#[derive(Serialize, Deserialize)]
+struct WorkingCameraEvents(Vec<WorkingEvents>);
+
+impl PeerQuery for WorkingCameraEvents {
+    const NAME: &str = "workingCameraEvents";
+    const CALLERS: Callers = Callers::Any;
+    type Response = bool;
+
+    fn permits(&self, caller: &Caller, _: &State) -> bool {
+        self.0.iter().all(|item| caller.scope.contains(&item.path))
+    }
+}
+
+/// The streams that cameras last had.
+#[derive(Serialize, Deserialize)]
+struct CameraStreams(Vec<SavedStream>);
+
+impl PeerQuery for CameraStreams {
+    const NAME: &str = "cameraStreams";
+    const CALLERS: Callers = Callers::Any;
+    type Response = bool;
+
+    fn permits(&self, caller: &Caller, _: &State) -> bool {
+        self.0.iter().all(|item| caller.scope.contains(&item.path))
+    }
 }
 
 /// Starts the tasks on this thread.
@@ -56,48 +90,40 @@ pub(super) fn start(services: &Arc<Services>, cluster: &Cluster) {
     }
 }
 
-impl CameraNewsQuery {
-    /// The paths that it is about.
-    pub(super) fn paths(&self) -> impl Iterator<Item = &String> {
-        let paths: Vec<_> = match self {
-            Self::RefusedLogins(reports) => reports.iter().map(|report| &report.path).collect(),
-            Self::WorkingCameraEvents(entries) => entries.iter().map(|entry| &entry.path).collect(),
-            Self::CameraStreams(streams) => streams.iter().map(|stream| &stream.path).collect(),
-        };
-        paths.into_iter()
-    }
-
-    /// Takes the news in. An edge is believed only about sources that this node may pull, and only about their logins.
-    pub(super) fn answer(self, services: &Services, is_from_edge: bool) -> Option<Vec<u8>> {
-        let source = |path: &str| services.fabric.permitted_source(&PathName::new(path).ok()?);
-        match self {
-            Self::RefusedLogins(reports) => {
-                for report in reports.iter().take(ITEMS_MAX) {
-                    if !is_from_edge || source(&report.path).is_some_and(|source| report.concerns(&source.url)) {
-                        LoginLedger::of_process().merge(report);
-                    }
-                }
-            }
-            Self::WorkingCameraEvents(entries) => {
-                for entry in entries.iter().take(ITEMS_MAX) {
-                    if !is_from_edge
-                        || source(&entry.path)
-                            .is_some_and(|source| source.url.to_ascii_lowercase().contains(&entry.address))
-                    {
-                        services.cameras.history.add(entry);
-                    }
-                }
-            }
-            Self::CameraStreams(streams) => {
-                for stream in streams.iter().take(ITEMS_MAX) {
-                    if !is_from_edge || source(&stream.path).is_some() {
-                        services.cameras.streams.add(stream);
-                    }
-                }
+/// Takes news in. An edge is believed only about sources that this node may pull, and only about their logins.
+pub(super) fn add_queries(services: &Arc<Services>, router: &mut QueryRouter) {
+    router.add(services, async |services, caller, RefusedLogins(reports)| {
+        for report in reports.iter().take(ITEMS_MAX) {
+            if is_believed(&services, &caller, &report.path, |url| report.concerns(url)) {
+                LoginLedger::of_process().merge(report);
             }
         }
-        serde_json::to_vec(&true).ok()
+        Some(true)
+    });
+    router.add(services, async |services, caller, WorkingCameraEvents(entries)| {
+        for entry in entries.iter().take(ITEMS_MAX) {
+            if is_believed(&services, &caller, &entry.path, |url| url.to_ascii_lowercase().contains(&entry.address)) {
+                services.cameras.history.add(entry);
+            }
+        }
+        Some(true)
+    });
+    router.add(services, async |services, caller, CameraStreams(streams)| {
+        for stream in streams.iter().take(ITEMS_MAX) {
+            if is_believed(&services, &caller, &stream.path, |_| true) {
+                services.cameras.streams.add(stream);
+            }
+        }
+        Some(true)
+    });
+}
+
+fn is_believed(services: &Services, caller: &Caller, path: &str, concerns: impl Fn(&str) -> bool) -> bool {
+    if caller.is_among(Callers::Trusted) {
+        return true;
     }
+    let source = PathName::new(path).ok().and_then(|path| services.fabric.permitted_source(&path));
+    source.is_some_and(|source| concerns(&source.url))
 }
 
 async fn share_logins(cluster: Cluster) {
@@ -113,7 +139,7 @@ async fn share_logins(cluster: Cluster) {
             let earlier = recipients(&cluster, &report.path).into_iter().filter(|node| *node < cluster.id());
             ledger.set_position(earlier.count() as u32);
         }
-        send(&cluster, reports, |report| &report.path, CameraNewsQuery::RefusedLogins);
+        send(&cluster, reports, |report| &report.path, RefusedLogins);
         sleep(LOGINS_PAUSE).await;
     }
 }
@@ -140,10 +166,10 @@ async fn keep_history(
         let exists = |path: &str| PathName::new(path).is_ok_and(|path| config.paths.record(&path).is_some());
         let entries = cameras.history.prune(exists);
         let own: Vec<WorkingEvents> = entries.iter().filter(|entry| is_own(&entry.path)).cloned().collect();
-        send(&cluster, own, |entry| &entry.path, CameraNewsQuery::WorkingCameraEvents);
+        send(&cluster, own, |entry| &entry.path, WorkingCameraEvents);
         let streams = cameras.streams.prune(exists);
         let own: Vec<SavedStream> = streams.iter().filter(|stream| is_own(&stream.path)).cloned().collect();
-        send(&cluster, own, |stream| &stream.path, CameraNewsQuery::CameraStreams);
+        send(&cluster, own, |stream| &stream.path, CameraStreams);
         if has_new_events {
             let _ = events_file.save_in_background(&entries).await;
         }
@@ -153,7 +179,7 @@ async fn keep_history(
     }
 }
 
-fn send<T: Clone>(cluster: &Cluster, items: Vec<T>, path_of: fn(&T) -> &str, wrap: fn(Vec<T>) -> CameraNewsQuery) {
+fn send<T: Clone, Q: PeerQuery>(cluster: &Cluster, items: Vec<T>, path_of: fn(&T) -> &str, wrap: fn(Vec<T>) -> Q) {
     let mut by_node = BTreeMap::<NodeId, Vec<T>>::new();
     for item in items {
         for node in recipients(cluster, path_of(&item)) {
@@ -161,12 +187,11 @@ fn send<T: Clone>(cluster: &Cluster, items: Vec<T>, path_of: fn(&T) -> &str, wra
         }
     }
     for (node, items) in by_node {
-        let queries: Vec<_> =
-            items.chunks(ITEMS_MAX).flat_map(|items| serde_json::to_vec(&wrap(items.to_vec()))).collect();
-        let client = cluster.query_client().clone();
+        let queries: Vec<Q> = items.chunks(ITEMS_MAX).map(|items| wrap(items.to_vec())).collect();
+        let cluster = cluster.clone();
         spawn_local(async move {
             for query in queries {
-                if client.query_slowly(vec![(node, query)], SEND_TIMEOUT).await.parts.is_empty() {
+                if query::ask_slowly(&cluster, node, &query, SEND_TIMEOUT).await.is_err() {
                     break;
                 }
             }

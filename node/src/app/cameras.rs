@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::Mutex;
 use tracing::warn;
 use weft_admin::api::{ApiError, CameraSearch};
+use weft_base::query::{self, Callers, PeerQuery, QueryRouter};
 use weft_base::text::sanitize;
 use weft_cluster::membership::Cluster;
 use weft_cluster::task::spawn_local;
@@ -23,9 +24,12 @@ const SEARCH_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Asks a node to search its networks.
 #[derive(Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub(super) enum DiscoveryRequest {
-    DiscoverCameras,
+struct DiscoverCameras;
+
+impl PeerQuery for DiscoverCameras {
+    const NAME: &str = "discoverCameras";
+    const CALLERS: Callers = Callers::Trusted;
+    type Response = SearchResult;
 }
 
 type SearchResult = Result<Vec<DiscoveredCamera>, String>;
@@ -60,8 +64,8 @@ impl CameraFinder {
         Self { cluster, clients, turn: Mutex::default() }
     }
 
-    pub(super) async fn answer(self: Arc<Self>) -> Option<Vec<u8>> {
-        serde_json::to_vec(&self.search().await).ok()
+    pub(super) fn add_queries(self: &Arc<Self>, router: &mut QueryRouter) {
+        router.add(self, async |finder, _, DiscoverCameras| Some(finder.search().await));
     }
 
     async fn search(&self) -> SearchResult {
@@ -79,10 +83,8 @@ impl CameraFinder {
         if node == self.cluster.id() {
             return Ok(self.search().await);
         }
-        let request = serde_json::to_vec(&DiscoveryRequest::DiscoverCameras).unwrap_or_default();
-        let responses = self.cluster.query_client().query_each(vec![(node, request)], SEARCH_TIMEOUT).await;
-        let result = responses.parts.first().and_then(|part| serde_json::from_slice(&part.answer).ok());
-        Ok(result.unwrap_or_else(|| Err("it does not answer, or runs a release before 0.3.0".into())))
+        let result = query::ask(&self.cluster, node, &DiscoverCameras, SEARCH_TIMEOUT).await;
+        Ok(result.unwrap_or_else(|error| Err(format!("it {error}"))))
     }
 }
 

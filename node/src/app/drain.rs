@@ -7,7 +7,8 @@ use std::time::{Duration, Instant};
 use tokio::sync::{Mutex, watch};
 use tokio::time::{sleep, sleep_until};
 use tracing::{info, warn};
-use weft_admin::api::{DrainCommand, DrainView, take_source};
+use weft_admin::api::{DrainCommand, DrainView, TakeSource};
+use weft_base::query;
 use weft_cluster::membership::Cluster;
 use weft_cluster::ownership::{MemberState, OwnedBy, OwnershipClient as _};
 use weft_cluster::task::spawn_local;
@@ -209,9 +210,10 @@ impl DrainContext {
             queue.refill(moves, |node| self.cluster.can_take_work(&self.cluster.state().read(), node), now);
         }
         let wave = queue.next_wave(|path| self.cluster.standing(path).owner == OwnedBy::This, now);
-        let questions = wave.iter().map(|(path, to)| (*to, take_source(path))).collect();
+        let questions =
+            wave.iter().map(|(path, to)| (*to, TakeSource { path: path.to_string(), pinned: false })).collect();
         // Moves that time out or are refused are retried in the next round.
-        let _ = self.cluster.query_client().query_each(questions, COMMIT_TIMEOUT).await;
+        query::ask_each(&self.cluster, questions, COMMIT_TIMEOUT).await;
     }
 
     /// Disconnects the remaining clients at the deadline.

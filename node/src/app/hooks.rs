@@ -8,19 +8,28 @@ use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use uuid::Uuid;
+use weft_base::query::{self, Caller, Callers, PeerQuery, QueryRouter};
 use weft_cluster::Fabric;
 use weft_cluster::membership::Cluster;
+use weft_cluster::ownership::State;
 use weft_config::Config;
 use weft_proto::id::PathName;
 use weft_serve::hooks::{HookPeers, Hooks};
 use weft_serve::session::registry::{Collection, CollectionKind, CollectionRow, FieldType};
 use weft_serve::uplink::Uplink;
 
-/// Asks another node for the query of one of its readers. The answer is a JSON string or `null`; older nodes give none.
+/// Asks another node for the query of one of its readers of this path.
 #[derive(Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub(super) struct ReaderQueryRequest {
-    reader_query_of: String,
+struct ReaderQueryOf(String);
+
+impl PeerQuery for ReaderQueryOf {
+    const NAME: &str = "readerQueryOf";
+    const CALLERS: Callers = Callers::Any;
+    type Response = Option<String>;
+
+    fn permits(&self, caller: &Caller, state: &State) -> bool {
+        caller.is_among(Callers::Trusted) || caller.owns(state, &self.0)
+    }
 }
 
 /// How long a command or source waits for nodes that do not answer.
@@ -57,15 +66,8 @@ pub(super) fn collections(hooks: &Arc<Hooks>) -> [Collection; 2] {
     ]
 }
 
-impl ReaderQueryRequest {
-    pub(super) fn path(&self) -> Option<PathName> {
-        PathName::new(&self.reader_query_of).ok()
-    }
-}
-
-/// Handles a peer's request for a reader's query.
-pub(super) fn answer(hooks: &Hooks, request: &ReaderQueryRequest) -> Option<Vec<u8>> {
-    serde_json::to_vec(&hooks.local_query(&request.path()?)).ok()
+pub(super) fn add_queries(hooks: &Arc<Hooks>, router: &mut QueryRouter) {
+    router.add(hooks, async |hooks, _, ReaderQueryOf(path)| Some(hooks.local_query(&PathName::new(&path).ok()?)));
 }
 
 /// Lets hooks query the other nodes.
@@ -74,10 +76,8 @@ struct ClusterPeers(Cluster);
 #[async_trait]
 impl HookPeers for ClusterPeers {
     async fn reader_query(&self, path: &PathName) -> Option<String> {
-        let question = serde_json::to_vec(&ReaderQueryRequest { reader_query_of: path.to_string() }).ok()?;
-        let responses = self.0.query_client().query_all(&question, QUERY_TIMEOUT).await;
-        let mut queries = responses.parts.iter().filter_map(|part| serde_json::from_slice::<String>(&part.answer).ok());
-        queries.find(|query| !query.is_empty())
+        let responses = query::ask_all(&self.0, &ReaderQueryOf(path.to_string()), QUERY_TIMEOUT).await;
+        responses.parts.into_iter().filter_map(|part| part.answer).find(|query| !query.is_empty())
     }
 
     fn is_first_node(&self) -> bool {

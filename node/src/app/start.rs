@@ -10,6 +10,7 @@ use tracing::info;
 use weft_admin::acme::AcmeService;
 use weft_admin::metrics::{MetricSources, MetricsServer, ScrapeHandler};
 use weft_admin::problems::{ProblemBoard, Problems};
+use weft_base::query::QueryRouter;
 use weft_base::state::DataFolder;
 use weft_base::sys::machine;
 use weft_cluster::membership::{BootstrapProgress, Cluster, OwnershipHistory};
@@ -150,11 +151,8 @@ impl Node {
             (recording.clone(), board.clone()),
         );
         let scrapes = ScrapeHandler::new(measured.with(forwards.by_id()));
-        let responders = servers.iter().map(RunningServer::peer_responder);
-        let key_holder = super::key_holders::responder(cluster.clone(), config.data_dir.clone());
-        let responders = responders
-            .chain([key_holder, scrapes.peer_responder(), board.peer_responder(), recording.peer_responder()])
-            .collect();
+        let mut queries = QueryRouter::default();
+        scrapes.add_queries(&mut queries);
         let metrics = MetricsServer::start(config, scrapes, metrics_sockets);
 
         let collections = servers.iter().flat_map(RunningServer::collections);
@@ -225,8 +223,13 @@ impl Node {
         };
         services.snapshots.clone().start(&cluster, services.transcoders.clone());
         let console = super::console::start(&answers, &fabric);
-        let hooks = services.hooks.clone();
-        peer_queries::answer(&answers, console.clone(), acme.state(), hooks, offers, responders, &cluster);
+        servers.iter().for_each(|server| server.add_queries(&mut queries));
+        console.add_queries(&mut queries);
+        acme.state().add_queries(&mut queries);
+        offers.add_queries(&mut queries);
+        super::key_holders::add_queries(&config.data_dir, &mut queries);
+        peer_queries::add_queries(&answers, &cluster, &mut queries);
+        queries.serve(&cluster);
         access::offer_setup(config, &api_sockets, &answers.setup).await;
         let control = control::ApiServer::start(config, answers, console, api_sockets);
         cluster.sources_changed();

@@ -11,8 +11,8 @@ use futures_util::future::LocalBoxFuture;
 use hyper::body::Incoming;
 use hyper::header::UPGRADE;
 use hyper::{Request, Response};
+use weft_base::query::QueryRouter;
 use weft_cluster::membership::Cluster;
-use weft_cluster::ownership::NodeId;
 use weft_cluster::task::{spawn_blocking, spawn_local};
 use weft_config::Config;
 use weft_config::protocols::webrtc::SECTION;
@@ -148,8 +148,8 @@ impl ProtocolServer for WebrtcServer {
         }
     }
 
-    fn answer_peer(self: Arc<Self>, _: NodeId, query: &[u8]) -> Option<LocalBoxFuture<'static, Vec<u8>>> {
-        session_request::answer_peer(self, query)
+    fn add_queries(self: Arc<Self>, router: &mut QueryRouter) {
+        session_request::add_queries(&self, router);
     }
 
     fn client(self: Arc<Self>) -> Option<Arc<dyn ProtocolClient>> {

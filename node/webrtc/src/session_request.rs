@@ -9,11 +9,11 @@ use std::time::Duration;
 use axum::http::header::{ETAG, HeaderValue};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use futures_util::future::LocalBoxFuture;
 use serde::{Deserialize, Serialize};
 use tokio::sync::{Semaphore, oneshot};
 use tokio::time::timeout;
 use uuid::Uuid;
+use weft_base::query::{self, Callers, PeerQuery, QueryRouter};
 use weft_cluster::ownership::{MemberState, NodeId};
 use weft_proto::webrtc::answer::Candidate;
 use weft_proto::webrtc::description::IceCredentials;
@@ -65,9 +65,12 @@ pub(super) enum SessionAction {
 
 /// The query to the session's node.
 #[derive(Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-enum SessionQuery {
-    WebrtcSession(SessionUrl, SessionAction),
+struct WebrtcSession(SessionUrl, SessionAction);
+
+impl PeerQuery for WebrtcSession {
+    const NAME: &str = "webrtcSession";
+    const CALLERS: Callers = Callers::Any;
+    type Response = SessionOutcome;
 }
 
 /// The result of an action. It is not an HTTP response, so that an edge cannot choose what another node sends.
@@ -100,10 +103,8 @@ const fn tag(node: NodeId) -> u32 {
     node.0 as u32
 }
 
-/// Answers another node's query. Returns `None` if it is not about a session.
-pub(super) fn answer_peer(server: Arc<WebrtcServer>, query: &[u8]) -> Option<LocalBoxFuture<'static, Vec<u8>>> {
-    let SessionQuery::WebrtcSession(url, action) = serde_json::from_slice(query).ok()?;
-    Some(Box::pin(async move { serde_json::to_vec(&url.perform_here(&server, action).await).unwrap_or_default() }))
+pub(super) fn add_queries(server: &Arc<WebrtcServer>, router: &mut QueryRouter) {
+    router.add(server, async |server, _, WebrtcSession(url, action)| Some(url.perform_here(&server, action).await));
 }
 
 impl SessionAction {
@@ -162,9 +163,7 @@ impl SessionUrl {
     async fn forward(self, server: &WebrtcServer, node: NodeId, action: SessionAction) -> Option<SessionOutcome> {
         static IN_FLIGHT: Semaphore = Semaphore::const_new(WEBRTC_FORWARDS_MAX);
         let _turn = timeout(FORWARD_TIMEOUT, IN_FLIGHT.acquire()).await.ok()?.ok()?;
-        let query = serde_json::to_vec(&SessionQuery::WebrtcSession(self, action)).ok()?;
-        let responses = server.cluster.get()?.query_client().query_slowly(vec![(node, query)], FORWARD_TIMEOUT).await;
-        serde_json::from_slice(&responses.parts.first()?.answer).ok()
+        query::ask_slowly(server.cluster.get()?, node, &WebrtcSession(self, action), FORWARD_TIMEOUT).await.ok()
     }
 
     async fn perform_here(self, server: &WebrtcServer, action: SessionAction) -> SessionOutcome {

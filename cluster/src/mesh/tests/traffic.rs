@@ -181,6 +181,7 @@ async fn queries_reach_handler_with_limits() {
                 b"long" => query.answer(vec![7; QUERY_RESPONSE_BYTES_MAX]),
                 b"too long" => query.answer(vec![7; QUERY_RESPONSE_BYTES_MAX + 1]),
                 b"not understood" => {}
+                b"forbidden" => query.refuse(),
                 b"the last" => return,
                 other => {
                     let other = other.to_vec();
@@ -189,6 +190,7 @@ async fn queries_reach_handler_with_limits() {
             }
         }
     });
+    assert_eq!(ask(b"forbidden").await, Ok(ControlResponse::Unsupported(())));
     assert_eq!(ask(b"echo").await, Ok(ControlResponse::QueryResult(b"echo".to_vec())));
     let long = ask(b"long").await;
     assert!(matches!(long, Ok(ControlResponse::QueryResult(bytes)) if bytes.len() == QUERY_RESPONSE_BYTES_MAX));

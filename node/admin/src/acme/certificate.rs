@@ -17,7 +17,7 @@ use super::AcmeError;
 
 /// The authority and domains of an order. Nodes with equal specs share a certificate.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct CertificateSpec {
+pub(super) struct CertificateSpec {
     pub(super) directory: String,
     domains: Vec<String>,
 }

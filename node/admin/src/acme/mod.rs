@@ -31,7 +31,6 @@ use weft_serve::server::{Generation, ManagedCertificate, ServerError, Sockets};
 use self::account::StoredAccount;
 use self::certificate::{CertificateSpec, IssuedCertificate};
 pub use self::listener::PRIVILEGED_PORT_HINT;
-pub use self::peers::AcmeQuery;
 use self::peers::RenewalPhase;
 use self::rate_limit::OrderHistory;
 use self::store::AcmeStore;

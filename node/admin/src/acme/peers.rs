@@ -2,13 +2,14 @@
 //!
 //! Challenges are pushed before validation starts, so an outside request never causes traffic between nodes.
 
+use std::rc::Rc;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use tracing::warn;
+use weft_base::query::{self, Callers, PeerQuery, QueryRouter};
 use weft_cluster::membership::Cluster;
 use weft_cluster::ownership::NodeId;
-use weft_cluster::query::{NodeResponse, QueryResponses};
 use weft_config::acme::AcmeConfig;
 use weft_serve::server::ChallengeResponse;
 
@@ -20,15 +21,28 @@ use super::{AcmeError, AcmeState};
 /// Longer than the API's timeout, because no client is waiting.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// A query from one node to another.
+/// Asks the peer to serve this challenge.
 #[derive(Serialize, Deserialize)]
-#[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
-#[expect(missing_docs, reason = "each variant's comment covers its fields")]
-pub enum AcmeQuery {
-    /// Asks the peer to serve this challenge.
-    AcmeChallenge { domain: String, key_authorization: String },
-    /// Asks whether the peer has or needs this certificate.
-    AcmeCertificate(CertificateSpec),
+#[serde(rename_all = "camelCase")]
+struct AcmeChallenge {
+    domain: String,
+    key_authorization: String,
+}
+
+impl PeerQuery for AcmeChallenge {
+    const NAME: &str = "acmeChallenge";
+    const CALLERS: Callers = Callers::Trusted;
+    type Response = bool;
+}
+
+/// Asks whether the peer has or needs this certificate.
+#[derive(Serialize, Deserialize)]
+struct AcmeCertificate(CertificateSpec);
+
+impl PeerQuery for AcmeCertificate {
+    const NAME: &str = "acmeCertificate";
+    const CALLERS: Callers = Callers::Trusted;
+    type Response = CertificateReport;
 }
 
 /// A node's progress in renewing its certificate.
@@ -68,14 +82,12 @@ fn binding_id(config: &AcmeConfig) -> Option<String> {
 }
 
 impl AcmeState {
-    /// Answers another node.
-    pub fn answer(&self, query: AcmeQuery) -> Option<Vec<u8>> {
-        match query {
-            AcmeQuery::AcmeChallenge { domain, key_authorization } => {
-                self.add_challenge(domain, key_authorization).ok().map(|()| b"true".to_vec())
-            }
-            AcmeQuery::AcmeCertificate(spec) => serde_json::to_vec(&self.report(&spec)).ok(),
-        }
+    /// Answers the other nodes.
+    pub fn add_queries(self: &Rc<Self>, router: &mut QueryRouter) {
+        router.add(self, async |acme, _, AcmeChallenge { domain, key_authorization }| {
+            acme.add_challenge(domain, key_authorization).ok().map(|()| true)
+        });
+        router.add(self, async |acme, _, AcmeCertificate(spec)| Some(acme.report(&spec)));
     }
 
     fn report(&self, spec: &CertificateSpec) -> CertificateReport {
@@ -98,7 +110,8 @@ impl AcmeState {
         key_authorization: String,
     ) -> Result<(), AcmeError> {
         self.add_challenge(domain.clone(), key_authorization.clone())?;
-        let missing = ask(cluster, &AcmeQuery::AcmeChallenge { domain, key_authorization }).await.missing;
+        let challenge = AcmeChallenge { domain, key_authorization };
+        let missing = query::ask_trusted(cluster, &challenge, QUERY_TIMEOUT).await.missing;
         if !missing.is_empty() {
             warn!(
                 nodes = missing.join(", "),
@@ -117,12 +130,7 @@ impl AcmeState {
 
 /// Returns the peers' reports on a certificate, and whether all peers responded.
 pub(super) async fn reports(cluster: &Cluster, spec: CertificateSpec) -> (Vec<(NodeId, CertificateReport)>, bool) {
-    let QueryResponses { parts, missing } = ask(cluster, &AcmeQuery::AcmeCertificate(spec)).await;
-    let report = |part: &NodeResponse| Some((part.node, serde_json::from_slice(&part.answer).ok()?));
-    (parts.iter().filter_map(report).collect(), missing.is_empty())
-}
-
-async fn ask(cluster: &Cluster, query: &AcmeQuery) -> QueryResponses {
-    // Strings always serialize.
-    cluster.query_client().query_core(&serde_json::to_vec(query).unwrap_or_default(), QUERY_TIMEOUT).await
+    let responses = query::ask_trusted(cluster, &AcmeCertificate(spec), QUERY_TIMEOUT).await;
+    let reports = responses.parts.into_iter().map(|part| (part.node, part.answer)).collect();
+    (reports, responses.missing.is_empty())
 }

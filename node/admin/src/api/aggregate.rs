@@ -5,55 +5,18 @@
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
-use std::time::Duration;
 
-use futures_util::future::BoxFuture;
 use serde_json::{Value, json};
 use weft_cluster::ownership::NodeId;
-use weft_cluster::query::{NodeResponse, QueryResponses};
 use weft_proto::id::PathName;
 use weft_serve::session::registry::{CollectionKind, KickScope};
 
 use super::config::{Caller, is_privileged};
 use super::fan_out::FanOut;
 use super::list::NameSearch;
-use super::rows::{self, LocalRow, PATHS, PeerRequest, Queries, Row, SortKey};
+use super::peers::{PEER_TIMEOUT, PeerNodes};
+use super::rows::{self, GetRows, KickSession, LocalRow, PATHS, Queries, Row, SortKey};
 use super::source::{ApiError, ApiSource};
-
-/// Sends requests to the other nodes.
-pub trait PeerNodes: Send + Sync {
-    /// Sends the same request to every peer.
-    fn query_all(&self, request: Vec<u8>, within: Duration) -> BoxFuture<'_, QueryResponses>;
-
-    /// Like [`Self::query_all`], for the console's reports. A metered edge is asked less often.
-    fn poll_all(&self, request: Vec<u8>, within: Duration) -> BoxFuture<'_, QueryResponses> {
-        self.query_all(request, within)
-    }
-
-    /// Like [`Self::query_all`], without the metered edges.
-    fn query_unmetered(&self, request: Vec<u8>, within: Duration) -> BoxFuture<'_, QueryResponses> {
-        self.query_all(request, within)
-    }
-
-    /// Sends a separate request to each of the given peers.
-    fn query_each(&self, questions: Vec<(NodeId, Vec<u8>)>, within: Duration) -> BoxFuture<'_, QueryResponses>;
-
-    /// Returns the label of a path's committed owner.
-    fn owner(&self, path: &str) -> Option<String>;
-
-    /// Whether a node is an edge that is down. Its sessions are gone as far as the cluster is concerned.
-    fn is_absent_edge(&self, _label: &str) -> bool {
-        false
-    }
-
-    /// If this node is an edge, returns a message that refers changes to the core nodes.
-    fn referral(&self) -> Option<String> {
-        None
-    }
-}
-
-/// How long peers have to respond.
-pub(super) const PEER_TIMEOUT: Duration = Duration::from_millis(200);
 
 /// Runs list, get and kick requests across the cluster.
 #[derive(Clone)]
@@ -197,10 +160,9 @@ impl Aggregator {
             (Some(own), None) => return Ok((own, MissingNodes::new())),
             (None, None) => return Err(ApiError::not_found(kind)),
         };
-        let request =
-            PeerRequest::Get { kind: kind.name.to_owned(), names: vec![name.to_owned()], queries: self.queries };
+        let request = GetRows { kind: kind.name.to_owned(), names: vec![name.to_owned()], queries: self.queries };
         let mut parts: Vec<(String, Value)> = own.map(|own| (self.source.info().node, own)).into_iter().collect();
-        for (_, from, rows) in fan_out.rows(others.query_all(encode_request(&request), PEER_TIMEOUT).await) {
+        for (_, from, rows) in fan_out.rows(others.ask_all(&request, PEER_TIMEOUT).await) {
             parts.extend(rows.rows.into_iter().filter_map(|Row(_, body)| Some((from.clone(), body?))));
         }
         parts.sort_by(|a, b| a.0.cmp(&b.0));
@@ -224,8 +186,8 @@ impl Aggregator {
             parts.entry(name.clone()).or_default().extend(own.map(|own| (self.source.info().node, own)));
         }
         if let Some(others) = self.others.as_ref().filter(|_| !names.is_empty()) {
-            let request = PeerRequest::Get { kind: PATHS.name.to_owned(), names, queries: self.queries };
-            let responses = others.query_all(encode_request(&request), PEER_TIMEOUT).await;
+            let request = GetRows { kind: PATHS.name.to_owned(), names, queries: self.queries };
+            let responses = others.ask_all(&request, PEER_TIMEOUT).await;
             for (_, from, rows) in FanOut::begin(self.queries).rows(responses) {
                 for Row((_, name), body) in rows.rows {
                     parts.entry(name).or_default().extend(body.map(|body| (from.clone(), body)));
@@ -266,20 +228,12 @@ impl Aggregator {
         if let Some(referral) = others.referral() {
             return if was_here { Ok(()) } else { Err(ApiError::BadRequest(referral)) };
         }
-        let request = PeerRequest::Kick { kind: kind.name.to_owned(), name: name.to_owned() };
-        let QueryResponses { parts, missing } = others.query_all(encode_request(&request), PEER_TIMEOUT).await;
-        let mut missing: MissingNodes = missing.into_iter().collect();
-        let mut was_anywhere = was_here;
-        for NodeResponse { name, answer, .. } in parts {
-            match serde_json::from_slice::<bool>(&answer) {
-                Ok(was_there) => was_anywhere |= was_there,
-                Err(_) => drop(missing.insert(name)),
-            }
-        }
-        if was_anywhere {
+        let request = KickSession { kind: kind.name.to_owned(), name: name.to_owned() };
+        let responses = others.ask_all(&request, PEER_TIMEOUT).await;
+        if was_here || responses.parts.iter().any(|part| part.answer) {
             return Ok(());
         }
-        Err(self.absent(kind.noun, &missing))
+        Err(self.absent(kind.noun, &responses.missing.into_iter().collect()))
     }
 }
 
@@ -289,11 +243,6 @@ fn maybe_on_missing_node(noun: &str, missing: &MissingNodes) -> ApiError {
         "{noun} not found, but it may be on a node that does not answer: {}",
         names.join(", ")
     ))
-}
-
-pub(super) fn encode_request(request: &PeerRequest) -> Vec<u8> {
-    // Requests contain only numbers and strings, so serialization cannot fail.
-    serde_json::to_vec(request).unwrap_or_default()
 }
 
 /// Whether several nodes can list the same item: a path, or a session whose client may send each request to another node.

@@ -46,12 +46,12 @@ impl PeerNodes for FakePeers {
     fn query_all(&self, question: Vec<u8>, _: Duration) -> BoxFuture<'_, QueryResponses> {
         let parts = self.nodes.keys().map(|id| self.respond(*id, &question)).collect();
         let missing = self.missing.iter().map(|&name| name.into()).collect();
-        Box::pin(std::future::ready(QueryResponses { parts, missing }))
+        Box::pin(std::future::ready(QueryResponses { parts, missing, refused: Vec::new() }))
     }
 
     fn query_each(&self, questions: Vec<(NodeId, Vec<u8>)>, _: Duration) -> BoxFuture<'_, QueryResponses> {
         let parts = questions.iter().map(|(id, question)| self.respond(id.0, question)).collect();
-        Box::pin(std::future::ready(QueryResponses { parts, missing: Vec::new() }))
+        Box::pin(std::future::ready(QueryResponses { parts, ..QueryResponses::default() }))
     }
 
     fn owner(&self, path: &str) -> Option<String> {
@@ -185,27 +185,4 @@ async fn remote_sessions_are_found_and_kicked() {
         let message = "connection not found, but it may be on a node that does not answer: c";
         assert_eq!((uncertain.status, uncertain.body), (503, error("unavailable", message)));
     }
-}
-
-#[tokio::test]
-async fn peer_requests_are_answered() {
-    let answer = async |question: Value| {
-        let answer =
-            super::answer(&FAKE, weft_cluster::ownership::PathScope::all(), serde_json::from_value(question).ok()?)
-                .await;
-        answer.map(|answer| serde_json::from_slice::<Value>(&answer).unwrap())
-    };
-    let list = answer(json!({"list": {"kind": "paths", "after": null, "whole": 1}})).await.unwrap();
-    assert_eq!((&list["rows"][0][1]["name"], &list["rows"][1]), (&json!("p0"), &json!([[0, "p1"], null])));
-    let rest = answer(json!({"list": {"kind": "paths", "after": [0, "p0"], "whole": 0}})).await.unwrap();
-    assert_eq!(rest, json!({"rows": [[[0, "p1"], null]], "more": false}));
-    let id = Uuid::from_u128(3);
-    let got = answer(json!({"get": {"kind": "rtmpconns", "names": [id, Uuid::from_u128(4)]}})).await.unwrap();
-    assert_eq!((got["rows"].as_array().unwrap().len(), &got["rows"][0][1]["node"]), (1, &json!("a")));
-    assert_eq!(answer(json!({"kick": {"kind": "rtmpconns", "name": id}})).await, Some(json!(true)));
-    assert_eq!(answer(json!({"kick": {"kind": "paths", "name": "p0"}})).await, Some(json!(false)));
-    assert_eq!(answer(json!({"list": {"kind": "moqsessions"}})).await, None, "a request from a newer node");
-    let unknown = answer(json!({"list": {"kind": "moqsessions", "after": null, "whole": 1}})).await;
-    assert_eq!(unknown, Some(json!({"rows": [], "more": false})), "a newer node's list is empty here");
-    assert_eq!(answer(json!("?")).await, None);
 }

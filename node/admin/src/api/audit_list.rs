@@ -5,19 +5,22 @@ use std::sync::Arc;
 use axum::Json;
 use axum::extract::{Query, State};
 use serde::{Deserialize, Serialize};
-use serde_json::json;
 use utoipa::ToSchema;
+use weft_base::query::{Callers, PeerQuery, QueryRouter};
 use weft_serve::audit::{AuditEntry, AuditTrail};
 use weft_serve::limits::AUDIT_LISTED_MAX;
 
-use super::aggregate::{PEER_TIMEOUT, PeerNodes};
 use super::openapi::{Routes, Schema, get};
+use super::peers::{PEER_TIMEOUT, PeerNodes};
 
-/// Asks a peer for its newest entries that contain a text.
+/// Asks a peer for its newest entries that contain a text, by class.
 #[derive(Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct AuditPeerRequest {
-    audit_search: String,
+struct AuditSearch(String);
+
+impl PeerQuery for AuditSearch {
+    const NAME: &str = "auditSearch";
+    const CALLERS: Callers = Callers::Core;
+    type Response = Vec<Vec<AuditEntry>>;
 }
 
 #[derive(Deserialize)]
@@ -37,11 +40,8 @@ struct AuditView {
 
 type AuditState = State<(Arc<AuditTrail>, Option<Arc<dyn PeerNodes>>)>;
 
-impl AuditPeerRequest {
-    /// Handles the request.
-    pub fn answer(&self, trail: &AuditTrail) -> Option<Vec<u8>> {
-        serde_json::to_vec(&trail.newest(&self.audit_search)).ok()
-    }
+pub(super) fn add_queries(trail: &Arc<AuditTrail>, router: &mut QueryRouter) {
+    router.add(trail, async |trail, _, AuditSearch(text)| Some(trail.newest(&text).into()));
 }
 
 pub(super) fn routes<S>(trail: Arc<AuditTrail>, others: Option<Arc<dyn PeerNodes>>) -> Routes<S> {
@@ -56,15 +56,10 @@ async fn list(State((trail, others)): AuditState, Query(AuditQuery { search }): 
     let mut missing_nodes = Vec::new();
     // An edge may list only its own entries.
     if let Some(others) = others.filter(|others| others.referral().is_none()) {
-        let request = json!(AuditPeerRequest { audit_search: search });
-        let responses = others.query_all(request.to_string().into(), PEER_TIMEOUT).await;
+        let responses = others.ask_all(&AuditSearch(search), PEER_TIMEOUT).await;
         missing_nodes = responses.missing;
         for part in responses.parts {
-            let Ok(reported) = serde_json::from_slice::<Vec<Vec<AuditEntry>>>(&part.answer) else {
-                missing_nodes.push(part.name);
-                continue;
-            };
-            for (class, entries) in classes.iter_mut().zip(reported) {
+            for (class, entries) in classes.iter_mut().zip(part.answer) {
                 // A stolen edge must not report under another name.
                 class.extend(entries.into_iter().map(|entry| AuditEntry { node: part.name.clone(), ..entry }));
             }

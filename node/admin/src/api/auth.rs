@@ -5,12 +5,14 @@ use std::sync::Arc;
 use axum::Json;
 use axum::extract::State;
 use serde::{Deserialize, Serialize};
-use serde_json::json;
 use utoipa::ToSchema;
+use weft_base::query::{Caller, Callers, PeerQuery, QueryRouter};
+use weft_cluster::ownership::State as ClusterState;
 use weft_serve::auth::{AuthCounters, AuthManager};
 
-use super::aggregate::{MissingNodes, PEER_TIMEOUT, PeerNodes};
+use super::aggregate::MissingNodes;
 use super::openapi::{Routes, Schema, get, post};
+use super::peers::{PEER_TIMEOUT, PeerNodes};
 
 /// State of the authentication routes.
 #[derive(Clone)]
@@ -20,14 +22,28 @@ pub(super) struct AuthRoutes {
     pub(super) others: Option<Arc<dyn PeerNodes>>,
 }
 
-/// A request to a peer, which responds with its [`AuthCounters`].
-#[derive(Clone, Copy, PartialEq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub enum AuthPeerRequest {
-    /// Only report the counters.
-    AuthCounters,
-    /// Fetch the keys again.
-    RefreshJwks,
+/// Asks a peer for its counters.
+#[derive(Serialize, Deserialize)]
+struct CountLogins;
+
+impl PeerQuery for CountLogins {
+    const NAME: &str = "authCounters";
+    const CALLERS: Callers = Callers::Any;
+    type Response = AuthCounters;
+
+    fn permits(&self, caller: &Caller, _: &ClusterState) -> bool {
+        !caller.scope.is_empty()
+    }
+}
+
+/// Makes a peer fetch the keys again.
+#[derive(Serialize, Deserialize)]
+struct RefreshJwks;
+
+impl PeerQuery for RefreshJwks {
+    const NAME: &str = "refreshJwks";
+    const CALLERS: Callers = Callers::Trusted;
+    type Response = AuthCounters;
 }
 
 /// Each node's counters.
@@ -56,9 +72,12 @@ struct RefreshBody {
     missing_nodes: Vec<String>,
 }
 
-/// Handles a peer's request.
-pub fn answer_auth(manager: &AuthManager, request: AuthPeerRequest) -> Option<Vec<u8>> {
-    serde_json::to_vec(&handle(manager, request)).ok()
+pub(super) fn add_queries(manager: &Arc<AuthManager>, router: &mut QueryRouter) {
+    router.add(manager, async |manager, _, CountLogins| Some(manager.counters()));
+    router.add(manager, async |manager, _, RefreshJwks| {
+        manager.refresh();
+        Some(manager.counters())
+    });
 }
 
 impl AuthRoutes {
@@ -70,18 +89,15 @@ impl AuthRoutes {
             .with_state(self)
     }
 
-    async fn query_all(self, request: AuthPeerRequest) -> AuthView {
-        let mut items = vec![NodeAuthView { node: self.node, counters: handle(&self.manager, request) }];
+    async fn query_all(self, request: impl PeerQuery<Response = AuthCounters>) -> AuthView {
+        let mut items = vec![NodeAuthView { node: self.node, counters: self.manager.counters() }];
         let mut missing_nodes = MissingNodes::new();
         if let Some(others) = self.others {
-            let responses = others.query_all(json!(request).to_string().into(), PEER_TIMEOUT).await;
+            let responses = others.ask_all(&request, PEER_TIMEOUT).await;
             missing_nodes.extend(responses.missing);
-            for part in responses.parts {
-                match serde_json::from_slice(&part.answer) {
-                    Ok(counters) => items.push(NodeAuthView { node: part.name, counters }),
-                    Err(_) => drop(missing_nodes.insert(part.name)),
-                }
-            }
+            items.extend(
+                responses.parts.into_iter().map(|part| NodeAuthView { node: part.name, counters: part.answer }),
+            );
         }
         items.sort_by(|a, b| a.node.cmp(&b.node));
         AuthView { items, missing_nodes }
@@ -89,17 +105,11 @@ impl AuthRoutes {
 }
 
 async fn refresh(State(routes): State<AuthRoutes>) -> Json<RefreshBody> {
-    let missing = routes.query_all(AuthPeerRequest::RefreshJwks).await.missing_nodes;
+    routes.manager.refresh();
+    let missing = routes.query_all(RefreshJwks).await.missing_nodes;
     Json(RefreshBody { status: "ok", missing_nodes: missing.into_iter().collect() })
 }
 
 async fn counters(State(routes): State<AuthRoutes>) -> Json<AuthView> {
-    Json(routes.query_all(AuthPeerRequest::AuthCounters).await)
-}
-
-fn handle(manager: &AuthManager, request: AuthPeerRequest) -> AuthCounters {
-    if request == AuthPeerRequest::RefreshJwks {
-        manager.refresh();
-    }
-    manager.counters()
+    Json(routes.query_all(CountLogins).await)
 }

@@ -10,13 +10,14 @@ use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
-use weft_cluster::query::QueryResponses;
+use weft_base::query::{Callers, PeerQuery, QueryRouter};
 
-use super::aggregate::{Aggregator, PEER_TIMEOUT, encode_request};
+use super::aggregate::Aggregator;
 use super::cluster::{ClusterError, ClusterSource};
 use super::failure;
 use super::openapi::{Routes, Schema, get, post};
-use super::rows::PeerRequest;
+use super::rows::logged;
+use super::source::ApiSource;
 
 /// A drain command for one node.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
@@ -32,6 +33,12 @@ pub enum DrainCommand {
     End,
     /// Report progress.
     Look,
+}
+
+impl PeerQuery for DrainCommand {
+    const NAME: &str = "drain";
+    const CALLERS: Callers = Callers::Core;
+    type Response = DrainView;
 }
 
 /// The progress of a node's drain.
@@ -91,6 +98,10 @@ pub(super) fn routes(aggregator: &Aggregator) -> Routes<Arc<dyn ClusterSource>> 
         .route(undrain, move |source, node| end(for_end, source, node))
 }
 
+pub(super) fn add_queries(source: &Arc<dyn ApiSource>, router: &mut QueryRouter) {
+    router.add(source, async |source, _, command: DrainCommand| logged(source.drain(command).await));
+}
+
 async fn begin(
     aggregator: Aggregator,
     State(source): DrainState,
@@ -140,8 +151,5 @@ async fn ask(
             .map_err(|error| ClusterError::Unavailable(error.to_string()));
     }
     let others = aggregator.others.as_ref().ok_or_else(no_response)?;
-    let QueryResponses { parts, .. } =
-        others.query_each(vec![(id, encode_request(&PeerRequest::Drain(request)))], PEER_TIMEOUT).await;
-    let view = parts.first().and_then(|part| serde_json::from_slice(&part.answer).ok());
-    view.map(Json).ok_or_else(no_response)
+    others.ask(id, request).await.map(Json).ok_or_else(no_response)
 }

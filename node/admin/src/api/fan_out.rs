@@ -5,11 +5,12 @@ use std::time::{Duration, Instant};
 
 use serde_json::Value;
 use weft_cluster::ownership::NodeId;
-use weft_cluster::query::{NodeResponse, QueryResponses};
+use weft_cluster::query::QueryResponses;
 use weft_serve::session::registry::CollectionKind;
 
-use super::aggregate::{MergedRow, MissingNodes, PEER_TIMEOUT, PeerNodes, RowLocation, encode_request};
-use super::rows::{PeerRequest, Queries, Row, Rows, SortKey};
+use super::aggregate::{MergedRow, MissingNodes, RowLocation};
+use super::peers::{PEER_TIMEOUT, PeerNodes};
+use super::rows::{GetRows, ListRows, Queries, Row, Rows, SortKey};
 
 /// Byte limit for the names in one request, which is itself limited to 64 KB.
 const NAMES_BYTES_MAX: usize = 48 << 10;
@@ -33,17 +34,10 @@ impl FanOut {
         self.deadline.saturating_duration_since(Instant::now())
     }
 
-    /// Parses the responses. A node with no response or an invalid one counts as missing.
-    pub(super) fn rows(&mut self, QueryResponses { parts, missing }: QueryResponses) -> Vec<(NodeId, String, Rows)> {
-        self.missing.extend(missing);
-        let mut parsed = Vec::with_capacity(parts.len());
-        for NodeResponse { node, name, answer } in parts {
-            match serde_json::from_slice::<Rows>(&answer) {
-                Ok(rows) => parsed.push((node, name, rows)),
-                Err(_) => drop(self.missing.insert(name)),
-            }
-        }
-        parsed
+    /// Returns each node's rows, and notes the missing nodes.
+    pub(super) fn rows(&mut self, responses: QueryResponses<Rows>) -> Vec<(NodeId, String, Rows)> {
+        self.missing.extend(responses.missing);
+        responses.parts.into_iter().map(|part| (part.node, part.name, part.answer)).collect()
     }
 
     /// Fetches the sort keys of all the peers' rows, and the bodies of each peer's first `whole` rows.
@@ -54,9 +48,9 @@ impl FanOut {
         whole: usize,
     ) -> Vec<(SortKey, String, RowLocation)> {
         let queries = self.queries;
-        let request = |after| encode_request(&PeerRequest::List { kind: kind.name.to_owned(), after, whole, queries });
+        let request = |after| ListRows { kind: kind.name.to_owned(), after, whole, queries };
         let mut all = Vec::new();
-        let mut responses = others.query_all(request(None), self.left()).await;
+        let mut responses = others.ask_all(&request(None), self.left()).await;
         loop {
             let mut next = Vec::new();
             for (node, name, Rows { rows, more }) in self.rows(responses) {
@@ -74,7 +68,7 @@ impl FanOut {
             if next.is_empty() {
                 return all;
             }
-            responses = others.query_each(next, self.left()).await;
+            responses = others.ask_each(next, self.left()).await;
         }
     }
 
@@ -89,15 +83,13 @@ impl FanOut {
             if wanted.is_empty() {
                 return;
             }
-            let request = |names: &Vec<String>| {
-                encode_request(&PeerRequest::Get {
-                    kind: kind.name.to_owned(),
-                    names: names.clone(),
-                    queries: self.queries,
-                })
+            let request = |names: &Vec<String>| GetRows {
+                kind: kind.name.to_owned(),
+                names: names.clone(),
+                queries: self.queries,
             };
             let requests = wanted.iter().map(|(node, names)| (*node, request(names))).collect();
-            let responses = others.query_each(requests, self.left()).await;
+            let responses = others.ask_each(requests, self.left()).await;
             let responses: BTreeMap<NodeId, Rows> =
                 self.rows(responses).into_iter().map(|(node, _, rows)| (node, rows)).collect();
             let mut bodies: BTreeMap<(NodeId, String), Value> = BTreeMap::new();

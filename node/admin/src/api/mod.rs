@@ -34,6 +34,9 @@ mod move_path;
 mod node_plan;
 mod openapi;
 mod paths;
+mod peers;
+#[cfg(test)]
+mod peers_test;
 mod problems;
 mod recording_evacuation;
 mod recording_events;
@@ -69,8 +72,10 @@ use http_body::Body as _;
 use serde::Serialize;
 use tokio::sync::Semaphore;
 use utoipa::ToSchema;
+use weft_base::query::QueryRouter;
 use weft_config::network::IpRange;
 use weft_recording::Recording;
+use weft_serve::audit::AuditTrail;
 use weft_serve::auth::{AuthManager, Authenticator};
 use weft_serve::http::ErrorCode;
 
@@ -78,9 +83,6 @@ use self::openapi::{Routes, Schema, get};
 use crate::limits::{HTTP_BODY_BYTES_MAX, HTTP_BODY_SMALL_BYTES, HTTP_BODY_TIMEOUT, HTTP_LARGE_BODIES_MAX};
 use crate::problems::ProblemBoard;
 
-pub use aggregate::PeerNodes;
-pub use audit_list::AuditPeerRequest;
-pub use auth::{AuthPeerRequest, answer_auth};
 pub use balance::{BalanceSource, LoadView, PlannedMove, PlannedNode, RebalanceView, RouteView};
 pub use cameras::CameraSearch;
 pub use cluster::{
@@ -89,17 +91,15 @@ pub use cluster::{
 };
 pub use config::{ConfigError, ConfigFuture, ConfigSource, DryRunResponse, Revision, WriteRequest, WriteResponse};
 pub use config_paths::SourceTrial;
-pub use console::{
-    Console, ConsoleBackends, ConsoleSource, HistoryRequest, PathOwnerView, PathOwners, PathTraffic, ReportRequest,
-};
+pub use console::{Console, ConsoleBackends, ConsoleSource, PathOwnerView, PathOwners, PathTraffic};
 pub use drain::{DrainCommand, DrainView, NamedNode};
 pub use faults::{
     Direction, FaultBandwidth, FaultBursts, FaultError, FaultKind, FaultRequest, FaultSource, FaultView, Plane,
 };
 pub use fleet::{EdgeScopeView, FleetSource, InviteKind, OpenTokenView, RefusedBoxView, TokenView};
-pub use move_path::{MoveTarget, take_source};
+pub use move_path::{MoveTarget, TakeSource};
 pub use node_plan::NodeChange;
-pub use rows::{PeerRequest, answer};
+pub use peers::PeerNodes;
 pub use setup::{SETUP_LINK_LIFETIME, SetupLink};
 pub use shapes::{
     CodecProps, ConversionInfo, PathInfo, PeerRef, ReaderRef, RelayRef, RenditionStatus, StandbyRef, Timestamp,
@@ -107,6 +107,20 @@ pub use shapes::{
 };
 pub use source::{ApiError, ApiFuture, ApiSource, NodeInfo, Readiness};
 pub use startup::{WaitReason, waiting};
+
+/// Answers the APIs of the other nodes.
+pub fn add_queries(
+    source: &Arc<dyn ApiSource>,
+    auth: &Arc<AuthManager>,
+    audit: &Arc<AuditTrail>,
+    router: &mut QueryRouter,
+) {
+    rows::add_queries(source, router);
+    drain::add_queries(source, router);
+    move_path::add_queries(source, router);
+    auth::add_queries(auth, router);
+    audit_list::add_queries(audit, router);
+}
 
 /// Access rules and optional backends of the API.
 #[derive(Clone)]

@@ -8,17 +8,18 @@ use axum::body::Bytes;
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
-use weft_cluster::ownership::NodeId;
+use weft_base::query::{Caller, Callers, PeerQuery, QueryRouter};
+use weft_cluster::ownership::{NodeId, State as ClusterState};
 use weft_proto::id::PathName;
 
-use super::aggregate::{Aggregator, PEER_TIMEOUT, encode_request};
+use super::aggregate::Aggregator;
 use super::audit;
 use super::cluster::{ClusterError, ClusterSource, PathView};
 use super::failure;
 use super::openapi::{Routes, Schema, post};
-use super::rows::PeerRequest;
+use super::source::ApiSource;
 
 #[derive(Deserialize, ToSchema)]
 struct MoveRequest {
@@ -35,9 +36,31 @@ pub enum MoveTarget {
     Other(NodeId),
 }
 
-/// Encodes a request that a node take over a path's source. The response is `true` if it accepts.
-pub fn take_source(path: &PathName) -> Vec<u8> {
-    encode_request(&PeerRequest::Take { path: path.to_string(), pinned: false })
+/// Asks a node to take a path's source over from its owner. The response tells whether it accepts.
+#[derive(Serialize, Deserialize)]
+pub struct TakeSource {
+    /// The path.
+    pub path: String,
+    /// Whether an operator has chosen the node, so that rebalancing leaves the source there.
+    #[serde(default)]
+    pub pinned: bool,
+}
+
+impl PeerQuery for TakeSource {
+    const NAME: &str = "take";
+    const CALLERS: Callers = Callers::Trusted;
+    type Response = bool;
+
+    fn permits(&self, caller: &Caller, state: &ClusterState) -> bool {
+        // A pool node that stops hands over its own transcoded outputs.
+        caller.is_among(Callers::Core) || !self.pinned && caller.owns(state, &self.path)
+    }
+}
+
+pub(super) fn add_queries(source: &Arc<dyn ApiSource>, router: &mut QueryRouter) {
+    router.add(source, async |source, _, TakeSource { path, pinned }| {
+        Some(PathName::new(&path).is_ok_and(|path| source.take_source(&path, pinned)))
+    });
 }
 
 pub(super) fn routes(aggregator: Aggregator) -> Routes<Arc<dyn ClusterSource>> {
@@ -63,9 +86,7 @@ async fn move_source(
     let is_accepted = match (mover, &aggregator.others) {
         (MoveTarget::This, _) => aggregator.source.take_source(&path, true),
         (MoveTarget::Other(to), Some(others)) => {
-            let request = encode_request(&PeerRequest::Take { path: path.to_string(), pinned: true });
-            let answers = others.query_each(vec![(to, request)], PEER_TIMEOUT).await;
-            answers.parts.iter().any(|part| serde_json::from_slice::<bool>(&part.answer).is_ok_and(|accepted| accepted))
+            others.ask(to, TakeSource { path: path.to_string(), pinned: true }).await == Some(true)
         }
         (MoveTarget::Other(_), None) => false,
     };

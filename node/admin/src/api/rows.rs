@@ -3,67 +3,71 @@
 //! Requests and responses are JSON inside mesh frames. Responses are bounded, so long lists take several requests.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use uuid::Uuid;
+use weft_base::query::{Caller, Callers, PeerQuery, QueryRouter};
 use weft_base::text::redact_query;
 use weft_cluster::limits::QUERY_RESPONSE_BYTES_MAX;
 use weft_cluster::ownership::PathScope;
 use weft_proto::id::PathName;
 use weft_serve::session::registry::{Collection, CollectionKind};
 
-use super::drain::DrainCommand;
 use super::source::{ApiError, ApiSource};
 
 /// The only list that the API defines itself.
 pub(super) const PATHS: CollectionKind = CollectionKind::by_path("paths", "path");
 
-/// A request to a peer. `kind` is the name of a list.
-#[derive(Debug, PartialEq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-#[expect(missing_docs, reason = "each variant's comment covers its fields")]
-pub enum PeerRequest {
-    /// List all sort keys in order, with the bodies of the first `whole` rows.
-    List {
-        kind: String,
-        after: Option<SortKey>,
-        whole: usize,
-        #[serde(default, skip_serializing_if = "Queries::is_redacted")]
-        queries: Queries,
-    },
-    /// Return the bodies of these rows, if they exist.
-    Get {
-        kind: String,
-        names: Vec<String>,
-        #[serde(default, skip_serializing_if = "Queries::is_redacted")]
-        queries: Queries,
-    },
-    /// Kick a session.
-    Kick { kind: String, name: String },
-    /// Start or end a drain, or report its progress.
-    Drain(DrainCommand),
-    /// Take over this path's source from its current owner. An operator's move is `pinned`.
-    Take {
-        path: String,
-        #[serde(default)]
-        pinned: bool,
-    },
+/// Lists all sort keys of the list `kind` in order, with the bodies of the first `whole` rows.
+#[derive(Serialize, Deserialize)]
+pub(super) struct ListRows {
+    pub(super) kind: String,
+    pub(super) after: Option<SortKey>,
+    pub(super) whole: usize,
+    #[serde(default, skip_serializing_if = "Queries::is_redacted")]
+    pub(super) queries: Queries,
 }
 
-impl PeerRequest {
-    /// Returns the request as an edge may make it: only reads, and without secrets.
-    pub fn for_edge(mut self) -> Option<Self> {
-        let (Self::List { queries, .. } | Self::Get { queries, .. }) = &mut self else { return None };
-        *queries = Queries::Redacted;
-        Some(self)
-    }
+impl PeerQuery for ListRows {
+    const NAME: &str = "list";
+    const CALLERS: Callers = Callers::Any;
+    type Response = Rows;
+}
+
+/// Asks for the bodies of these rows, if they exist.
+#[derive(Serialize, Deserialize)]
+pub(super) struct GetRows {
+    pub(super) kind: String,
+    pub(super) names: Vec<String>,
+    #[serde(default, skip_serializing_if = "Queries::is_redacted")]
+    pub(super) queries: Queries,
+}
+
+impl PeerQuery for GetRows {
+    const NAME: &str = "get";
+    const CALLERS: Callers = Callers::Any;
+    type Response = Rows;
+}
+
+/// Kicks a session. The response tells whether the node had it.
+#[derive(Serialize, Deserialize)]
+pub(super) struct KickSession {
+    pub(super) kind: String,
+    pub(super) name: String,
+}
+
+impl PeerQuery for KickSession {
+    const NAME: &str = "kick";
+    const CALLERS: Callers = Callers::Core;
+    type Response = bool;
 }
 
 /// How the queries of sessions are shown. Older nodes neither send nor read this, and always redact.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub enum Queries {
+pub(super) enum Queries {
     /// Without passwords and tokens.
     #[default]
     Redacted,
@@ -75,6 +79,11 @@ impl Queries {
     fn is_redacted(&self) -> bool {
         *self == Self::Redacted
     }
+
+    /// An edge gets no secrets, whatever it asks for.
+    fn for_caller(self, caller: &Caller) -> Self {
+        if caller.is_among(Callers::Trusted) { self } else { Self::Redacted }
+    }
 }
 
 /// A row's position in its list: its creation time in Unix nanoseconds (0 for lists sorted by name), then its name
@@ -85,7 +94,7 @@ pub(super) type SortKey = (u64, String);
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub(super) struct Row(pub(super) SortKey, pub(super) Option<Value>);
 
-/// The response to [`PeerRequest::List`] and [`PeerRequest::Get`].
+/// The response to [`ListRows`] and [`GetRows`].
 #[derive(Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(super) struct Rows {
     pub(super) rows: Vec<Row>,
@@ -183,29 +192,20 @@ pub(super) fn kick(source: &dyn ApiSource, kind: &str, name: &str) -> bool {
     collection(source, kind).zip(Uuid::try_parse(name).ok()).is_some_and(|(collection, id)| (collection.kick)(id))
 }
 
-/// Handles the request of a peer that may see the paths of `scope`. Returns `None` on failure.
-pub async fn answer(source: &dyn ApiSource, scope: &PathScope, request: PeerRequest) -> Option<Vec<u8>> {
-    let answered = match request {
-        PeerRequest::List { kind, after, whole, queries } => {
-            list(source, (&kind, scope), after, whole, queries).await.map(|rows| serde_json::to_vec(&rows))
-        }
-        PeerRequest::Get { kind, names, queries } => {
-            named(source, (&kind, scope), &names, queries).await.map(|rows| serde_json::to_vec(&rows))
-        }
-        PeerRequest::Drain(request) => source.drain(request).await.map(|view| serde_json::to_vec(&view)),
-        PeerRequest::Kick { kind, name } => Ok(serde_json::to_vec(&kick(source, &kind, &name))),
-        PeerRequest::Take { path, pinned } => {
-            let accepted = PathName::new(&path).is_ok_and(|path| source.take_source(&path, pinned));
-            Ok(serde_json::to_vec(&accepted))
-        }
-    };
-    match answered {
-        Ok(answer) => answer.ok(),
-        Err(error) => {
-            tracing::warn!(%error, "cannot answer an API query from another node");
-            None
-        }
-    }
+/// Gives peers the rows of the paths in their scope.
+pub(super) fn add_queries(source: &Arc<dyn ApiSource>, router: &mut QueryRouter) {
+    router.add_sequential(source, async |source, caller, ListRows { kind, after, whole, queries }| {
+        logged(list(&*source, (&kind, &caller.scope), after, whole, queries.for_caller(&caller)).await)
+    });
+    router.add_sequential(source, async |source, caller, GetRows { kind, names, queries }| {
+        logged(named(&*source, (&kind, &caller.scope), &names, queries.for_caller(&caller)).await)
+    });
+    router.add(source, async |source, _, KickSession { kind, name }| Some(kick(&*source, &kind, &name)));
+}
+
+/// The peer only learns that this node is unable to answer.
+pub(super) fn logged<T>(response: Result<T, ApiError>) -> Option<T> {
+    response.inspect_err(|error| tracing::warn!(%error, "cannot answer an API query from another node")).ok()
 }
 
 async fn list(

@@ -5,14 +5,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::FutureExt as _;
 use prometheus::proto::{MetricFamily, MetricType};
 use serde::{Deserialize, Serialize};
+use weft_base::query::{self, Callers, PeerQuery, QueryRouter};
 use weft_cluster::membership::Cluster;
 use weft_cluster::ownership::NodeId;
 use weft_cluster::task::spawn_blocking;
 use weft_serve::io::telemetry::panics;
-use weft_serve::server::PeerResponder;
 
 use super::page::{LabelSet, MetricsPage};
 use super::process::disk_figures;
@@ -47,9 +46,12 @@ const FAMILIES: [(&str, Option<&str>); 17] = [
 ];
 
 #[derive(Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-enum EdgeMetricsQuery {
-    EdgeMetrics,
+struct EdgeMetrics;
+
+impl PeerQuery for EdgeMetrics {
+    const NAME: &str = "edgeMetrics";
+    const CALLERS: Callers = Callers::Core;
+    type Response = EdgeFigures;
 }
 
 /// An edge's values by family, and then by the value of the label, which is empty if there is none.
@@ -57,25 +59,19 @@ enum EdgeMetricsQuery {
 struct EdgeFigures(BTreeMap<String, BTreeMap<String, f64>>);
 
 /// Responds to the core node that exports this node's figures.
-pub(super) fn responder(sources: Arc<MetricSources>) -> PeerResponder {
-    Box::new(move |from, question| {
-        let EdgeMetricsQuery::EdgeMetrics = serde_json::from_slice(question).ok()?;
-        let sources = sources.cluster.state().read().is_core(from).then(|| sources.clone())?;
-        let encoded = spawn_blocking(move || serde_json::to_vec(&EdgeFigures::of(&sources)).unwrap_or_default());
-        Some(encoded.map(Result::unwrap_or_default).boxed_local())
-    })
+pub(super) fn add_queries(sources: &Arc<MetricSources>, router: &mut QueryRouter) {
+    router.add(sources, async |sources, _, EdgeMetrics| spawn_blocking(move || EdgeFigures::of(&sources)).await.ok());
 }
 
 /// Has the page add the series of all edges to its families, if this node exports them.
 pub(super) async fn gather(page: &mut MetricsPage, MetricSources { cluster, metered, .. }: &MetricSources) {
-    let question = serde_json::to_vec(&EdgeMetricsQuery::EdgeMetrics).unwrap_or_default();
+    let question = query::encode(&EdgeMetrics);
     let polling = cluster.query_client().poll_slowly(exported_edges(cluster), &question, RESPONSE_TIMEOUT, metered);
-    let responses = page.wait_for(polling).await;
+    let responses = query::decode_responses::<EdgeMetrics>(page.wait_for(polling).await);
     let mut scraped: BTreeMap<String, u8> = responses.missing.into_iter().map(|name| (name, 0)).collect();
     for response in responses.parts {
-        let figures = serde_json::from_slice::<EdgeFigures>(&response.answer);
-        figures.iter().for_each(|figures| figures.add_to(page, &response.name));
-        scraped.insert(response.name, figures.is_ok().into());
+        response.answer.add_to(page, &response.name);
+        scraped.insert(response.name, 1);
     }
     page.gauge("weft_edge_scraped", "1 for each running edge whose series this page has, 0 if it did not respond.")
         .by("node", scraped.iter().map(|(name, value)| (name.as_str(), *value)));

@@ -13,11 +13,12 @@ use hyper::header::{self, HeaderValue};
 use hyper::http::request::Parts;
 use hyper::{Method, Request, Response, StatusCode};
 use tokio::sync::Semaphore;
+use weft_base::query::QueryRouter;
 use weft_config::Config;
 use weft_config::section::Declaration;
 use weft_serve::http::HttpHandler;
 use weft_serve::io::worker::admission::Admission;
-use weft_serve::server::{PeerResponder, ThreadedHandler};
+use weft_serve::server::ThreadedHandler;
 
 use super::MetricSources;
 use super::access::{ScrapeRefusal, ScrapeRules};
@@ -87,8 +88,8 @@ impl ScrapeHandler {
     }
 
     /// Gives an edge's figures to the core node that exports them.
-    pub fn peer_responder(&self) -> PeerResponder {
-        super::edges::responder(self.sources.clone())
+    pub fn add_queries(&self, router: &mut QueryRouter) {
+        super::edges::add_queries(&self.sources, router);
     }
 
     async fn page(&self, request: &Parts) -> Response<Body> {

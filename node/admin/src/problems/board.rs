@@ -7,16 +7,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
-use futures_util::FutureExt as _;
-use futures_util::future::ready;
 use parking_lot::Mutex;
+use weft_base::query::{self, QueryRouter};
 use weft_cluster::membership::Cluster;
 use weft_cluster::ownership::{MemberInfo, NodeId};
 use weft_problems::{
     ProblemChanges, ProblemCode, ProblemEntry, ProblemFinding, ProblemList, Problems, SubjectKind, summarize,
 };
 use weft_proto::id::PathName;
-use weft_serve::server::PeerResponder;
 
 use super::report::{ProblemQuery, ProblemReport};
 
@@ -181,17 +179,14 @@ impl ProblemBoard {
     }
 
     /// Gives this node's report to core and pool nodes.
-    pub fn peer_responder(self: &Arc<Self>) -> PeerResponder {
-        let board = self.clone();
-        Box::new(move |from, question| {
-            let ProblemQuery::ProblemReport = serde_json::from_slice(question).ok()?;
-            if !board.cluster.state().read().is_trusted(from) || board.is_stale() {
+    pub fn add_queries(self: &Arc<Self>, router: &mut QueryRouter) {
+        router.add(self, async |board, _, ProblemQuery| {
+            if board.is_stale() {
                 return None;
             }
             let problems = board.own.lock().local.clone();
-            let report = ProblemReport { problems };
-            Some(ready(report.encode()).boxed_local())
-        })
+            Some(ProblemReport { problems }.encode())
+        });
     }
 
     fn is_stale(&self) -> bool {
@@ -210,9 +205,8 @@ impl ProblemBoard {
         if due.is_empty() {
             return;
         }
-        let question = serde_json::to_vec(&ProblemQuery::ProblemReport).unwrap_or_default();
-        let questions = due.iter().map(|node| (*node, question.clone())).collect();
-        let responses = self.cluster.query_client().query_slowly(questions, RESPONSE_TIMEOUT).await;
+        let queries = due.iter().map(|node| (*node, ProblemQuery)).collect();
+        let responses = query::ask_each_slowly(&self.cluster, queries, RESPONSE_TIMEOUT).await;
         let answers: BTreeMap<NodeId, _> = responses.parts.into_iter().map(|part| (part.node, part.answer)).collect();
 
         let state = self.cluster.state().read();

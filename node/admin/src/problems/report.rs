@@ -3,6 +3,7 @@
 //! Reports are exchanged as JSON. Every field has a default, so that releases can add fields.
 
 use serde::{Deserialize, Serialize};
+use weft_base::query::{Callers, Encoded, PeerQuery};
 use weft_cluster::ownership::PathScope;
 use weft_problems::{PROBLEM_NAMES_MAX, ProblemCode, ProblemEntry, SubjectKind};
 
@@ -10,9 +11,12 @@ use crate::limits::{PROBLEM_REPORT_BYTES_MAX, PROBLEM_TEXT_BYTES_MAX, PROBLEMS_P
 
 /// The request for a [`ProblemReport`].
 #[derive(Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub(super) enum ProblemQuery {
-    ProblemReport,
+pub(super) struct ProblemQuery;
+
+impl PeerQuery for ProblemQuery {
+    const NAME: &str = "problemReport";
+    const CALLERS: Callers = Callers::Trusted;
+    type Response = Encoded<ProblemReport>;
 }
 
 /// The problems that only this node can see.
@@ -24,22 +28,22 @@ pub(super) struct ProblemReport {
 
 impl ProblemReport {
     /// Encodes the report. If it is too long, the least urgent problems are left out.
-    pub(super) fn encode(mut self) -> Vec<u8> {
+    pub(super) fn encode(mut self) -> Encoded<Self> {
         loop {
-            let bytes = serde_json::to_vec(&self).unwrap_or_default();
-            if bytes.len() <= PROBLEM_REPORT_BYTES_MAX || self.problems.pop().is_none() {
-                return bytes;
+            let encoded = Encoded::new(&self);
+            if encoded.size() <= PROBLEM_REPORT_BYTES_MAX || self.problems.pop().is_none() {
+                return encoded;
             }
         }
     }
 
     /// Decodes the report of the node with this label. An edge has a `scope`. It may have been stolen, so it speaks only for
     /// itself and its paths.
-    pub(super) fn decode(bytes: &[u8], node: &str, scope: Option<&PathScope>) -> Option<Self> {
-        if bytes.len() > PROBLEM_REPORT_BYTES_MAX {
+    pub(super) fn decode(encoded: &Encoded<Self>, node: &str, scope: Option<&PathScope>) -> Option<Self> {
+        if encoded.size() > PROBLEM_REPORT_BYTES_MAX {
             return None;
         }
-        let mut report: Self = serde_json::from_slice(bytes).ok()?;
+        let mut report = encoded.decode()?;
         report.problems.truncate(PROBLEMS_PER_REPORT_MAX);
         report.problems.retain_mut(|problem| {
             let names = &mut problem.subject.names;
@@ -93,8 +97,9 @@ mod tests {
     #[test]
     fn long_report_keeps_its_first_problems() {
         let long = problem(ProblemCode::SourceFailing, SubjectKind::Path, "door", &"x".repeat(100_000));
-        let bytes = ProblemReport { problems: vec![long; 4] }.encode();
+        let report = || ProblemReport { problems: vec![long.clone(); 4] };
+        let bytes = report().encode();
         assert_eq!(ProblemReport::decode(&bytes, "a", None).unwrap().problems.len(), 2);
-        assert!(ProblemReport::decode(&[bytes.clone(), vec![b' '; bytes.len()]].concat(), "a", None).is_none());
+        assert!(ProblemReport::decode(&Encoded::new(&report()), "a", None).is_none());
     }
 }

@@ -35,7 +35,6 @@ use weft_proto::time::WallClock;
 use self::cache::{ItemOrigin, SnapshotCache};
 pub use self::error::SnapshotError;
 use self::keyframe::{Keyframe, KeyframeSearch};
-pub use self::owner::SnapshotQuery;
 pub use self::request::{SnapshotFormat, SnapshotRequest};
 use self::threads::DecoderThreads;
 use crate::limits::{SNAPSHOT_QUERIES_MAX, SNAPSHOT_THREADS_MAX, SNAPSHOT_WAITING_MAX, SNAPSHOT_WAITING_QUERIES_MAX};

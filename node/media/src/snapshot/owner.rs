@@ -6,8 +6,10 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use tokio::sync::Semaphore;
+use weft_base::query::{self, Caller, Callers, PeerQuery, QueryResponse, QueryRouter};
 use weft_cluster::Fabric;
 use weft_cluster::limits::QUERY_RESPONSE_BYTES_MAX;
+use weft_cluster::ownership::State;
 use weft_proto::id::PathName;
 use weft_proto::time::WallClock;
 
@@ -29,26 +31,43 @@ const DATED_FILE: u8 = 2;
 /// The height of a request that does not limit it.
 const ANY_HEIGHT: u16 = SNAPSHOT_SIDE_MAX as u16;
 
-/// A query to a path's owner.
-#[derive(Debug, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub enum SnapshotQuery {
-    /// Asks for a snapshot.
-    Snapshot {
-        /// The path.
-        path: String,
-        /// The kind of snapshot.
-        format: QueryFormat,
-        /// An older node neither sends nor reads these.
-        #[serde(default, skip_serializing_if = "Option::is_none")]
-        options: Option<QueryOptions>,
-    },
+/// Asks a path's owner for a snapshot.
+#[derive(Serialize, Deserialize)]
+struct SnapshotQuery {
+    path: String,
+    format: QueryFormat,
+    /// An older node neither sends nor reads these.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    options: Option<QueryOptions>,
+}
+
+impl PeerQuery for SnapshotQuery {
+    const NAME: &str = "snapshot";
+    const CALLERS: Callers = Callers::Any;
+    type Response = SnapshotResponse;
+
+    fn permits(&self, caller: &Caller, _: &State) -> bool {
+        caller.scope.contains(&self.path)
+    }
+}
+
+/// The result of [`encode`]. It is not JSON, because it carries a file.
+struct SnapshotResponse(Bytes);
+
+impl QueryResponse for SnapshotResponse {
+    fn into_bytes(self) -> Option<Vec<u8>> {
+        Some(self.0.into())
+    }
+
+    fn from_bytes(bytes: Bytes) -> Option<Self> {
+        Some(Self(bytes))
+    }
 }
 
 /// The kind of snapshot, as all releases know it.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub enum QueryFormat {
+enum QueryFormat {
     /// A JPEG image of at most this width.
     Jpeg(u16),
     /// An MP4 file.
@@ -58,7 +77,7 @@ pub enum QueryFormat {
 /// The rest of a request.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct QueryOptions {
+struct QueryOptions {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     height: Option<u16>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -66,15 +85,22 @@ pub struct QueryOptions {
 }
 
 impl Snapshots {
-    /// Answers another node's query. It is never passed on, so nodes that disagree about the owner cannot form a loop.
-    pub async fn answer(self: Arc<Self>, fabric: Fabric, query: SnapshotQuery) -> Option<Vec<u8>> {
-        let SnapshotQuery::Snapshot { path, format, options } = query;
+    /// Makes snapshots for other nodes.
+    pub fn add_queries(self: &Arc<Self>, router: &mut QueryRouter, fabric: &Fabric) {
+        let context = (self.clone(), fabric.clone());
+        router
+            .add(&context, async |(snapshots, fabric), _, query: SnapshotQuery| snapshots.answer(fabric, query).await);
+    }
+
+    /// A query is never passed on, so nodes that disagree about the owner cannot form a loop.
+    async fn answer(self: Arc<Self>, fabric: Fabric, query: SnapshotQuery) -> Option<SnapshotResponse> {
+        let SnapshotQuery { path, format, options } = query;
         let SnapshotRequest { format, max_age } = join(format, options.unwrap_or_default());
         let result = match fabric.available_stream(&PathName::new(&path).ok()?) {
             Some(stream) => self.of_search(KeyframeSearch::new(&stream, fabric.clock(), max_age), format).await,
             None => Err(SnapshotError::NoStream),
         };
-        encode(result, options.is_some())
+        encode(result, options.is_some()).map(|bytes| SnapshotResponse(bytes.into()))
     }
 
     pub(super) async fn ask_owner(&self, path: &PathName, request: SnapshotRequest) -> Result<Snapshot, SnapshotError> {
@@ -84,10 +110,9 @@ impl Snapshots {
         let ask = async |slots: &Semaphore| {
             let _slot = slots.acquire().await.map_err(|_| SnapshotError::Busy)?;
             let (format, options) = split(request);
-            let query = SnapshotQuery::Snapshot { path: path.to_string(), format, options: Some(options) };
-            let query = serde_json::to_vec(&query).unwrap_or_default();
-            let mut responses = cluster.query_client().query_slowly(vec![(owner, query)], QUERY_TIMEOUT).await;
-            decode(&responses.parts.pop().map(|part| part.answer).unwrap_or_default(), options)
+            let query = SnapshotQuery { path: path.to_string(), format, options: Some(options) };
+            let response = query::ask_slowly(cluster, owner, &query, QUERY_TIMEOUT).await;
+            decode(&response.map_err(|_| SnapshotError::OwnerUnavailable)?.0, options)
         };
         let remember = |result: &_| {
             self.cache.lock().insert_snapshot(path, request.format, ItemOrigin::Owner(Instant::now()), result);
@@ -187,8 +212,8 @@ mod tests {
 
     #[test]
     fn query_format_is_stable() {
-        let older = r#"{"snapshot":{"path":"cam","format":{"jpeg":320}}}"#;
-        let SnapshotQuery::Snapshot { format, options: None, .. } = serde_json::from_str(older).unwrap() else {
+        let older = r#"{"path":"cam","format":{"jpeg":320}}"#;
+        let SnapshotQuery { format, options: None, .. } = serde_json::from_str(older).unwrap() else {
             panic!("an older node sends no options");
         };
         assert_eq!(join(format, QueryOptions::default()).format, SnapshotFormat::Jpeg { width: 320, height: 8192 });
@@ -197,9 +222,9 @@ mod tests {
         let request = SnapshotRequest { format, max_age: Some(Duration::ZERO) };
         let (format, options) = split(request);
         assert_eq!(join(format, options), request);
-        let query = SnapshotQuery::Snapshot { path: "cam".into(), format, options: Some(options) };
+        let query = SnapshotQuery { path: "cam".into(), format, options: Some(options) };
         let newer = r#"{"snapshot":{"path":"cam","format":{"jpeg":320},"options":{"height":90,"maxAgeMillis":0}}}"#;
-        assert_eq!(serde_json::to_string(&query).unwrap(), newer);
+        assert_eq!(query::encode(&query), newer.as_bytes());
     }
 
     #[test]

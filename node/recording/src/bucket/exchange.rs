@@ -8,13 +8,13 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep};
+use weft_base::query::{self, Caller, Callers, PeerQuery, QueryRouter};
 use weft_cluster::membership::Cluster;
 use weft_cluster::ownership::NodeId;
-use weft_cluster::relay::CallingEdge;
 use weft_cluster::task::spawn_blocking;
 
 use super::{Bucket, Buckets, Claim, StorageRegistry};
-use crate::peers::{self, PendingResponse};
+use crate::peers;
 
 const TICK: Duration = Duration::from_secs(1);
 const QUERY_TIMEOUT: Duration = Duration::from_secs(10);
@@ -23,12 +23,24 @@ const QUERY_TIMEOUT: Duration = Duration::from_secs(10);
 const CORE_PAUSE_MAX: Duration = Duration::from_secs(30);
 const EDGE_PAUSE_MAX: Duration = Duration::from_secs(1800);
 
+/// Asks for the registry. An edge gets only the storages of its paths.
 #[derive(Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-enum RegistryQuery {
-    KnownStorages,
-    /// Makes the receiver fetch the sender's registry.
-    ReachedStorage,
+struct KnownStorages;
+
+impl PeerQuery for KnownStorages {
+    const NAME: &str = "knownStorages";
+    const CALLERS: Callers = Callers::Any;
+    type Response = RegistryResponse;
+}
+
+/// Makes the receiver fetch the sender's registry.
+#[derive(Serialize, Deserialize)]
+struct ReachedStorage;
+
+impl PeerQuery for ReachedStorage {
+    const NAME: &str = "reachedStorage";
+    const CALLERS: Callers = Callers::Core;
+    type Response = ();
 }
 
 #[derive(Serialize, Deserialize)]
@@ -80,7 +92,7 @@ impl Buckets {
             let reached = self.registry().0.values().filter(|known| known.was_reached).count();
             if reached > announced {
                 announced = reached;
-                let announce = |node| peers::query::<()>(cluster, node, RegistryQuery::ReachedStorage, QUERY_TIMEOUT);
+                let announce = |node| query::ask_slowly(cluster, node, &ReachedStorage, QUERY_TIMEOUT);
                 join_all(cores_to_ask(cluster).into_iter().map(announce)).await;
             }
         }
@@ -103,43 +115,39 @@ impl Buckets {
         buckets
     }
 
-    /// Returns `None` for any other query.
-    pub(crate) fn respond(self: &Arc<Self>, cluster: &Cluster, from: NodeId, query: &[u8]) -> Option<PendingResponse> {
-        if let RegistryQuery::ReachedStorage = serde_json::from_slice(query).ok()? {
-            let buckets = self.clone();
-            let cluster = cluster.clone();
-            return Some(peers::respond(async move { buckets.learn_from(&cluster, from).await }));
-        }
+    pub(crate) fn add_queries(self: &Arc<Self>, router: &mut QueryRouter, cluster: &Cluster) {
+        router.add(self, async |buckets, caller, KnownStorages| Some(buckets.registry_for(&caller)));
+        router.add(&(self.clone(), cluster.clone()), async |(buckets, cluster), caller, ReachedStorage| {
+            buckets.learn_from(&cluster, caller.node).await;
+            Some(())
+        });
+    }
+
+    fn registry_for(self: &Arc<Self>, caller: &Caller) -> RegistryResponse {
         self.register_reached();
         let files = &self.shared.files;
         let mut response = RegistryResponse { registry: self.registry().for_core(), down: BTreeSet::new() };
-        let edge = CallingEdge::of(&cluster.state().read(), from);
-        if let Some(edge) = edge {
-            let markers = files.memory.read(|known| known.markers.clone());
-            response.registry = response.registry.for_edge(&files.config.load(), &edge.scope, &markers);
-        } else {
+        if caller.is_among(Callers::Trusted) {
             let down = self.searched().into_iter().filter(|bucket| bucket.check_up().is_err());
             response.down.extend(down.map(|bucket| bucket.target.identity()));
+        } else {
+            let markers = files.memory.read(|known| known.markers.clone());
+            response.registry = response.registry.for_edge(&files.config.load(), &caller.scope, &markers);
         }
-        Some(peers::respond(async { response }))
+        response
     }
 
     /// Takes in the registry of a core node. It may be the only one that has reached a storage.
     pub(crate) async fn learn_from(self: &Arc<Self>, cluster: &Cluster, node: NodeId) {
         let is_other_core = node != cluster.id() && cluster.state().read().is_core(node);
-        if is_other_core
-            && let Some(response) =
-                peers::query::<RegistryResponse>(cluster, node, RegistryQuery::KnownStorages, QUERY_TIMEOUT).await
-        {
+        if is_other_core && let Ok(response) = query::ask_slowly(cluster, node, &KnownStorages, QUERY_TIMEOUT).await {
             self.change_registry(|registry| registry.merge(response.registry));
             self.save_registry().await;
         }
     }
 
     async fn exchange(&self, cluster: &Cluster, cores: &[NodeId]) {
-        let ask = |node: &NodeId| {
-            peers::query::<RegistryResponse>(cluster, *node, RegistryQuery::KnownStorages, QUERY_TIMEOUT)
-        };
+        let ask = |node: &NodeId| query::ask_slowly(cluster, *node, &KnownStorages, QUERY_TIMEOUT);
         let responses = join_all(cores.iter().map(ask)).await;
         let position = peers::serving_cores(cluster).iter().position(|node| *node == cluster.id());
         let before_us = responses.iter().take(position.unwrap_or(0));

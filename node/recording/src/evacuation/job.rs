@@ -12,9 +12,11 @@ use weft_cluster::ownership::NodeId;
 use weft_proto::id::PathName;
 use weft_proto::wire::recording::ListedSegment;
 
-use super::receiver::ReceiverSpace;
+use super::queries::{
+    CheckRecordingDisks, LearnStoragesFrom, OfferFootage, ReceiveSegment, SpaceForSegment, StorageSuffices,
+};
 use super::source::{OfferedSegment, SegmentOffer};
-use super::{EvacuationProgress, EvacuationQuery, Evacuations, cause};
+use super::{EvacuationProgress, Evacuations, cause};
 use crate::amount::Amount;
 use crate::archive::{ArchiveError, LabelledHolder};
 use crate::holder::HolderResult;
@@ -106,7 +108,7 @@ impl EvacuationJob {
             }
         }
         // The node may be removed next, so the others must list its uploads now. One that misses this catches up by itself.
-        let learn = |node| nodes.ask::<()>(node, EvacuationQuery::LearnStoragesFrom(self.node.0));
+        let learn = |node| nodes.ask(node, LearnStoragesFrom(self.node.0));
         join_all(serving_cores(&nodes.archive.cluster).into_iter().map(learn)).await;
         // The last segment of a path may have been closed, and another begun, during a long run.
         for (path, segments) in &wanted {
@@ -119,7 +121,7 @@ impl EvacuationJob {
     }
 
     async fn count(&self, nodes: &Evacuations) -> HolderResult<Vec<(PathName, Vec<ListedSegment>)>> {
-        nodes.ask::<()>(self.node, EvacuationQuery::CheckRecordingDisks).await?;
+        nodes.ask(self.node, CheckRecordingDisks).await?;
         let scope = nodes.archive.cluster.state().read().scope(self.node).clone();
         let label = &self.source.label;
         let mut paths = self.source.paths().await?;
@@ -148,7 +150,7 @@ impl EvacuationJob {
         path: &PathName,
         from_micros: i64,
     ) -> HolderResult<Vec<ListedSegment>> {
-        let storage_suffices = nodes.ask(self.node, EvacuationQuery::StorageSuffices(path.to_string())).await?;
+        let storage_suffices = nodes.ask(self.node, StorageSuffices(path.to_string())).await?;
         nodes.archive.unsaved_segments(&self.source, path, from_micros, storage_suffices).await
     }
 
@@ -160,11 +162,7 @@ impl EvacuationJob {
         before: Amount,
     ) -> HolderResult<()> {
         loop {
-            let query = EvacuationQuery::OfferFootage {
-                path: path.to_string(),
-                start: segment.start_micros,
-                bytes: segment.bytes,
-            };
+            let query = OfferFootage { path: path.to_string(), start: segment.start_micros, bytes: segment.bytes };
             match nodes.ask(self.node, query).await? {
                 SegmentOffer::Gone | SegmentOffer::Stored => return Ok(()),
                 SegmentOffer::Open => return Err(self.still_records(path)),
@@ -188,7 +186,7 @@ impl EvacuationJob {
     async fn transfer(&self, nodes: &Evacuations, segment: OfferedSegment, before: Amount) -> HolderResult<()> {
         let others: Vec<_> =
             serving_cores(&nodes.archive.cluster).into_iter().filter(|node| *node != self.node).collect();
-        let ask = |node: &NodeId| nodes.ask::<ReceiverSpace>(*node, EvacuationQuery::SpaceForSegment(segment.clone()));
+        let ask = |node: &NodeId| nodes.ask(*node, SpaceForSegment(segment.clone()));
         let mut failure =
             ArchiveError::Failed("there is neither a working second storage nor another core node in service".into());
         let mut receivers = Vec::new();
@@ -201,7 +199,7 @@ impl EvacuationJob {
         receivers.sort();
         while let Some((_, receiver)) = receivers.last() {
             self.check_lease()?;
-            match patiently(|| nodes.ask::<u64>(*receiver, EvacuationQuery::ReceiveSegment(segment.clone()))).await {
+            match patiently(|| nodes.ask(*receiver, ReceiveSegment(segment.clone()))).await {
                 Ok(bytes) if bytes >= segment.bytes => return Ok(()),
                 Ok(bytes) => self.progress.lock().saved.bytes = before.bytes.saturating_add(bytes),
                 Err(error) => {

@@ -6,37 +6,30 @@
 //! | File | Runs on | Job |
 //! |---|---|---|
 //! | `job` | The node that was asked | Finds the segments, and has each one saved |
+//! | `queries` | All three | Carries the requests of the job to the other two |
 //! | `source` | The retiring node | Uploads a segment, or describes it |
 //! | `receiver` | Another core node | Downloads a segment, and adds it to its own |
 
 mod job;
+mod queries;
 mod receiver;
 mod source;
 
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
-use std::time::Duration;
 
 use parking_lot::Mutex;
-use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
 use utoipa::ToSchema;
 use weft_cluster::ownership::NodeId;
 use weft_cluster::task::spawn;
 use weft_proto::id::PathName;
 
 use self::job::EvacuationJob;
-use self::source::OfferedSegment;
 use crate::amount::Amount;
 use crate::archive::{Archive, ArchiveError, ArchiveScope, LabelledHolder};
-use crate::holder::HolderResult;
-use crate::peers::{self, PendingResponse};
 use crate::retention::Retention;
-
-/// A step of a download continues after this, and the repeated query reports it.
-const QUERY_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The evacuations that this node runs or takes part in.
 pub struct Evacuations {
@@ -61,20 +54,6 @@ pub struct EvacuationProgress {
     /// The first reason why footage was not saved.
     pub error: Option<String>,
 }
-
-#[derive(Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-enum EvacuationQuery {
-    CheckRecordingDisks,
-    LearnStoragesFrom(u64),
-    StorageSuffices(String),
-    OfferFootage { path: String, start: i64, bytes: u64 },
-    SpaceForSegment(OfferedSegment),
-    ReceiveSegment(OfferedSegment),
-}
-
-/// An error has no text if the source has not responded.
-type EvacuationResponse = Result<Value, Option<String>>;
 
 impl Evacuations {
     pub(crate) fn new(archive: Archive, retention: Arc<Retention>) -> Self {
@@ -108,56 +87,12 @@ impl Evacuations {
         Some(job?.poll())
     }
 
-    /// Responds to a core node. Returns `None` for any other query.
-    pub(crate) fn respond(self: Arc<Self>, query: &[u8]) -> Option<PendingResponse> {
-        let query = serde_json::from_slice(query).ok()?;
-        Some(peers::respond(async move { self.answer(query).await }))
-    }
-
     fn find(&self, node: &str) -> Option<(NodeId, Arc<LabelledHolder>)> {
         let nodes = self.archive.nodes(ArchiveScope::Cluster, None).holders.into_iter();
         nodes
             .filter_map(|holder| Some((holder.node?, holder)))
             .find(|(id, holder)| holder.label == node || id.to_string() == node)
     }
-
-    /// Queries any node, including this one.
-    async fn ask<T: DeserializeOwned>(&self, node: NodeId, query: EvacuationQuery) -> HolderResult<T> {
-        let cluster = &self.archive.cluster;
-        let response = if node == cluster.id() {
-            self.answer(query).await
-        } else {
-            peers::query(cluster, node, query, QUERY_TIMEOUT).await.ok_or(ArchiveError::NoAnswer)?
-        };
-        serde_json::from_value(response.map_err(|why| why.map_or(ArchiveError::NoAnswer, ArchiveError::Failed))?)
-            .map_err(|_| ArchiveError::NoAnswer)
-    }
-
-    async fn answer(&self, query: EvacuationQuery) -> EvacuationResponse {
-        match query {
-            EvacuationQuery::LearnStoragesFrom(node) => {
-                self.archive.buckets.learn_from(&self.archive.cluster, NodeId(node)).await;
-                self.archive.buckets.forget_listings();
-                Ok(Value::Null)
-            }
-            EvacuationQuery::StorageSuffices(path) => {
-                self.retention.first_survey().await;
-                encode(path_name(&path).map(|path| self.retention.storage_suffices(&path)).map_err(ArchiveError::from))
-            }
-            EvacuationQuery::CheckRecordingDisks => {
-                encode(self.archive.local.on_disk(|files, _| files.require_disks()).await)
-            }
-            EvacuationQuery::OfferFootage { path, start, bytes } => encode(self.offer(&path, start, bytes).await),
-            EvacuationQuery::SpaceForSegment(segment) => encode(self.space_for(segment).await),
-            EvacuationQuery::ReceiveSegment(segment) => encode(self.receive(segment).await),
-        }
-    }
-}
-
-fn encode(response: HolderResult<impl Serialize>) -> EvacuationResponse {
-    response
-        .map(|value| serde_json::to_value(value).unwrap_or_default())
-        .map_err(|error| (!matches!(error, ArchiveError::NoAnswer)).then(|| cause(&error)))
 }
 
 fn cause(error: &ArchiveError) -> String {

@@ -7,12 +7,13 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use serde::{Deserialize, Serialize};
 use tracing::info;
+use weft_base::query::{self, Callers, PeerQuery, QueryRouter};
+use weft_cluster::ownership::NodeId;
 use weft_cluster::task::spawn_blocking;
 
 use super::Recording;
 use crate::archive::ArchiveScope;
 use crate::bucket::{Bucket, Claim};
-use crate::peers::{self, PendingResponse};
 
 const FORGET_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -27,11 +28,24 @@ pub enum StorageCommandError {
     Failed(#[from] io::Error),
 }
 
-#[derive(Clone, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-enum ForgetQuery {
-    ForgetStorage(String),
-    ForgetDisk(String),
+/// Forgets the earlier storage with this identity.
+#[derive(Serialize, Deserialize)]
+struct ForgetStorage(String);
+
+impl PeerQuery for ForgetStorage {
+    const NAME: &str = "forgetStorage";
+    const CALLERS: Callers = Callers::Core;
+    type Response = bool;
+}
+
+/// Forgets the missing disk of this folder. The response tells whether the node knew it.
+#[derive(Serialize, Deserialize)]
+struct ForgetDisk(String);
+
+impl PeerQuery for ForgetDisk {
+    const NAME: &str = "forgetDisk";
+    const CALLERS: Callers = Callers::Core;
+    type Response = bool;
 }
 
 impl Recording {
@@ -79,9 +93,9 @@ impl Recording {
             if earlier.contains(&location) { *it == location } else { registry.0[*it].target.is_called(location) }
         });
         if let [identity] = meant[..] {
-            self.forget_everywhere(ForgetQuery::ForgetStorage(identity.to_owned())).await;
+            self.forget_storage_everywhere(identity).await;
             Ok(identity.to_owned())
-        } else if self.forget_everywhere(ForgetQuery::ForgetDisk(location.to_owned())).await {
+        } else if self.forget_disk_everywhere(location).await {
             Ok(location.to_owned())
         } else if meant.is_empty() && configured.iter().any(|bucket| bucket.target.is_called(location)) {
             refuse("the storage is in use: remove it from every `recordUploadPath` first".into())
@@ -92,50 +106,48 @@ impl Recording {
         }
     }
 
-    /// Responds to a core node. Returns `None` for any other query.
-    pub(super) fn respond_to_command(self: Arc<Self>, query: &[u8]) -> Option<PendingResponse> {
-        let query = serde_json::from_slice(query).ok()?;
-        Some(peers::respond(async move { self.forget_here(query).await }))
+    pub(super) fn add_command_queries(self: &Arc<Self>, router: &mut QueryRouter) {
+        router.add(self, async |recording, _, ForgetDisk(folder)| Some(recording.forget_disk(folder).await));
+        router.add(self, async |recording, _, ForgetStorage(storage)| {
+            recording.forget_storage(&storage).await;
+            Some(true)
+        });
     }
 
-    /// Returns whether any node knew the place.
-    async fn forget_everywhere(&self, query: ForgetQuery) -> bool {
-        let cluster = &self.archive.cluster;
-        let registry = self.archive.buckets.registry();
-        let mut others: Vec<_> = self
-            .archive
-            .nodes(ArchiveScope::Cluster, None)
-            .holders
-            .iter()
-            .skip(1)
-            .filter_map(|holder| holder.node)
-            .collect();
-        if let ForgetQuery::ForgetStorage(identity) = &query
-            && let Some(known) = registry.get(identity)
-        {
+    async fn forget_storage_everywhere(&self, identity: &str) {
+        let mut others = self.other_holders();
+        if let Some(known) = self.archive.buckets.registry().get(identity) {
             let config = self.archive.config();
-            let state = cluster.state().read();
+            let state = self.archive.cluster.state().read();
             others.retain(|node| !state.is_edge(*node) || known.serves(&config, state.scope(*node)));
         }
-        let was_known = self.forget_here(query.clone()).await;
-        let responses =
-            join_all(others.into_iter().map(|node| peers::query(cluster, node, &query, FORGET_TIMEOUT))).await;
-        was_known || responses.contains(&Some(true))
+        self.forget_storage(identity).await;
+        let queries = others.into_iter().map(|node| (node, ForgetStorage(identity.to_owned()))).collect();
+        query::ask_each_slowly(&self.archive.cluster, queries, FORGET_TIMEOUT).await;
     }
 
-    async fn forget_here(&self, query: ForgetQuery) -> bool {
+    /// Returns whether any node knew the disk.
+    async fn forget_disk_everywhere(&self, folder: &str) -> bool {
+        let was_known = self.forget_disk(folder.to_owned()).await;
+        let queries = self.other_holders().into_iter().map(|node| (node, ForgetDisk(folder.to_owned()))).collect();
+        let responses = query::ask_each_slowly(&self.archive.cluster, queries, FORGET_TIMEOUT).await;
+        was_known || responses.parts.iter().any(|part| part.answer)
+    }
+
+    fn other_holders(&self) -> Vec<NodeId> {
+        let holders = self.archive.nodes(ArchiveScope::Cluster, None).holders;
+        holders.iter().skip(1).filter_map(|holder| holder.node).collect()
+    }
+
+    async fn forget_disk(&self, folder: String) -> bool {
         let files = self.archive.local.files.clone();
-        match query {
-            ForgetQuery::ForgetDisk(folder) => {
-                spawn_blocking(move || files.forget_disk(&folder)).await.unwrap_or(false)
-            }
-            ForgetQuery::ForgetStorage(storage) => {
-                self.archive.buckets.change_registry(|registry| registry.forget(&storage));
-                self.archive.buckets.save_registry().await;
-                files.request_survey();
-                info!(storage, "an earlier second storage was forgotten");
-                true
-            }
-        }
+        spawn_blocking(move || files.forget_disk(&folder)).await.unwrap_or(false)
+    }
+
+    async fn forget_storage(&self, storage: &str) {
+        self.archive.buckets.change_registry(|registry| registry.forget(storage));
+        self.archive.buckets.save_registry().await;
+        self.archive.local.files.request_survey();
+        info!(storage, "an earlier second storage was forgotten");
     }
 }

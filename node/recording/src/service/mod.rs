@@ -11,12 +11,12 @@ use std::time::Duration;
 use actix_rt::Arbiter;
 use arc_swap::ArcSwap;
 use prometheus::proto::MetricFamily;
+use weft_base::query::QueryRouter;
 use weft_cluster::membership::Cluster;
 use weft_cluster::task::{spawn_blocking, spawn_local};
 use weft_config::{ChangeEffect, EffectiveConfig};
 use weft_problems::Problems;
 use weft_proto::id::PathName;
-use weft_serve::server::PeerResponder;
 use weft_serve::session::Services;
 
 pub use self::commands::StorageCommandError;
@@ -142,20 +142,12 @@ impl Recording {
     }
 
     /// Responds to the queries of other nodes.
-    pub fn peer_responder(self: &Arc<Self>) -> PeerResponder {
+    pub fn add_queries(self: &Arc<Self>, router: &mut QueryRouter) {
+        self.archive.buckets.add_queries(router, &self.archive.cluster);
         let recording = self.clone();
-        Box::new(move |from, query| {
-            let Archive { buckets, cluster, .. } = &recording.archive;
-            buckets.respond(cluster, from, query).or_else(|| {
-                cluster.state().read().is_core(from).then_some(())?;
-                recording
-                    .retention
-                    .clone()
-                    .respond(query, recording.effective.load_full())
-                    .or_else(|| recording.clone().respond_to_command(query))
-                    .or_else(|| recording.evacuations.clone().respond(query))
-            })
-        })
+        self.retention.add_queries(router, move || recording.effective.load_full());
+        self.evacuations.add_queries(router);
+        self.add_command_queries(router);
     }
 
     /// Makes all nodes delete the held footage of one path, or of all. Returns the labels of those that did not answer.

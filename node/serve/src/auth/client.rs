@@ -9,10 +9,11 @@ use hyper::{Method, Request, Response};
 use parking_lot::Mutex;
 use tracing::warn;
 use url::Url;
+use weft_base::query::PeerQuery;
 use weft_config::auth::AuthServerConfig;
 
 use super::AuthError;
-use super::delegation::{AuthDelegation, call_server};
+use super::delegation::{ServerResponse, call_server};
 use crate::io::client::{HttpClient, HttpClientError};
 use crate::limits::{AUTH_RESPONSE_BYTES_MAX, AUTH_SERVER_TIMEOUT};
 use crate::uplink::Uplink;
@@ -34,10 +35,10 @@ impl AuthServerClient {
     }
 
     /// Like [`Self::send`], but an edge may have to make a core node do it.
-    pub(super) async fn send_or_delegate(
+    pub(super) async fn send_or_delegate<Q: PeerQuery<Response = ServerResponse>>(
         &self,
         (method, json): (Method, Bytes),
-        delegated: impl FnOnce() -> AuthDelegation,
+        delegated: impl FnOnce() -> Q,
     ) -> Result<Response<Bytes>, AuthError> {
         match &self.uplink {
             Some(uplink) => call_server(uplink, &delegated()).await.map_err(|why| self.failed(why)),

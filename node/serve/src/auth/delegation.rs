@@ -4,13 +4,15 @@
 //! those of one client.
 
 use std::net::{IpAddr, Ipv6Addr};
+use std::sync::Arc;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use hyper::{Method, Response, StatusCode};
 use serde::{Deserialize, Serialize};
-use weft_cluster::relay::CallingEdge;
+use weft_base::query::{Caller, Callers, PeerQuery, QueryRouter};
+use weft_cluster::ownership::State;
 use weft_proto::challenge::ChallengeProof;
 use weft_proto::id::PathName;
 
@@ -22,26 +24,52 @@ use super::{Access, Action, AuthError, AuthManager, Credentials};
 use crate::limits::AUTH_SERVER_TIMEOUT;
 use crate::uplink::{NO_CORE, Uplink};
 
-/// An edge's request.
+/// Asks the endpoint.
 #[derive(Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub enum AuthDelegation {
-    /// Checks an internal user. The response is a `Result<(), AuthError>`.
-    CheckLogin(DelegatedLogin),
-    /// Asks the endpoint.
-    CallAuthEndpoint(EndpointRequest),
-    /// Fetches the keys of the issuer at this position.
-    FetchJwks(usize),
+pub(super) struct CallAuthEndpoint(pub(super) EndpointRequest);
+
+impl PeerQuery for CallAuthEndpoint {
+    const NAME: &str = "callAuthEndpoint";
+    const CALLERS: Callers = Callers::Any;
+    type Response = ServerResponse;
+
+    fn permits(&self, caller: &Caller, _: &State) -> bool {
+        !caller.scope.is_empty()
+    }
 }
 
-/// A client's credentials, and the access that it requests.
+/// Fetches the keys of the issuer at this position.
 #[derive(Serialize, Deserialize)]
-pub struct DelegatedLogin {
+pub(super) struct FetchJwks(pub(super) usize);
+
+impl PeerQuery for FetchJwks {
+    const NAME: &str = "fetchJwks";
+    const CALLERS: Callers = Callers::Any;
+    type Response = ServerResponse;
+
+    fn permits(&self, caller: &Caller, _: &State) -> bool {
+        !caller.scope.is_empty()
+    }
+}
+
+/// Checks an internal user's credentials, and the access that it requests.
+#[derive(Serialize, Deserialize)]
+struct CheckLogin {
     user: String,
     secret: LoginSecret,
     action: String,
     path: Option<String>,
     address: IpAddr,
+}
+
+impl PeerQuery for CheckLogin {
+    const NAME: &str = "checkLogin";
+    const CALLERS: Callers = Callers::Any;
+    type Response = Result<(), AuthError>;
+
+    fn permits(&self, caller: &Caller, _: &State) -> bool {
+        !caller.scope.is_empty()
+    }
 }
 
 #[derive(Serialize, Deserialize)]
@@ -52,7 +80,7 @@ enum LoginSecret {
 }
 
 /// A server's status, and its body in Base64.
-type ServerResponse = Result<(u16, String), AuthError>;
+pub(super) type ServerResponse = Result<(u16, String), AuthError>;
 
 /// Has a core node check credentials.
 pub(super) async fn check_login(
@@ -65,48 +93,47 @@ pub(super) async fn check_login(
         Credentials::Proof { proof, .. } => proof.portable().map(|proof| LoginSecret::Proof(proof.0.clone())),
         Credentials::Token(_) => None,
     };
-    let login = DelegatedLogin {
+    let login = CheckLogin {
         user: credentials.user().to_owned(),
         secret: secret.ok_or(AuthError::WrongCredentials)?,
         action: access.action.as_str().to_owned(),
         path: access.path.map(ToString::to_string),
         address: access.address,
     };
-    uplink.ask(&AuthDelegation::CheckLogin(login), AUTH_SERVER_TIMEOUT).await.ok_or(AuthError::NeedsUplink)?
+    uplink.ask(&login, AUTH_SERVER_TIMEOUT).await.ok_or(AuthError::NeedsUplink)?
 }
 
 /// Has a core node call an authentication server.
-pub(super) async fn call_server(uplink: &Uplink, request: &AuthDelegation) -> Result<Response<Bytes>, String> {
-    let response: ServerResponse = uplink.ask(request, AUTH_SERVER_TIMEOUT).await.ok_or(NO_CORE)?;
+pub(super) async fn call_server(
+    uplink: &Uplink,
+    request: &impl PeerQuery<Response = ServerResponse>,
+) -> Result<Response<Bytes>, String> {
+    let response = uplink.ask(request, AUTH_SERVER_TIMEOUT).await.ok_or(NO_CORE)?;
     let (status, body) = response.map_err(|error| format!("the core node reports: {error}"))?;
     let response = Response::builder().status(status).body(STANDARD.decode(body).unwrap_or_default().into());
     response.map_err(|error| error.to_string())
 }
 
 impl AuthManager {
-    /// Responds to an edge. One without paths gets no response.
-    pub async fn answer_edge(&self, edge: &CallingEdge, request: AuthDelegation) -> Option<Vec<u8>> {
-        (!edge.scope.is_empty()).then_some(())?;
-        let policy = self.policy.borrow().clone();
-        let encode = |it: Response<Bytes>| (it.status().as_u16(), STANDARD.encode(it.body()));
-        let response = match (request, &policy.verifier) {
-            (AuthDelegation::CheckLogin(login), _) => {
-                return serde_json::to_vec(&self.check_for(edge, &login).await).ok();
-            }
-            (AuthDelegation::CallAuthEndpoint(request), Verifier::Endpoint(endpoint)) => {
-                self.post_for(edge, endpoint, &request).await
-            }
-            (AuthDelegation::FetchJwks(position), Verifier::Jwt(issuers)) => {
-                let _waiting = self.admission.wait(address_of(edge))?;
-                issuers.get(position)?.keys.client.send(Method::GET, Bytes::new()).await
-            }
-            _ => Err(AuthError::Unavailable),
-        };
-        serde_json::to_vec::<ServerResponse>(&response.map(encode)).ok()
+    /// Makes these checks for edges.
+    pub fn add_queries(self: &Arc<Self>, router: &mut QueryRouter) {
+        router.add(self, async |auth, edge, login: CheckLogin| Some(auth.check_for(&edge, &login).await));
+        router.add(self, async |auth, edge, CallAuthEndpoint(request)| {
+            let policy = auth.policy.borrow().clone();
+            let Verifier::Endpoint(endpoint) = &policy.verifier else { return Some(Err(AuthError::Unavailable)) };
+            Some(auth.post_for(&edge, endpoint, &request).await.map(|response| encode(&response)))
+        });
+        router.add(self, async |auth, edge, FetchJwks(position)| {
+            let policy = auth.policy.borrow().clone();
+            let Verifier::Jwt(issuers) = &policy.verifier else { return Some(Err(AuthError::Unavailable)) };
+            let _waiting = auth.admission.wait(address_of(&edge))?;
+            let response = issuers.get(position)?.keys.client.send(Method::GET, Bytes::new()).await;
+            Some(response.map(|response| encode(&response)))
+        });
     }
 
-    async fn check_for(&self, edge: &CallingEdge, login: &DelegatedLogin) -> Result<(), AuthError> {
-        let DelegatedLogin { user, secret, action, path, address } = login;
+    async fn check_for(&self, edge: &Caller, login: &CheckLogin) -> Result<(), AuthError> {
+        let CheckLogin { user, secret, action, path, address } = login;
         let action = Action::from_name(action).ok_or(AuthError::Forbidden)?;
         let in_scope = |path: &String| PathName::new(path).ok().filter(|_| edge.scope.contains(path));
         let path = path.as_ref().map(|path| in_scope(path).ok_or(AuthError::Forbidden)).transpose()?;
@@ -123,7 +150,7 @@ impl AuthManager {
 
     async fn post_for(
         &self,
-        edge: &CallingEdge,
+        edge: &Caller,
         endpoint: &AuthEndpoint,
         request: &EndpointRequest,
     ) -> Result<Response<Bytes>, AuthError> {
@@ -157,7 +184,11 @@ impl AuthManager {
     }
 }
 
+fn encode(response: &Response<Bytes>) -> (u16, String) {
+    (response.status().as_u16(), STANDARD.encode(response.body()))
+}
+
 /// A /64 of its own in reserved space, because the addresses that an edge reports prove nothing.
-fn address_of(edge: &CallingEdge) -> IpAddr {
+fn address_of(edge: &Caller) -> IpAddr {
     Ipv6Addr::from_bits(u128::from(edge.node.0 >> 8) << 64 | 1).into()
 }

@@ -14,8 +14,9 @@ use weft_config::auth::{EndpointConfig, StoredSecret};
 use weft_proto::id::PathName;
 
 use super::client::AuthServerClient;
+use super::delegation::CallAuthEndpoint;
 use super::listed_paths::ListedPaths;
-use super::{Action, AuthDelegation, AuthError, AuthRequest, Credentials, RecentMap};
+use super::{Action, AuthError, AuthRequest, Credentials, RecentMap};
 use crate::io::worker::admission::Admission;
 use crate::limits::AUTH_RECHECKS_MAX;
 use crate::uplink::Uplink;
@@ -225,7 +226,7 @@ impl AuthEndpoint {
     }
 
     async fn post(&self, request: &EndpointRequest) -> Result<Verdict, AuthError> {
-        let delegated = || AuthDelegation::CallAuthEndpoint(request.clone());
+        let delegated = || CallAuthEndpoint(request.clone());
         let response = self.client.send_or_delegate((Method::POST, request.to_json().into()), delegated).await?;
         let (status, is_stream_key) = (response.status(), self.is_stream_key(request));
         if status.is_server_error() || matches!(status, StatusCode::TOO_MANY_REQUESTS | StatusCode::REQUEST_TIMEOUT) {

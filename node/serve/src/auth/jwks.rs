@@ -14,9 +14,10 @@ use tracing::warn;
 use weft_cluster::task::spawn;
 use weft_config::auth::IssuerConfig;
 
+use super::AuthError;
 use super::client::AuthServerClient;
+use super::delegation::FetchJwks;
 use super::jwk::{JwkError, VerifyingKey, is_for_encryption};
-use super::{AuthDelegation, AuthError};
 use crate::io::worker::admission::WaitGuard;
 use crate::uplink::Uplink;
 
@@ -90,7 +91,7 @@ impl JwksCache {
     }
 
     async fn fetch(&self) -> Result<Jwks, AuthError> {
-        let delegated = || AuthDelegation::FetchJwks(self.position);
+        let delegated = || FetchJwks(self.position);
         let response = self.client.send_or_delegate((Method::GET, Bytes::new()), delegated).await?;
         if !response.status().is_success() {
             return Err(self.client.failed(format_args!("status {} for the JWKS", response.status())));

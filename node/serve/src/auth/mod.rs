@@ -38,7 +38,6 @@ use weft_proto::challenge::ChallengeProof;
 use weft_proto::credentials::{ClientCredentials, query_token};
 use weft_proto::id::PathName;
 
-pub use self::delegation::AuthDelegation;
 pub use self::error::AuthError;
 pub use self::lease::{Grant, Lease};
 pub(crate) use self::manager::link_user;

@@ -46,7 +46,6 @@ pub use self::access::HookAuthenticator;
 pub(crate) use self::clients::SessionHooks;
 pub use self::demand::{HookPeers, ReaderDemand};
 pub use self::subject::HookClient;
-pub use self::webhook_target::WebhookDelegation;
 
 use self::demand::DemandTable;
 use self::paths::PathStates;

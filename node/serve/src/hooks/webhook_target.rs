@@ -15,6 +15,8 @@ use hyper::{Request, StatusCode};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use uuid::Uuid;
+use weft_base::query::{Caller, Callers, PeerQuery, QueryRouter};
+use weft_cluster::membership::Cluster;
 use weft_cluster::ownership::PathScope;
 use weft_config::webhooks::WebhookConfig;
 
@@ -41,7 +43,7 @@ pub(super) struct WebhookTarget {
 
 /// An endpoint's origin, and the number of earlier endpoints with that origin.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct WebhookName(String, usize);
+pub(super) struct WebhookName(String, usize);
 
 #[derive(Clone)]
 pub(super) struct WebhookEvent {
@@ -49,14 +51,24 @@ pub(super) struct WebhookEvent {
     pub(super) body: Bytes,
 }
 
-/// An edge's request about an event.
+/// Posts an edge's event. The response is the status, or the error.
 #[derive(Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub enum WebhookDelegation {
-    /// Posts it. The response is the status, or the error.
-    PostWebhook(WebhookName, Value),
-    /// Signs it, for an endpoint on the edge's machine.
-    SignWebhook(WebhookName, Value),
+struct PostWebhook(WebhookName, Value);
+
+impl PeerQuery for PostWebhook {
+    const NAME: &str = "postWebhook";
+    const CALLERS: Callers = Callers::Any;
+    type Response = Result<u16, String>;
+}
+
+/// Signs an edge's event, for an endpoint on the edge's machine.
+#[derive(Serialize, Deserialize)]
+struct SignWebhook(WebhookName, Value);
+
+impl PeerQuery for SignWebhook {
+    const NAME: &str = "signWebhook";
+    const CALLERS: Callers = Callers::Any;
+    type Response = SignedEvent;
 }
 
 #[derive(Serialize, Deserialize)]
@@ -96,11 +108,10 @@ impl WebhookTarget {
         }
         let (name, body) = (self.name.clone(), serde_json::from_slice(&event.body).unwrap_or_default());
         if !self.config.is_posted_at_core() {
-            let signed = uplink.ask(&WebhookDelegation::SignWebhook(name, body), ATTEMPT_TIMEOUT).await;
+            let signed = uplink.ask(&SignWebhook(name, body), ATTEMPT_TIMEOUT).await;
             return self.post(signed.ok_or(NO_CORE)?).await;
         }
-        let response =
-            uplink.ask::<Result<u16, String>>(&WebhookDelegation::PostWebhook(name, body), DELEGATED_TIMEOUT).await;
+        let response = uplink.ask(&PostWebhook(name, body), DELEGATED_TIMEOUT).await;
         StatusCode::from_u16(response.ok_or(NO_CORE)??).map_err(|error| error.to_string())
     }
 
@@ -128,27 +139,32 @@ impl WebhookTarget {
 }
 
 impl Hooks {
-    /// Responds to the edge with this name and scope.
-    pub async fn answer_edge(
-        self: Arc<Self>,
-        edge: String,
-        scope: PathScope,
-        request: WebhookDelegation,
-    ) -> Option<Vec<u8>> {
-        let (WebhookDelegation::PostWebhook(name, body) | WebhookDelegation::SignWebhook(name, body)) = &request;
-        let target = self.webhooks.target(name)?;
+    /// Signs and posts events for edges.
+    pub fn add_queries(self: &Arc<Self>, router: &mut QueryRouter, cluster: &Cluster) {
+        let context = (self.clone(), cluster.clone());
+        router.add(&context, async |(hooks, cluster), edge, SignWebhook(name, body)| {
+            let target = hooks.webhooks.target(&name)?;
+            hooks.sign_for(&cluster, edge, &target, &body)
+        });
+        router.add(&context, async |(hooks, cluster), edge, PostWebhook(name, body)| {
+            let target = hooks.webhooks.target(&name)?;
+            let status = match hooks.sign_for(&cluster, edge, &target, &body) {
+                Some(signed) => target.post(signed).await,
+                // The edge gives such an event up at once.
+                None => Ok(StatusCode::FORBIDDEN),
+            };
+            Some(status.map(|status| status.as_u16()))
+        });
+    }
+
+    /// Returns `None` if the edge may not report this event, or the target does not want it.
+    fn sign_for(&self, cluster: &Cluster, edge: Caller, target: &WebhookTarget, body: &Value) -> Option<SignedEvent> {
+        let label = cluster.state().read().members().get(edge.node)?.facts.name.clone();
         let id = body["id"].as_str()?.parse().ok()?;
-        let earlier = self.edge_scopes.lock().note(&edge, &scope, Instant::now());
-        let is_in_scope = [scope].into_iter().chain(earlier).any(|scope| may_report(&edge, &scope, body));
+        let earlier = self.edge_scopes.lock().note(&label, &edge.scope, Instant::now());
+        let is_in_scope = [edge.scope].into_iter().chain(earlier).any(|scope| may_report(&label, &scope, body));
         let is_permitted = is_in_scope && target.config.wants(body["type"].as_str()?);
-        let signed = is_permitted.then(|| target.sign(&WebhookEvent { id, body: body.to_string().into() }));
-        let status = match (request, signed) {
-            (WebhookDelegation::SignWebhook(..), signed) => return serde_json::to_vec(&signed?).ok(),
-            (_, Some(signed)) => target.post(signed).await,
-            // The edge gives such an event up at once.
-            (_, None) => Ok(StatusCode::FORBIDDEN),
-        };
-        serde_json::to_vec(&status.map(|status| status.as_u16())).ok()
+        is_permitted.then(|| target.sign(&WebhookEvent { id, body: body.to_string().into() }))
     }
 }
 

@@ -19,15 +19,15 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use futures_util::future::{BoxFuture, LocalBoxFuture};
+use weft_base::query::QueryRouter;
 use weft_cluster::membership::Cluster;
-use weft_cluster::ownership::NodeId;
 use weft_config::Config;
 use weft_config::section::ProtocolSection;
 use weft_config::value::Address;
 
 pub use self::listeners::{Generation, Listeners};
 pub use self::managed::{ChallengeResponse, ManagedCertificate};
-pub use self::running::{PeerResponder, PreparedServer, Protocol, RunningServer};
+pub use self::running::{PreparedServer, Protocol, RunningServer};
 pub use self::sockets::{Sockets, resolve};
 pub use self::threaded::{ThreadedHandler, ThreadedServer};
 pub use self::tls::check_certificate;
@@ -65,10 +65,8 @@ pub trait ProtocolServer: Sized + Send + Sync + 'static {
     /// Starts the tasks that last as long as the node. Called once, on the control thread, before it listens.
     fn spawn_tasks(self: Arc<Self>, _cluster: &Cluster, _pool: &WorkerPool) {}
 
-    /// Answers a query from this server on another node, which may be an edge. Returns `None` for any other query.
-    fn answer_peer(self: Arc<Self>, _from: NodeId, _query: &[u8]) -> Option<LocalBoxFuture<'static, Vec<u8>>> {
-        None
-    }
+    /// Adds the handlers for the queries that this server sends to other nodes. Called once.
+    fn add_queries(self: Arc<Self>, _router: &mut QueryRouter) {}
 
     /// The client for the sources that its section declares.
     fn client(self: Arc<Self>) -> Option<Arc<dyn ProtocolClient>> {

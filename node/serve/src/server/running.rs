@@ -2,9 +2,8 @@
 
 use std::sync::Arc;
 
-use futures_util::future::LocalBoxFuture;
+use weft_base::query::QueryRouter;
 use weft_cluster::membership::Cluster;
-use weft_cluster::ownership::NodeId;
 use weft_config::Config;
 use weft_config::section::{ProtocolSection, SourceKind};
 
@@ -22,9 +21,6 @@ pub struct Protocol {
 }
 
 type CreatedServer = Result<Arc<dyn AnyServer>, ServerError>;
-
-/// A server's [`ProtocolServer::answer_peer`].
-pub type PeerResponder = Box<dyn Fn(NodeId, &[u8]) -> Option<LocalBoxFuture<'static, Vec<u8>>>>;
 
 /// A started server and its sockets.
 pub struct RunningServer {
@@ -99,8 +95,8 @@ impl RunningServer {
     }
 
     /// Answers the queries of this server on other nodes.
-    pub fn peer_responder(&self) -> PeerResponder {
-        self.server.clone().peer_responder()
+    pub fn add_queries(&self, router: &mut QueryRouter) {
+        self.server.clone().add_queries(router);
     }
 
     /// Returns the name of the source kind that this protocol pulls, and its client.
@@ -120,7 +116,7 @@ trait AnyServer {
     fn listen(self: Arc<Self>, sockets: &mut Sockets, pool: &WorkerPool) -> Generation;
     fn spawn_tasks(self: Arc<Self>, cluster: &Cluster, pool: &WorkerPool);
     fn collections(&self) -> Vec<Collection>;
-    fn peer_responder(self: Arc<Self>) -> PeerResponder;
+    fn add_queries(self: Arc<Self>, router: &mut QueryRouter);
     fn client(self: Arc<Self>) -> Option<Arc<dyn ProtocolClient>>;
     fn forward_client(self: Arc<Self>) -> Option<Arc<dyn ForwardClient>>;
 }
@@ -146,8 +142,8 @@ impl<S: ProtocolServer> AnyServer for S {
         ProtocolServer::collections(self)
     }
 
-    fn peer_responder(self: Arc<Self>) -> PeerResponder {
-        Box::new(move |from, query| self.clone().answer_peer(from, query))
+    fn add_queries(self: Arc<Self>, router: &mut QueryRouter) {
+        ProtocolServer::add_queries(self, router);
     }
 
     fn client(self: Arc<Self>) -> Option<Arc<dyn ProtocolClient>> {

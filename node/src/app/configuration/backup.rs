@@ -15,8 +15,9 @@ use weft_config::auth::AccessLink;
 use weft_config::users::USERS;
 use weft_config::{Edit, LoadedConfig, Records, SharedConfig};
 
+use super::peers::HasRotatedKeys;
 use super::stored::stored_config;
-use super::{ConfigManager, ConfigQuery, OfflineChange};
+use super::{ConfigManager, OfflineChange};
 
 /// The first line of the section with the keys of the file.
 const FILE_SECTION: Backup = Backup::Section("weft file 1");
@@ -36,7 +37,7 @@ pub(crate) struct RestoredContents {
 impl ConfigManager {
     pub(in crate::app) async fn backup(&self) -> Vec<u8> {
         // A node that has joined after a rotation does not know of it.
-        let has_rotated = self.ask_cores(&ConfigQuery::HasRotatedKeys).await.contains(&true);
+        let has_rotated = self.ask_cores(&HasRotatedKeys).await.contains(&true);
         let (mut backup, config) = (self.cluster.backup(), self.in_force());
         if has_rotated || has_rotated_keys(&config.config.data_dir) {
             append_section(&mut backup, EXTRA_AUTHORITIES.backup, b"{}");

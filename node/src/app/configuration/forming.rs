@@ -15,8 +15,9 @@ use weft_cluster::ownership::{NodeId, State};
 use weft_config::formation::FileSummary;
 use weft_config::{Document, Edit, EffectiveConfig, Formation, LoadedConfig, Mode};
 
+use super::ConfigManager;
+use super::peers::DescribeFile;
 use super::stored::{self, stored_config};
-use super::{ConfigManager, ConfigQuery};
 
 /// How often to check which node should import, until one has.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -95,7 +96,7 @@ impl ConfigManager {
         nodes.extend(status.nodes.iter().filter(|node| node.is_core()).map(|node| node.id));
         nodes.remove(&me);
         let expected = config.config.cluster.bootstrap.as_ref().map_or(0, |it| it.expect).max(nodes.len() + 1);
-        let mut offers: FormationOffers = self.ask(nodes, &ConfigQuery::DescribeFile).await;
+        let mut offers: FormationOffers = self.ask(nodes, &DescribeFile).await;
         offers.insert(me, own);
         if (offers.len() >= expected || is_overdue)
             && let Some(access) = access_for(me, &offers)

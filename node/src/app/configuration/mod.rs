@@ -51,7 +51,6 @@ use weft_recording::{PlannedChange, Recording};
 use self::commit_plan::RequestedChange;
 use self::guesses::GuessThrottle;
 use self::stored::StoredRevision;
-pub(super) use self::trial::TrialRequest;
 use self::writer::{QueuedChange, WrittenChange};
 use super::sites;
 
@@ -63,7 +62,6 @@ pub(super) use newcomer::NewcomerGuard;
 pub(crate) use offline::OfflineChange;
 pub(super) use own::read;
 pub(crate) use own::store as own_edits;
-pub(super) use peers::ConfigQuery;
 pub(super) use projector::EdgeProjector;
 pub(crate) use stored::stored_config;
 
@@ -299,7 +297,7 @@ impl ConfigSource for ConfigManager {
     }
 
     fn supplied_by_peers(&self) -> BoxFuture<'_, Vec<SuppliedSetting>> {
-        async { self.ask_cores::<Vec<_>>(&ConfigQuery::SuppliedSettings).await.concat() }.boxed()
+        async { self.ask_cores(&peers::SuppliedSettings).await.concat() }.boxed()
     }
 
     fn revisions(&self) -> ConfigFuture<'_, Vec<Revision>> {

@@ -4,54 +4,71 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use weft_admin::api::ConfigSource as _;
+use weft_base::query::{self, Callers, PeerQuery, QueryRouter};
 use weft_cluster::membership::has_rotated_keys;
 use weft_cluster::ownership::NodeId;
+use weft_config::SuppliedSetting;
 
 use super::ConfigManager;
+use super::forming::FormationOffer;
+use super::trial::TrySource;
 
 const QUERY_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Releases before 0.5.0 answer only the first.
-#[derive(Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub(in crate::app) enum ConfigQuery {
-    /// For a new cluster's choice of files.
-    DescribeFile,
-    /// For an import.
-    SuppliedSettings,
-    /// For a backup.
-    HasRotatedKeys,
+/// For a new cluster's choice of files.
+#[derive(Clone, Serialize, Deserialize)]
+pub(super) struct DescribeFile;
+
+impl PeerQuery for DescribeFile {
+    const NAME: &str = "describeFile";
+    const CALLERS: Callers = Callers::Core;
+    type Response = FormationOffer;
+}
+
+/// For an import. Releases before 0.5.0 do not answer it.
+#[derive(Clone, Serialize, Deserialize)]
+pub(super) struct SuppliedSettings;
+
+impl PeerQuery for SuppliedSettings {
+    const NAME: &str = "suppliedSettings";
+    const CALLERS: Callers = Callers::Trusted;
+    type Response = Vec<SuppliedSetting>;
+}
+
+/// For a backup. Releases before 0.5.0 do not answer it.
+#[derive(Clone, Serialize, Deserialize)]
+pub(super) struct HasRotatedKeys;
+
+impl PeerQuery for HasRotatedKeys {
+    const NAME: &str = "hasRotatedKeys";
+    const CALLERS: Callers = Callers::Trusted;
+    type Response = bool;
 }
 
 impl ConfigManager {
-    pub(in crate::app) async fn answer(self: Arc<Self>, query: ConfigQuery) -> Option<Vec<u8>> {
-        let config = self.in_force();
-        let answer = match query {
-            ConfigQuery::DescribeFile => serde_json::to_vec(&self.offer(&config).await),
-            ConfigQuery::SuppliedSettings => serde_json::to_vec(&config.local.supplied),
-            ConfigQuery::HasRotatedKeys => serde_json::to_vec(&has_rotated_keys(&config.config.data_dir)),
-        };
-        answer.ok()
+    pub(in crate::app) fn add_queries(self: &Arc<Self>, router: &mut QueryRouter) {
+        router.add(self, async |manager, _, DescribeFile| Some(manager.offer(&manager.in_force()).await));
+        router.add(self, async |manager, _, SuppliedSettings| Some(manager.in_force().local.supplied.clone()));
+        router
+            .add(self, async |manager, _, HasRotatedKeys| Some(has_rotated_keys(&manager.in_force().config.data_dir)));
+        router.add(&(), async |(), _, trial: TrySource| trial.run().await);
     }
 
     /// The answers of those `nodes` that give one in time.
-    pub(super) async fn ask<T: DeserializeOwned>(
+    pub(super) async fn ask<Q: PeerQuery + Clone>(
         &self,
         nodes: BTreeSet<NodeId>,
-        query: &ConfigQuery,
-    ) -> BTreeMap<NodeId, T> {
-        let question = serde_json::to_vec(query).unwrap_or_default();
-        let questions = nodes.into_iter().map(|node| (node, question.clone())).collect();
-        let responses = self.cluster.query_client().query_each(questions, QUERY_TIMEOUT).await;
-        let parts = responses.parts.iter();
-        parts.filter_map(|part| Some((part.node, serde_json::from_slice(&part.answer).ok()?))).collect()
+        query: &Q,
+    ) -> BTreeMap<NodeId, Q::Response> {
+        let queries = nodes.into_iter().map(|node| (node, query.clone())).collect();
+        let responses = query::ask_each(&self.cluster, queries, QUERY_TIMEOUT).await;
+        responses.parts.into_iter().map(|part| (part.node, part.answer)).collect()
     }
 
     /// Asks all other core nodes, if this is one.
-    pub(super) async fn ask_cores<T: DeserializeOwned>(&self, query: &ConfigQuery) -> Vec<T> {
+    pub(super) async fn ask_cores<Q: PeerQuery + Clone>(&self, query: &Q) -> Vec<Q::Response> {
         let others = {
             let state = self.cluster.state().read();
             let cores = state.members().iter().map(|(node, _)| node).filter(|node| state.is_core(*node));

@@ -5,12 +5,14 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use tokio::sync::{Semaphore, oneshot};
 use weft_admin::api::{ConfigError, SourceTrial};
+use weft_base::query::{self, Callers, PeerQuery};
 use weft_cluster::ownership::{NodeId, SourceRule};
 use weft_config::{Config, Draft, Edit, LoadSource, Mode, Override, OverrideValue};
 use weft_proto::id::PathName;
 
 use super::commit_plan::invalid;
 use super::{ConfigManager, blocking};
+use crate::app::cluster_api::label;
 use crate::app::inspect_url;
 
 /// Sources that are tried at once.
@@ -25,9 +27,16 @@ const PEER_TIMEOUT: Duration = Duration::from_secs(40);
 /// Asks the node that would pull a source to try it.
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub(in crate::app) struct TrialRequest {
+pub(super) struct TrySource {
     try_source: String,
     fingerprint: Option<[u8; 32]>,
+}
+
+impl PeerQuery for TrySource {
+    const NAME: &str = "trySource";
+    const CALLERS: Callers = Callers::Trusted;
+    const IS_FLAT: bool = true;
+    type Response = SourceTrial;
 }
 
 impl ConfigManager {
@@ -52,11 +61,10 @@ impl ConfigManager {
         let (source, rule) = found.ok_or_else(|| invalid("only a `source` with a URL can be tried".into()))?;
         let is_standalone = config.mode == Mode::Standalone;
         let Some(node) = self.node_for(&rule).filter(|_| !is_standalone) else { return try_here(config, path).await };
-        let request = serde_json::to_vec(&TrialRequest { try_source: source.url, fingerprint: source.fingerprint });
-        let responses =
-            self.cluster.query_client().query_each(vec![(node, request.unwrap_or_default())], PEER_TIMEOUT).await;
-        let trial = responses.parts.first().and_then(|part| serde_json::from_slice(&part.answer).ok());
-        Ok(trial.unwrap_or_else(|| SourceTrial::failed(format!("node {} does not answer", responses.missing.concat()))))
+        let request = TrySource { try_source: source.url, fingerprint: source.fingerprint };
+        let trial = query::ask(&self.cluster, node, &request, PEER_TIMEOUT).await;
+        let name = label(&self.cluster.state().read(), node);
+        Ok(trial.unwrap_or_else(|error| SourceTrial::failed(format!("node {name} {error}"))))
     }
 
     /// Another node that may pull a source, if this one may not.
@@ -68,8 +76,8 @@ impl ConfigManager {
     }
 }
 
-impl TrialRequest {
-    pub(in crate::app) async fn answer(self) -> Option<Vec<u8>> {
+impl TrySource {
+    pub(super) async fn run(self) -> Option<SourceTrial> {
         let fingerprint: String = self.fingerprint.iter().flatten().map(|byte| format!("{byte:02x}")).collect();
         let keys = [
             ("paths.url.source", self.try_source),
@@ -81,7 +89,7 @@ impl TrialRequest {
         let overrides = keys.into_iter().filter(|(_, value)| !value.is_empty()).map(set).collect();
         let loaded = blocking(move || Config::load(&LoadSource { overrides, ..LoadSource::default() })).await.ok()?;
         let trial = try_here(loaded.ok()?.config, PathName::new("url").ok()?).await;
-        serde_json::to_vec(&trial.unwrap_or_else(|error| SourceTrial::failed(error.to_string()))).ok()
+        Some(trial.unwrap_or_else(|error| SourceTrial::failed(error.to_string())))
     }
 }
 

@@ -12,7 +12,8 @@ use weft_cluster::task::spawn_local;
 use weft_proto::id::PathName;
 use weft_proto::wire::SCALE_LEVEL;
 
-use super::{MoveQuery, SourceMoves};
+use super::SourceMoves;
+use super::queries::{ResumeSource, SuspendSource};
 
 /// How long a node waits for the owner to disconnect.
 const SUSPEND_TIMEOUT: Duration = Duration::from_secs(3);
@@ -38,13 +39,13 @@ impl SourceMoves {
     }
 
     async fn take_from(self: Arc<Self>, owner: NodeId, path: PathName) {
-        if self.ask(owner, MoveQuery::SuspendSource { path: path.to_string() }, SUSPEND_TIMEOUT).await != Some(true) {
+        if self.ask(owner, SuspendSource { path: path.to_string() }, SUSPEND_TIMEOUT).await != Some(true) {
             return;
         }
         if let Err(error) = self.offers.take(&path, false).await {
             warn!(%path, "cannot take over the source: {error}");
             if timeout(SUSPEND_TIMEOUT, self.sources.disconnected(&path)).await.is_ok() {
-                self.ask::<bool>(owner, MoveQuery::ResumeSource { path: path.to_string() }, SUSPEND_TIMEOUT).await;
+                self.ask(owner, ResumeSource { path: path.to_string() }, SUSPEND_TIMEOUT).await;
             }
         }
     }

@@ -3,11 +3,12 @@
 //! [`SourceMoves`] is each node's part: it takes sources over, and lists those of its own that may move. `exclusive`
 //! hands over a source that tolerates only one connection, and `drain_queue` paces the moves of a drain. `rebalancer`
 //! runs on the leader, and `schedule` decides when it starts. `transcoders` moves transcoded outputs, and
-//! `devices` keeps the paths of one device together.
+//! `devices` keeps the paths of one device together. `queries` has the requests between nodes.
 
 mod devices;
 mod drain_queue;
 mod exclusive;
+mod queries;
 mod rebalancer;
 mod schedule;
 mod transcoders;
@@ -17,7 +18,6 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
-use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use weft_cluster::membership::Cluster;
 use weft_cluster::ownership::NodeId;
@@ -28,7 +28,7 @@ use weft_proto::id::PathName;
 use weft_serve::pull::SourceRegistry;
 
 pub(super) use self::drain_queue::DrainQueue;
-pub(super) use self::rebalancer::{RebalanceRequest, Rebalancer};
+pub(super) use self::rebalancer::Rebalancer;
 pub(super) use self::transcoders::start as start_transcoders;
 use super::offers::SourceOffers;
 
@@ -38,20 +38,6 @@ const LISTED_PATHS_MAX: usize = 5000;
 
 /// How long an operator's move may take before its pin is dropped.
 const PIN_GRACE: Duration = Duration::from_secs(20);
-
-/// A query about moving sources. Older nodes do not answer it.
-#[derive(Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub(super) enum MoveQuery {
-    /// List the sources that may move, as [`MovableGroup`]s.
-    MovableSources,
-    /// Take over a source unless its epoch has changed. The answer is `null` on success, or else the error.
-    AdoptSource { path: String, epoch: u64 },
-    /// Disconnect from a source so that the sender can connect. The answer is whether it may.
-    SuspendSource { path: String },
-    /// The sender has failed to pull the suspended source.
-    ResumeSource { path: String },
-}
 
 /// Sources that may move to the same nodes.
 #[derive(Serialize, Deserialize)]
@@ -111,31 +97,6 @@ impl SourceMoves {
 
     fn owns(&self, path: &PathName) -> bool {
         self.offers.owner(path) == Some(self.cluster.id())
-    }
-
-    /// Handles a query from another node, or from this one.
-    pub(super) async fn answer(self: Arc<Self>, from: NodeId, query: MoveQuery) -> Option<Vec<u8>> {
-        let name = |path: &str| PathName::new(path).ok();
-        let answer = match query {
-            MoveQuery::MovableSources => serde_json::to_vec(&self.movable()),
-            MoveQuery::AdoptSource { path, epoch } => serde_json::to_vec(&self.adopt(&name(&path)?, epoch).await.err()),
-            MoveQuery::SuspendSource { path } => serde_json::to_vec(&self.suspend(&name(&path)?, from).await),
-            MoveQuery::ResumeSource { path } => {
-                self.resume(&name(&path)?, |(node, _)| node == from);
-                serde_json::to_vec(&true)
-            }
-        };
-        answer.ok()
-    }
-
-    /// Sends a query to a node, which may be this one.
-    async fn ask<T: DeserializeOwned>(self: &Arc<Self>, node: NodeId, query: MoveQuery, within: Duration) -> Option<T> {
-        if node == self.cluster.id() {
-            return serde_json::from_slice(&self.clone().answer(node, query).await?).ok();
-        }
-        let questions = vec![(node, serde_json::to_vec(&query).ok()?)];
-        let responses = self.cluster.query_client().query_slowly(questions, within).await;
-        serde_json::from_slice(&responses.parts.first()?.answer).ok()
     }
 
     async fn adopt(&self, path: &PathName, epoch: u64) -> Result<(), String> {

@@ -14,13 +14,15 @@ use serde::{Deserialize, Serialize};
 use tokio::time::sleep;
 use tracing::{info, warn};
 use weft_admin::api::{ClusterError, PlannedMove, PlannedNode, RebalanceView};
+use weft_base::query::{self, Callers, PeerQuery, QueryRouter};
 use weft_cluster::ownership::NodeId;
 use weft_cluster::placement::{SourceGroup, SourceMove, Tolerance, is_busy, rebalance_weighted};
 use weft_cluster::task::spawn_local;
 use weft_proto::id::PathName;
 
+use super::SourceMoves;
+use super::queries::{AdoptSource, MovableSources};
 use super::schedule::RebalanceSchedule;
-use super::{MovableGroup, MoveQuery, SourceMoves};
 use crate::app::cluster_api::label;
 
 /// How many sources move at once, and the pause after them.
@@ -36,12 +38,14 @@ const LIST_TIMEOUT: Duration = Duration::from_secs(3);
 /// The timeout for a move, which outlasts the target's attempt.
 const MOVE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// An operator's request, passed on to the leader. Older nodes do not answer it.
-#[derive(Clone, Copy, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub(in crate::app) enum RebalanceRequest {
-    /// Return the plan. If true, also start it.
-    Rebalance(bool),
+/// An operator's request for the plan, passed on to the leader. If true, the leader also starts it.
+#[derive(Serialize, Deserialize)]
+struct Rebalance(bool);
+
+impl PeerQuery for Rebalance {
+    const NAME: &str = "rebalance";
+    const CALLERS: Callers = Callers::Core;
+    type Response = RebalanceView;
 }
 
 /// Plans and runs rebalancing while this node is the leader.
@@ -79,23 +83,24 @@ impl Rebalancer {
 
     /// Gets the plan from the leader, and starts it if `starts` is set.
     pub(in crate::app) async fn request(self: Arc<Self>, starts: bool) -> Result<RebalanceView, ClusterError> {
-        let (cluster, request) = (&self.moves.cluster, RebalanceRequest::Rebalance(starts));
+        let cluster = &self.moves.cluster;
         let unavailable = |message: &str| ClusterError::Unavailable(message.to_owned());
         let leader = cluster.leader().await.ok_or_else(|| unavailable("the cluster has no leader"))?;
         if leader == cluster.id() {
             return Ok(self.view(starts).await);
         }
-        let questions = vec![(leader, serde_json::to_vec(&request).unwrap_or_default())];
-        let responses = cluster.query_client().query_slowly(questions, LIST_TIMEOUT * 2).await;
-        let view = responses.parts.first().and_then(|part| serde_json::from_slice(&part.answer).ok());
-        view.ok_or_else(|| unavailable("the leader does not answer, or runs a release without rebalancing"))
+        let view = query::ask_slowly(cluster, leader, &Rebalance(starts), LIST_TIMEOUT * 2).await;
+        view.map_err(|error| unavailable(&format!("the leader {error}")))
     }
 
-    /// Handles a request that another node has passed on.
-    pub(in crate::app) async fn answer(self: Arc<Self>, request: RebalanceRequest) -> Option<Vec<u8>> {
-        let RebalanceRequest::Rebalance(starts) = request;
-        self.leads().await.then_some(())?;
-        serde_json::to_vec(&self.view(starts).await).ok()
+    /// Handles the requests that other nodes pass on.
+    pub(in crate::app) fn add_queries(self: &Arc<Self>, router: &mut QueryRouter) {
+        router.add(self, async |rebalancer, _, Rebalance(starts)| {
+            if !rebalancer.leads().await {
+                return None;
+            }
+            Some(rebalancer.view(starts).await)
+        });
     }
 
     async fn view(&self, starts: bool) -> RebalanceView {
@@ -210,7 +215,7 @@ impl Rebalancer {
         if !helps || !self.may_receive(*to, purpose) {
             return false;
         }
-        let answer = self.moves.ask(*to, MoveQuery::AdoptSource { path: path.to_string(), epoch }, MOVE_TIMEOUT).await;
+        let answer = self.moves.ask(*to, AdoptSource { path: path.to_string(), epoch }, MOVE_TIMEOUT).await;
         let failure: Option<String> = answer.unwrap_or_else(|| Some("the node did not answer".to_owned()));
         match &failure {
             None => info!(%path, from = from_name, to = to_name, "source moved to even out the load"),
@@ -250,7 +255,7 @@ impl Rebalancer {
         let Some(fewest) = targets.values().copied().min() else { return (counts, Vec::new()) };
         let fuller = counts.iter().filter(|(_, count)| tolerance.is_exceeded(**count, fewest));
         let list = async |owner: NodeId| {
-            let groups = self.moves.ask::<Vec<MovableGroup>>(owner, MoveQuery::MovableSources, LIST_TIMEOUT).await;
+            let groups = self.moves.ask(owner, MovableSources, LIST_TIMEOUT).await;
             groups.into_iter().flatten().map(move |group| (owner, group))
         };
         let listed = join_all(fuller.map(|(node, _)| list(*node))).await;

@@ -9,7 +9,8 @@ use weft_cluster::membership::LOAD_INTERVAL;
 use weft_cluster::task::spawn_local;
 use weft_media::transcode::Transcoders;
 
-use super::{MoveQuery, SourceMoves};
+use super::SourceMoves;
+use super::queries::AdoptSource;
 use crate::app::cluster_api::label;
 
 /// How soon a change of the slots is reported.
@@ -60,8 +61,8 @@ async fn hand_over(transcoders: &Transcoders, moves: &Arc<SourceMoves>) {
             let state = moves.cluster.state().read();
             (label(&state, node), state.paths().get(&path).map_or(0, |record| record.epoch.0))
         };
-        let query = MoveQuery::AdoptSource { path: path.to_string(), epoch };
-        match moves.ask::<Option<String>>(node, query, MOVE_TIMEOUT).await {
+        let query = AdoptSource { path: path.to_string(), epoch };
+        match moves.ask(node, query, MOVE_TIMEOUT).await {
             Some(None) if is_struggling => info!(%path, to, "transcoder moved, because it does not keep up here"),
             Some(None) => info!(%path, to, "transcoder moved to a node with more free slots"),
             error => debug!(%path, to, ?error, "cannot move the transcoder"),

@@ -10,11 +10,13 @@ use std::time::{Duration, Instant};
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 use tokio::time::{sleep, timeout};
+use weft_base::query;
 use weft_cluster::ownership::NodeId;
 use weft_cluster::task::spawn_local;
 use weft_proto::id::PathName;
 
-use super::{OFFER_TIMEOUT, OfferRequest, SCAN_INTERVAL, SourceOffers};
+use super::queries::ListenForSources;
+use super::{OFFER_TIMEOUT, SCAN_INTERVAL, SourceOffers};
 
 /// How long a source is silent before other nodes listen for it.
 const SILENCE: Duration = Duration::from_secs(1);
@@ -96,10 +98,8 @@ impl SourceOffers {
     }
 
     async fn ask_to_listen(self: Arc<Self>, node: NodeId, paths: Vec<String>) {
-        let (request, begun) = (serde_json::to_vec(&OfferRequest::ListenForSources { paths }), Instant::now());
-        let requests = vec![(node, request.unwrap_or_default())];
-        let responses = self.cluster.query_client().query_slowly(requests, OFFER_TIMEOUT).await;
-        let heard = responses.parts.first().and_then(|part| serde_json::from_slice::<Vec<String>>(&part.answer).ok());
+        let begun = Instant::now();
+        let heard = query::ask_slowly(&self.cluster, node, &ListenForSources { paths }, OFFER_TIMEOUT).await;
         let heard: Vec<PathName> = heard.iter().flatten().filter_map(|path| PathName::new(path).ok()).collect();
         if heard.is_empty() {
             // An older node, or one that cannot open the ports, responds at once.

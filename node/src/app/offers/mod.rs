@@ -5,15 +5,16 @@
 
 mod listeners;
 mod plan;
+mod queries;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
 use parking_lot::Mutex;
-use serde::{Deserialize, Serialize};
 use tokio::time::sleep;
 use tracing::info;
+use weft_base::query;
 use weft_cluster::membership::Cluster;
 use weft_cluster::ownership::{Entry, NodeId};
 use weft_cluster::task::spawn_local;
@@ -24,6 +25,7 @@ use weft_serve::pull::{SourceRegistry, Unreachable};
 
 use self::listeners::SenderSearch;
 use self::plan::OfferPlan;
+use self::queries::{OfferSource, SourceAttempts};
 use super::sources::ProtocolClients;
 
 /// How often the sources are checked.
@@ -44,18 +46,6 @@ const OFFER_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The timeout for asking an owner about its offers, and for recording a success.
 const SHORT_TIMEOUT: Duration = Duration::from_secs(1);
-
-/// A query about a source. Older nodes do not answer it.
-#[derive(Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub(super) enum OfferRequest {
-    /// Try the source. The answer is `null` on success, or else the error.
-    OfferSource { path: String, failures: Vec<(u64, String)> },
-    /// List the errors of the nodes that the source was offered to.
-    SourceAttempts { path: String },
-    /// Listen for these sources for a while. The answer lists those that have a sender.
-    ListenForSources { paths: Vec<String> },
-}
 
 /// The offers that this node makes and takes.
 pub(super) struct SourceOffers {
@@ -151,13 +141,12 @@ impl SourceOffers {
 
     /// Offers a source to these nodes at once, and returns the errors of those that fail.
     async fn offer(&self, path: &PathName, nodes: &[NodeId], failures: Vec<(u64, String)>) -> Vec<(NodeId, String)> {
-        let request =
-            serde_json::to_vec(&OfferRequest::OfferSource { path: path.to_string(), failures }).unwrap_or_default();
+        let request = OfferSource { path: path.to_string(), failures };
         let requests = nodes.iter().map(|node| (*node, request.clone())).collect();
-        let responses = self.cluster.query_client().query_slowly(requests, OFFER_TIMEOUT).await;
+        let responses = query::ask_each_slowly(&self.cluster, requests, OFFER_TIMEOUT).await;
         let failure = |node: NodeId| {
             let answer = responses.parts.iter().find(|part| part.node == node);
-            let error = answer.and_then(|part| serde_json::from_slice::<Option<String>>(&part.answer).ok());
+            let error = answer.map(|part| part.answer.clone());
             Some((node, error.unwrap_or_else(|| Some("it did not answer".to_owned()))?))
         };
         let failures: Vec<_> = nodes.iter().copied().filter_map(failure).collect();
@@ -167,26 +156,6 @@ impl SourceOffers {
             sleep(SCAN_INTERVAL).await;
         }
         failures
-    }
-
-    /// Handles another node's query.
-    pub(super) async fn answer(self: Arc<Self>, from: NodeId, request: OfferRequest) -> Option<Vec<u8>> {
-        match request {
-            OfferRequest::OfferSource { path, failures } => {
-                let path = PathName::new(&path).ok().filter(|path| self.owner(path) == Some(from))?;
-                let failures = failures.into_iter().map(|(node, error)| (NodeId(node), error)).collect();
-                serde_json::to_vec(&self.try_source(path, failures).await.err()).ok()
-            }
-            OfferRequest::ListenForSources { paths } => {
-                // The sockets belong to the control thread, and their futures cannot leave it.
-                let listening = spawn_local(async move { self.listen(from, &paths).await });
-                serde_json::to_vec(&listening.await.ok()?).ok()
-            }
-            OfferRequest::SourceAttempts { path } => {
-                let attempts = self.own_attempts(&PathName::new(&path).ok()?);
-                serde_json::to_vec(&attempts.into_iter().map(|(node, error)| (node.0, error)).collect::<Vec<_>>()).ok()
-            }
-        }
     }
 
     /// Takes a source over, and waits until this node owns it or has failed to pull it. With `may_be_silent`, a source
@@ -234,10 +203,8 @@ impl SourceOffers {
         let Some(owner) = self.owner(path).filter(|owner| *owner != self.cluster.id()) else {
             return self.own_attempts(path);
         };
-        let request = serde_json::to_vec(&OfferRequest::SourceAttempts { path: path.to_string() }).unwrap_or_default();
-        let responses = self.cluster.query_client().query_each(vec![(owner, request)], SCAN_INTERVAL).await;
         let attempts =
-            responses.parts.first().and_then(|part| serde_json::from_slice::<Vec<(u64, String)>>(&part.answer).ok());
+            query::ask(&self.cluster, owner, &SourceAttempts { path: path.to_string() }, SCAN_INTERVAL).await;
         attempts.into_iter().flatten().map(|(node, error)| (NodeId(node), error)).collect()
     }
 }

@@ -23,6 +23,7 @@ use std::time::{Duration, Instant, SystemTime};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 use tokio::time::{sleep, timeout, timeout_at};
+use weft_base::query::{Encoded, QueryRouter};
 use weft_cluster::ownership::PathScope;
 use weft_cluster::task::{spawn, spawn_blocking, spawn_local};
 use weft_proto::id::PathName;
@@ -33,10 +34,9 @@ use self::frame::LiveQuery;
 use self::inventory::{Inventory, ReportCache};
 use self::journal::{ClusterEvent, Journal};
 pub(super) use self::media::router as media;
+use self::meter::Meter;
 pub use self::meter::PathTraffic;
-use self::meter::{MediaLoad, Meter};
-use self::report::NodeReport;
-pub use self::report::{HistoryRequest, ReportRequest};
+use self::report::{HistoryRequest, NodeReport, ReportRequest};
 pub(super) use self::stream::routes;
 use super::{ApiSource, ClusterSource, ConfigSource, PeerNodes, StatusView};
 use crate::problems::{ProblemBoard, ProblemEntry};
@@ -155,21 +155,20 @@ impl Console {
         self.backends.problems.known().items
     }
 
-    /// Builds this node's report for a peer that may see the paths of `scope`. Returns `None` if the node is too busy.
-    pub async fn answer(self: Arc<Self>, scope: PathScope, request: ReportRequest) -> Option<Vec<u8>> {
-        let report = self.report(scope, request).await?;
-        spawn_blocking(move || serde_json::to_vec(&report).ok()).await.ok()?
+    /// Gives peers this node's history, and its report on the paths in their scope.
+    pub fn add_queries(self: &Arc<Self>, router: &mut QueryRouter) {
+        router.add(self, async |console, caller, request: ReportRequest| {
+            let report = console.report(caller.scope, request).await?;
+            spawn_blocking(move || Encoded::new(&report)).await.ok()
+        });
+        router.add(self, async |console, _, HistoryRequest(points)| {
+            let mut history = console.off_thread(|console| console.meter.lock().history()).await?;
+            history.drain(..history.len().saturating_sub(points));
+            Some(Encoded::new(&history))
+        });
     }
 
-    /// Returns this node's latest points for a peer.
-    pub async fn answer_history(
-        self: Arc<Self>,
-        HistoryRequest::ConsoleHistory(points): HistoryRequest,
-    ) -> Option<Vec<u8>> {
-        let history = self.off_thread(|console| console.meter.lock().history()).await?;
-        serde_json::to_vec(&history[history.len().saturating_sub(points)..]).ok()
-    }
-
+    /// Returns `None` if the node is too busy.
     async fn report(self: &Arc<Self>, scope: PathScope, request: ReportRequest) -> Option<NodeReport> {
         let _turn = timeout(REPORT_INTERVAL, self.reporting.lock()).await.ok()?;
         let runtime = tokio::runtime::Handle::current();
@@ -214,13 +213,12 @@ impl Console {
     }
 
     async fn copy_history(self: &Arc<Self>, points: usize) {
-        let question = serde_json::to_vec(&HistoryRequest::ConsoleHistory(points)).unwrap_or_default();
-        let others = self.backends.others.query_unmetered(question, REPORT_INTERVAL).await;
+        let others = self.backends.others.ask_unmetered(&HistoryRequest(points), REPORT_INTERVAL).await;
         self.off_thread(move |console| {
             let (mut reports, now) = (console.reports.lock(), console.backends.node.info().uptime);
             reports.expire_history(now);
             for part in others.parts {
-                let points: Vec<MediaLoad> = serde_json::from_slice(&part.answer).unwrap_or_default();
+                let points = part.answer.decode().unwrap_or_default();
                 reports.add_history(&part.name, &points, now);
             }
         })
@@ -247,19 +245,19 @@ impl Console {
     }
 
     async fn gather(self: &Arc<Self>, request: ReportRequest) {
-        let (question, has_sessions) = (serde_json::to_vec(&request).unwrap_or_default(), request.wants_sessions());
+        let has_sessions = request.wants_sessions();
         // A silent node must not delay the frame, so the request continues in its own task.
         let board = self.backends.problems.clone();
         let fetching = spawn_local(async move { board.list().await });
         let (own, others, _) = tokio::join!(
-            self.report(PathScope::all().clone(), request),
-            self.backends.others.poll_all(question, REPORT_INTERVAL),
+            self.report(PathScope::all().clone(), request.clone()),
+            self.backends.others.poll(&request, REPORT_INTERVAL),
             timeout(REPORT_INTERVAL, fetching)
         );
         self.off_thread(move |console| {
             let Some(status) = console.live.borrow().status.clone() else { return };
             let others = others.parts.into_iter();
-            let others = others.filter_map(|part| Some((part.name, serde_json::from_slice(&part.answer).ok()?)));
+            let others = others.filter_map(|part| Some((part.name, part.answer.decode()?)));
             let others: Vec<(String, NodeReport)> = others.collect();
             let mut journal = console.journal.lock();
             others.iter().for_each(|(node, report)| journal.observe_recordings(node, &report.problem_changes));

@@ -8,7 +8,9 @@ use std::time::Instant;
 
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
+use weft_base::query::{Caller, Callers, Encoded, PeerQuery};
 use weft_cluster::ownership::PathScope;
+use weft_cluster::ownership::State;
 use weft_cluster::relay::RELAY_KIND;
 use weft_proto::id::PathName;
 use weft_recording::problems::{ProblemChange, RecordingProblem};
@@ -19,25 +21,34 @@ use super::meter::MediaLoad;
 use crate::api::{ApiSource, CodecProps, NodeView, PathInfo, TrackInfo, rows};
 use crate::limits::CONSOLE_LIST_BYTES_MAX;
 
-/// A request for a peer's report.
+/// A request for a peer's report, with the viewers' searches. If a list has to be truncated, matching items are kept first.
 #[derive(Clone, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub enum ReportRequest {
-    /// Carries the viewers' searches. If a list has to be truncated, matching items are kept first.
-    ConsoleReport {
-        /// Searches in the list of paths.
-        paths: Vec<String>,
-        /// Searches in the list of sessions.
-        sessions: Vec<String>,
-    },
+pub(super) struct ReportRequest {
+    /// Searches in the list of paths.
+    paths: Vec<String>,
+    /// Searches in the list of sessions.
+    sessions: Vec<String>,
 }
 
-/// A request for a peer's recent load. It is sent even without viewers, because a node's history dies with it.
+impl PeerQuery for ReportRequest {
+    const NAME: &str = "consoleReport";
+    const CALLERS: Callers = Callers::Any;
+    type Response = Encoded<NodeReport>;
+}
+
+/// A request for this many points of a peer's recent load. It is sent even without viewers, because a node's history
+/// dies with it.
 #[derive(Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub enum HistoryRequest {
-    /// The number of points wanted.
-    ConsoleHistory(usize),
+pub(super) struct HistoryRequest(pub(super) usize);
+
+impl PeerQuery for HistoryRequest {
+    const NAME: &str = "consoleHistory";
+    const CALLERS: Callers = Callers::Any;
+    type Response = Encoded<Vec<MediaLoad>>;
+
+    fn permits(&self, caller: &Caller, _: &State) -> bool {
+        !caller.scope.is_empty()
+    }
 }
 
 /// One node's contribution to the inventory.
@@ -139,11 +150,11 @@ impl ReportRequest {
             sessions.extend((viewer.sessions > 0).then(|| search.clone()));
             paths.push(search);
         }
-        (!paths.is_empty()).then_some(Self::ConsoleReport { paths, sessions })
+        (!paths.is_empty()).then_some(Self { paths, sessions })
     }
 
     pub(super) const fn wants_sessions(&self) -> bool {
-        let Self::ConsoleReport { sessions, .. } = self;
+        let Self { sessions, .. } = self;
         !sessions.is_empty()
     }
 }
@@ -183,7 +194,7 @@ impl NodeReport {
         let links = peers.map(|peer| LinkSummary::of(&here, peer, &paths));
         let links = links.filter(|link| scope.is_all() || link.paths > 0).collect();
         let load = paths.iter().map(|path| path.load).sum();
-        let ReportRequest::ConsoleReport { paths: path_searches, sessions: session_searches } = request;
+        let ReportRequest { paths: path_searches, sessions: session_searches } = request;
         let omitted = fit(&mut paths, path_searches, PathSummary::matches)
             + fit(&mut sessions, session_searches, |session, search| session.matches(search));
         let recording = &console.backends.recording;

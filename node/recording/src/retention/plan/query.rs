@@ -1,12 +1,11 @@
-//! Gets the facts for a plan that only a holder has. A release that does not know a query does not respond.
+//! Gets the facts for a plan that only a holder has.
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::future::ready;
 use std::sync::Arc;
 
-use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+use weft_base::query::{self, Callers, PeerQuery, QueryRouter};
 use weft_cluster::task::spawn_blocking;
 use weft_config::EffectiveConfig;
 use weft_proto::id::PathName;
@@ -16,26 +15,46 @@ use super::{PLAN_TIMEOUT, Plan};
 use crate::amount::Amount;
 use crate::archive::LabelledHolder;
 use crate::local::{LocalFiles, Reach};
-use crate::peers::{self, PendingResponse};
 use crate::retention::Retention;
 use crate::retention::memory::RetentionMemory;
 
 /// The identity of a storage for each path, and the date before which files count.
 pub(super) type PathStorages = BTreeMap<String, (String, i64)>;
 
+/// Asks what a change would do to the receiver's disks.
 #[derive(Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-enum PlanQuery {
-    TryRecordingChange(DiskTrial),
-    /// Only release 0.4.0 asks this.
-    RetentionMemoryOf(String),
-    UploadBacklogOf(PathStorages),
+struct TryRecordingChange(DiskTrial);
+
+impl PeerQuery for TryRecordingChange {
+    const NAME: &str = "tryRecordingChange";
+    const CALLERS: Callers = Callers::Core;
+    type Response = DiskEffects;
+}
+
+/// Only release 0.4.0 asks this.
+#[derive(Serialize, Deserialize)]
+struct RetentionMemoryOf(String);
+
+impl PeerQuery for RetentionMemoryOf {
+    const NAME: &str = "retentionMemoryOf";
+    const CALLERS: Callers = Callers::Core;
+    type Response = Option<RetentionMemory>;
+}
+
+/// Asks for the footage of each path that its storage has not confirmed.
+#[derive(Serialize, Deserialize)]
+struct UploadBacklogOf(PathStorages);
+
+impl PeerQuery for UploadBacklogOf {
+    const NAME: &str = "uploadBacklogOf";
+    const CALLERS: Callers = Callers::Core;
+    type Response = BTreeMap<String, Amount>;
 }
 
 impl Plan<'_> {
     pub(super) async fn try_at(&self, holder: &LabelledHolder, trial: DiskTrial) -> Option<DiskEffects> {
         if !holder.is_here() {
-            return self.query(holder, PlanQuery::TryRecordingChange(trial)).await;
+            return self.query(holder, TryRecordingChange(trial)).await;
         }
         let retention = self.retention.clone();
         let planned = self.change.new.clone();
@@ -51,28 +70,31 @@ impl Plan<'_> {
         if holder.is_here() {
             backlog(self.retention.files.clone(), storages).await
         } else {
-            self.query(holder, PlanQuery::UploadBacklogOf(storages)).await
+            self.query(holder, UploadBacklogOf(storages)).await
         }
     }
 
-    async fn query<T: DeserializeOwned>(&self, holder: &LabelledHolder, query: PlanQuery) -> Option<T> {
-        peers::query(&self.archive.cluster, holder.node?, query, PLAN_TIMEOUT).await
+    async fn query<Q: PeerQuery>(&self, holder: &LabelledHolder, query: Q) -> Option<Q::Response> {
+        query::ask_slowly(&self.archive.cluster, holder.node?, &query, PLAN_TIMEOUT).await.ok()
     }
 }
 
 impl Retention {
-    /// Responds to the plan of a core node. Returns `None` for any other query.
-    pub(crate) fn respond(self: Arc<Self>, query: &[u8], present: Arc<EffectiveConfig>) -> Option<PendingResponse> {
-        Some(match serde_json::from_slice(query).ok()? {
-            PlanQuery::TryRecordingChange(trial) => {
-                let job = move || self.try_on_disks(&trial, &Arc::new(trial.change.applied_to(&present)));
-                peers::respond(async { spawn_blocking(job).await.ok() })
-            }
-            PlanQuery::RetentionMemoryOf(path) => {
-                peers::respond(ready(self.newest_memory(&PathName::new(&path).ok()?)))
-            }
-            PlanQuery::UploadBacklogOf(storages) => peers::respond(backlog(self.files.clone(), storages)),
-        })
+    /// Gives the facts for the plans of other nodes.
+    pub(crate) fn add_queries(
+        self: &Arc<Self>,
+        router: &mut QueryRouter,
+        effective: impl Fn() -> Arc<EffectiveConfig> + Clone + 'static,
+    ) {
+        router.add(&(self.clone(), effective), async |(retention, effective), _, TryRecordingChange(trial)| {
+            let present = effective();
+            let job = move || retention.try_on_disks(&trial, &Arc::new(trial.change.applied_to(&present)));
+            spawn_blocking(job).await.ok()
+        });
+        router.add(self, async |retention, _, RetentionMemoryOf(path)| {
+            Some(retention.newest_memory(&PathName::new(&path).ok()?))
+        });
+        router.add(&self.files, async |files, _, UploadBacklogOf(storages)| backlog(files, storages).await);
     }
 
     /// A change applies to the place that the path was last recorded to.
