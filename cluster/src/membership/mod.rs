@@ -27,6 +27,7 @@ mod peers;
 mod pool;
 mod requests;
 mod role;
+mod spare_voters;
 mod status;
 mod thread;
 mod transport;

@@ -77,6 +77,8 @@ pub struct NodeStatus {
     pub via: Option<NodeId>,
     /// Whether it reports that its log is behind.
     pub is_lagging: bool,
+    /// False while it reports that it cannot write its log.
+    pub stores_log: bool,
     /// Its current load, if it reports to this node.
     pub load: Option<Arc<LoadReport>>,
 }
@@ -165,6 +167,7 @@ impl<T: Transport> Member<T> {
             is_dialable: map.is_dialable(id),
             via: map.via(self.id(), id),
             is_lagging: map.is_lagging(id) && state.members().is_running(id),
+            stores_log: if id == self.id() { raft_status.stalled.is_none() } else { !self.shared.loads.is_stalled(id) },
             load: self.shared.loads.of(id).filter(|_| state.members().is_running(id)),
         };
         MemberStatus {

@@ -93,6 +93,7 @@ codes! {
     NodeLagging = "nodeLagging", Warning, Local, 4, "Node lagging";
     NodeDraining = "nodeDraining", Note, Shared, 0, "Node draining";
     SingleVoter = "singleVoter", Warning, Shared, 7, "Single voter";
+    NoSpareVoter = "noSpareVoter", Warning, Shared, 7, "No voter to spare";
     ForeignPeer = "foreignPeer", Error, Local, 0, "Peer outside this cluster";
     WaitingForPeers = "waitingForPeers", Warning, Local, 0, "Cluster not formed yet";
     JoinIgnored = "joinIgnored", Warning, Local, 0, "Join token ignored";

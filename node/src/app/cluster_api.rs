@@ -256,6 +256,7 @@ impl ClusterSource for ClusterApi {
             Ok(StatusView {
                 leader: leader.map(|node| node.facts.name.clone()).filter(|_| status.quorum),
                 quorum: status.quorum,
+                spare_voters: status.spare_voters(),
                 level: status.level,
                 node: self.node.clone(),
                 term: status.raft_status.term,
@@ -456,7 +457,7 @@ pub(super) fn can_spare(status: &MemberStatus, node: &NodeStatus) -> bool {
     }
 }
 
-pub(super) fn is_working(node: &NodeStatus) -> bool {
+fn is_working(node: &NodeStatus) -> bool {
     node.state.is_running() && !node.suspect && !node.is_lagging
 }
 

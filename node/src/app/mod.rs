@@ -74,6 +74,7 @@ pub(crate) use self::configuration::{
 pub(crate) use self::inspect_url::inspect_source;
 pub(crate) use self::preflight::{doubtful, missing};
 pub(crate) use self::problems::machine::FREE_BYTES_MIN;
+pub(crate) use self::problems::voters::describe_spare;
 pub use self::startup_log::greet;
 
 use self::configuration::{ConfigManager, DeferredOwnershipEvents, LocalEditRequest, NewcomerGuard};

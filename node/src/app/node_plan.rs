@@ -9,8 +9,9 @@ use weft_cluster::ownership::PublisherKind;
 use weft_config::{ChangeEffect, EffectKind};
 use weft_proto::id::PathName;
 
-use super::cluster_api::{ClusterApi, can_spare, is_working, named, refuse_last_node};
+use super::cluster_api::{ClusterApi, can_spare, named, refuse_last_node};
 use super::fleet_api::refuse_core_node;
+use super::problems::voters::describe_spare;
 
 impl ClusterApi {
     pub(super) async fn plan_change(
@@ -84,21 +85,28 @@ impl ClusterApi {
 
 fn quorum_effect(status: &MemberStatus, node: &NodeStatus, change: &NodeChange) -> ChangeEffect {
     let name = &node.facts.name;
-    let others = || status.nodes.iter().filter(|other| other.id != node.id && other.is_core());
-    let working = count(others().filter(|other| is_working(other)).count(), "working core node");
-    let is_only_voter = others().all(|other| !other.voter);
-    let (is_kept, text) = match change {
-        _ if !status.quorum => (false, "the cluster has no quorum, and can make no change".to_owned()),
-        _ if !node.voter => (true, format!("the quorum does not depend on {name}")),
-        NodeChange::Drain if !can_spare(status, node) || !is_only_voter && status.needs_vote_of(node.id) => {
-            (false, format!("there is no quorum while {name} is stopped"))
-        }
-        _ if !can_spare(status, node) => {
-            (false, format!("without {name} there is no quorum, so removing it needs `--force`"))
-        }
-        _ => (true, format!("without {name}, the cluster keeps its quorum with {working}")),
+    let is_drain = matches!(change, NodeChange::Drain);
+    let spare =
+        if is_drain { status.spare_voters_without(node.id) } else { status.spare_voters_after_removing(node.id) };
+    let outlook = describe_spare(spare);
+    let (is_kept, text) = if !status.quorum {
+        (false, "the cluster has no quorum, and can make no change".to_owned())
+    } else if !node.voter {
+        (true, format!("the quorum does not depend on {name}; the cluster {}", describe_spare(status.spare_voters())))
+    } else if !is_drain && !can_spare(status, node) {
+        (false, format!("without {name} there is no quorum, so removing it needs `--force`"))
+    } else if spare >= 0 {
+        (true, format!("without {name}, the cluster keeps its quorum, and {outlook}"))
+    } else if is_drain && (!can_spare(status, node) || status.needs_vote_of(node.id)) {
+        (false, format!("there is no quorum while {name} is stopped"))
+    } else {
+        (false, format!("without {name}, the cluster {outlook}; stopping one of them can cost the quorum"))
     };
-    ChangeEffect::new(if is_kept { EffectKind::QuorumKept } else { EffectKind::QuorumLost }, text)
+    let kind = if is_kept { EffectKind::QuorumKept } else { EffectKind::QuorumLost };
+    ChangeEffect {
+        spare_voters: Some(if node.voter { spare } else { status.spare_voters() }),
+        ..ChangeEffect::new(kind, text)
+    }
 }
 
 /// `sole` counts the segments that only this node has, if it has responded.

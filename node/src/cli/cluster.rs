@@ -13,6 +13,7 @@ use super::client::{ApiClient, ApiClientError};
 use super::data_folder::{leave, offline, recover, restore};
 use super::table::{age, some, table, text};
 use super::{balance, complain, drain, fleet, node_plan, problems, reach, say};
+use crate::app::describe_spare;
 
 /// Runs a `weft cluster` subcommand.
 pub(super) fn run(task: ClusterCommand, source: &LoadSource) -> Exit {
@@ -128,6 +129,10 @@ fn status(status: &Value, problems: &[String]) -> String {
         format!("term: {}, log index {}, applied {}", status["term"], status["log"][0], status["log"][1]),
         format!("level: {}", status["level"]),
     ];
+    // An older node does not send the figure.
+    if let Some(spare) = status["spareVoters"].as_i64().filter(|_| status["quorum"] == true) {
+        lines.insert(2, format!("voters: the cluster {}", describe_spare(spare as i32)));
+    }
     let revision = status["configuration"]["revision"].as_u64();
     lines.extend(revision.map(|revision| format!("configuration: revision {revision}")));
     lines.extend(reach::detours(status).into_iter().map(|detour| format!("detour: {detour}")));

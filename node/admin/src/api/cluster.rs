@@ -102,6 +102,10 @@ pub struct StatusView {
     pub leader: Option<String>,
     /// Whether this node reaches a majority of the voters.
     pub quorum: bool,
+    /// How many more voters the cluster can lose. Those that are down, draining or unable to store the log count as lost
+    /// already, so it can be negative.
+    #[serde(rename = "spareVoters")]
+    pub spare_voters: i32,
     /// The cluster's active protocol level.
     pub level: u32,
     /// The responding node.

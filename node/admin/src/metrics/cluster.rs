@@ -39,6 +39,7 @@ fn write_raft(page: &mut MetricsPage, status: &MemberStatus) {
     page.gauge("weft_raft_has_leader", "1 while this node knows a leader and has a quorum.")
         .value(u8::from(raft.leader.is_some() && status.quorum));
     page.gauge("weft_raft_voters", "Nodes that vote.").value(raft.voters.len());
+    page.gauge("weft_cluster_spare_voters", "How many more voters the cluster can lose.").value(status.spare_voters());
     page.gauge("weft_raft_last_index", "The last entry in the log.").value(raft.last.unwrap_or(0));
     page.gauge("weft_raft_applied_index", "The last entry applied.").value(raft.applied.unwrap_or(0));
     page.gauge("weft_raft_stalled", "1 while a disk failure keeps this node out of Raft.")

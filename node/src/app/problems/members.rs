@@ -10,6 +10,7 @@ use weft_cluster::ownership::{MemberState, NodeId};
 use weft_proto::wire::check_in::RefusedBox;
 
 use super::unconnected::Symptoms;
+use super::voters::describe_spare;
 
 /// NTP keeps clocks within a tenth of this.
 const CLOCK_OFFSET_MAX: Duration = Duration::from_millis(500);
@@ -120,6 +121,9 @@ impl<'a> Members<'a> {
         if let Some(sources) = stranded {
             cause += &format!("; no running node is permitted to pull its {}", count(sources, "source"));
         }
+        if node.voter && self.status.quorum {
+            cause += &format!("; the cluster {}", describe_spare(self.status.spare_voters()));
+        }
         let is_replaced =
             self.status.nodes.iter().any(|other| other.facts.name == node.facts.name && is_running(other));
         let remedy = if is_replaced {
@@ -145,13 +149,23 @@ impl<'a> Members<'a> {
     pub(super) fn draining(&self) -> Vec<ProblemFinding> {
         let draining =
             self.status.permanent_nodes().filter(|node| node.state == MemberState::Draining && is_running(node));
-        let cause = "it was asked to drain or to stop, and refuses new clients";
-        let remedy = "stop it, or run `weft cluster undrain`";
-        draining
-            .map(|node| {
-                ProblemFinding::new(ProblemCode::NodeDraining, SubjectKind::Node, &node.facts.name, cause, remedy)
-            })
-            .collect()
+        let describe = |node: &NodeStatus| {
+            let mut cause = "it was asked to drain or to stop, and refuses new clients".to_owned();
+            let mut remedy = "stop it, or run `weft cluster undrain`";
+            // The only voter hands its vote on, or is the whole cluster.
+            if node.voter && self.status.quorum && self.status.raft_status.voters.len() > 1 {
+                let spare = self.status.spare_voters();
+                if spare >= 0 {
+                    cause += &format!("; without it, the cluster {}", describe_spare(spare));
+                } else {
+                    cause += &format!("; the cluster {}", describe_spare(spare));
+                    remedy =
+                        "do not stop it yet, because that can cost the quorum; `weft cluster undrain` ends a drain";
+                }
+            }
+            ProblemFinding::new(ProblemCode::NodeDraining, SubjectKind::Node, &node.facts.name, cause, remedy)
+        };
+        draining.map(describe).collect()
     }
 
     pub(super) fn single_voter(&self) -> Option<ProblemFinding> {
@@ -227,6 +241,7 @@ mod tests {
         status.nodes[1].state = MemberState::Down;
         status.nodes[1].has_stopped = true;
         status.nodes[2].suspect = true;
+        status.quorum = false;
         let findings = seen_by(&status, 0).absent(&[(NodeId(2), 10_000)].into(), &Symptoms::new());
         assert!(!findings[0].remedy.contains("8700"), "{findings:?}");
         let expected = [

@@ -4,6 +4,7 @@
 //! | File | Checks |
 //! |---|---|
 //! | `members`, `links`, `peers` | The members and the quorum; the links between them; the configured peers |
+//! | `voters` | How many more voters the cluster can lose |
 //! | `unconnected` | How the address of an absent member responds |
 //! | `machine` | The data folder's disk and files, and certificates |
 //! | `settings`, `file_access`, `file_edits` | The configuration and its file; the users of that file; its overridden edits |
@@ -31,6 +32,7 @@ mod sources;
 #[cfg(test)]
 mod testing;
 mod unconnected;
+pub(super) mod voters;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -197,6 +199,7 @@ impl Checker {
             findings.extend(members.absent(&placement.stranded, &self.symptoms.lock()));
             findings.extend(members.draining());
             findings.extend(members.single_voter());
+            findings.extend(voters::check(status));
             findings
                 .extend(settings::absent_file(&self.parts.configuration.in_force(), status.permanent_nodes().count()));
             board.set_peers(members.running_peers().map(|peer| (peer.id, &peer.facts)));

@@ -25,6 +25,7 @@ pub(super) fn healthy() -> MemberStatus {
         is_dialable: Some(true),
         via: None,
         is_lagging: false,
+        stores_log: true,
         load: None,
     };
     MemberStatus {

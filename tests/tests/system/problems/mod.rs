@@ -5,6 +5,7 @@ mod footage;
 mod healthy;
 mod machine;
 mod members;
+mod spare_voters;
 mod streams;
 mod surfaces;
 

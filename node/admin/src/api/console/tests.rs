@@ -60,6 +60,7 @@ fn status(state_of_b: &'static str, leader: &str, applied: u64) -> Arc<StatusVie
     Arc::new(StatusView {
         leader,
         quorum: true,
+        spare_voters: 0,
         level: 1,
         node: "a".into(),
         term: 1,

@@ -43,6 +43,9 @@ pub struct ChangeEffect {
     /// The number of segments.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub segments: Option<u64>,
+    /// How many more voters the cluster can lose after the change.
+    #[serde(rename = "spareVoters", skip_serializing_if = "Option::is_none")]
+    pub spare_voters: Option<i32>,
     /// The same as a sentence.
     pub text: String,
 }
@@ -109,7 +112,7 @@ pub enum EffectKind {
     PublisherDisconnected,
     /// The cluster keeps its quorum.
     QuorumKept,
-    /// The cluster loses its quorum.
+    /// The cluster loses its quorum, at the latest when its draining nodes stop.
     QuorumLost,
     /// Further effects of the kind before it are not listed.
     More,
@@ -144,6 +147,7 @@ impl ChangeEffect {
             key: None,
             seconds: None,
             segments: None,
+            spare_voters: None,
             text,
         }
     }

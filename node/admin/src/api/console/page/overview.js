@@ -39,11 +39,12 @@ function detourPanel(/** @type {Detour[]} */ detours) {
 }
 
 function summary(/** @type {Frame} */ frame) {
-  const { nodes, leader, term } = frame.status;
+  const { nodes, leader, term, spareVoters } = frame.status;
+  const spare = spareVoters === undefined ? '' : ` · can lose ${spareVoters > 0 ? count(spareVoters, 'more voter') : 'no more voters'}`;
   const up = nodes.filter(({ state }) => state === 'up').length;
   const problems = urgent(frame).length;
   const [title, detail] = isCluster()
-    ? [up === nodes.length ? `All ${up} nodes are up` : `${up} of ${nodes.length} nodes in service`, leader ? `Leader ${leader} · term ${term}` : 'No leader']
+    ? [up === nodes.length ? `All ${up} nodes are up` : `${up} of ${nodes.length} nodes in service`, leader ? `Leader ${leader} · term ${term}${spare}` : 'No leader']
     : [!up ? 'The server takes no new viewers' : problems ? `${count(problems, 'problem')} to look at` : 'No problems found', `Weft ${nodes[0]?.version}`];
   return h('div.title', {}, h('h1', {}, title), !isCluster() && !up && nodeLink(frame.status.node), h('span.soft.end', {}, detail));
 }

@@ -48,7 +48,7 @@ export interface RecordingStatus {
 export interface Frame {
   time: string; user: string | null; revision: number; problems: Problem[]; omitted: number;
   unrecorded: number; recordingProblems: RecordingProblem[];
-  status: { node: string; leader: string | null; quorum: boolean; term: number; nodes: Member[]; detours?: Detour[] };
+  status: { node: string; leader: string | null; quorum: boolean; spareVoters?: number; term: number; nodes: Member[]; detours?: Detour[] };
   players: { name: string; scheme: string; port: number }[];
   loads: Record<string, Load>; history: Load[]; links: Link[];
   paths: Path[]; pathCount: number; titles: Record<string, string>; sessions: Session[]; sessionCount: number; events: ClusterEvent[]; eventCount: number;
