@@ -20,7 +20,7 @@ mod summary;
 mod tracker;
 
 pub use self::code::{ProblemCode, ProblemSeverity};
-pub use self::problem::{ProblemEntry, ProblemFinding, ProblemList, ProblemSubject, SubjectKind};
+pub use self::problem::{ProblemEntry, ProblemFinding, ProblemList, ProblemSubject, SubjectKind, list_names};
 pub use self::shared::{FindingChange, Problems, RaisedFinding};
 pub use self::summary::{PROBLEM_NAMES_MAX, summarize};
 pub use self::tracker::ProblemChanges;

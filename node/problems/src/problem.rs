@@ -12,6 +12,9 @@ use super::code::{ProblemCode, ProblemSeverity};
 /// The most subjects or nodes that a sentence names.
 const SPOKEN_NAMES_MAX: usize = 5;
 
+/// The most paths that one entry carries beside its subjects.
+pub(super) const PROBLEM_PATHS_MAX: usize = 1000;
+
 /// What a problem can be about.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
@@ -49,6 +52,8 @@ pub struct ProblemFinding {
     pub cause: String,
     /// What to do.
     pub remedy: String,
+    /// The paths that have no stream because of it, if its subject is a node.
+    pub paths: Vec<String>,
     /// How long it must last.
     pub delay: Duration,
     /// Whether every core node sees it by itself, so that no node reports it to another.
@@ -69,6 +74,9 @@ pub struct ProblemEntry {
     pub subject: ProblemSubject,
     /// Up to 100 nodes that have it; empty for a problem of the whole cluster.
     pub nodes: Vec<String>,
+    /// Up to 1,000 paths that have no stream because of a problem of a node, in order.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub paths: Vec<String>,
     /// When it was first seen.
     #[schema(format = DateTime)]
     pub since: String,
@@ -116,6 +124,7 @@ impl ProblemFinding {
             subject: subject.into(),
             cause: cause.into(),
             remedy: remedy.into(),
+            paths: Vec::new(),
             delay: code.delay(),
             is_shared: code.is_shared(),
         }
@@ -129,6 +138,7 @@ impl ProblemFinding {
             title: self.code.title().to_owned(),
             subject: ProblemSubject { kind: self.kind, names: vec![self.subject.clone()], omitted: 0 },
             nodes: if self.is_shared { Vec::new() } else { vec![node.to_owned()] },
+            paths: self.paths.iter().take(PROBLEM_PATHS_MAX).cloned().collect(),
             since: rfc3339_millis(since),
             cause: self.cause.clone(),
             remedy: self.remedy.clone(),
@@ -137,6 +147,12 @@ impl ProblemFinding {
 }
 
 impl ProblemEntry {
+    /// Whether a path is among its subjects, or has no stream because of it.
+    pub fn concerns_path(&self, path: &str) -> bool {
+        let names = if self.subject.kind == SubjectKind::Path { &self.subject.names } else { &self.paths };
+        names.iter().any(|name| name == path)
+    }
+
     /// The title and the subjects: `Source failing: door, yard`.
     pub fn what(&self) -> String {
         format!("{}: {}", self.title, list_names(&self.subject.names, self.subject.omitted))
@@ -164,7 +180,8 @@ impl fmt::Display for ProblemEntry {
     }
 }
 
-fn list_names(names: &[String], omitted: usize) -> String {
+/// Names a few things, and counts the rest together with `omitted`.
+pub fn list_names(names: &[String], omitted: usize) -> String {
     let (spoken, rest) = names.split_at(names.len().min(SPOKEN_NAMES_MAX));
     match rest.len().saturating_add(omitted) {
         0 => spoken.join(", "),

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 
 use super::code::ProblemCode;
-use super::problem::ProblemEntry;
+use super::problem::{PROBLEM_PATHS_MAX, ProblemEntry};
 
 /// Entries of one code in the list of problems. The last one stands for all further causes.
 const PROBLEMS_PER_CODE_MAX: usize = 10;
@@ -57,6 +57,9 @@ fn absorb(entry: &mut ProblemEntry, other: ProblemEntry) {
     let left_out = add_names(&mut entry.subject.names, other.subject.names);
     entry.subject.omitted = entry.subject.omitted.saturating_add(other.subject.omitted).saturating_add(left_out);
     add_names(&mut entry.nodes, other.nodes);
+    entry.paths.extend(other.paths);
+    entry.paths.sort_unstable();
+    entry.paths.truncate(PROBLEM_PATHS_MAX);
     // Times in this format sort as text.
     if other.since < entry.since {
         entry.since = other.since;

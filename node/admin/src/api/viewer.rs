@@ -26,7 +26,7 @@ use super::openapi::{Routes, Schema, get};
 use super::shapes::Timestamp;
 use super::viewer_catalog::{PathCatalog, ViewerPathKind};
 use super::{ApiError, ConfigError, audit};
-use crate::problems::{ProblemEntry, SubjectKind};
+use crate::problems::ProblemEntry;
 
 /// The most paths in one response. Each is looked up on its owner.
 const PAGE_PATHS_MAX: usize = 100;
@@ -44,6 +44,8 @@ struct ViewerView {
     link_expires: Option<Timestamp>,
     /// The number of warnings and errors in the list of problems. Null without the permission `api`.
     problem_count: Option<usize>,
+    /// Whether this node is part of a cluster, and has no quorum.
+    lacks_quorum: bool,
     /// The first 100 folders of the caller's paths: `shop` for `shop/door`.
     groups: Vec<String>,
     item_count: usize,
@@ -189,6 +191,7 @@ async fn list(
         needs_setup: rights.is_administrator && !in_force.config.auth.has_administrator(),
         link_expires: rights.link().map(|link| Timestamp(link.expires)),
         problem_count: rights.is_administrator.then_some(problems.len()),
+        lacks_quorum: catalog.console.lacks_quorum(),
         groups,
         item_count: paths.len(),
         items,
@@ -202,8 +205,6 @@ fn reported_absence(problems: &[PathProblemView]) -> Option<SystemTime> {
 }
 
 fn problems_of(path: &str, state: &Value, problems: &[ProblemEntry], shows_cause: bool) -> Vec<PathProblemView> {
-    let is_about =
-        |it: &&ProblemEntry| it.subject.kind == SubjectKind::Path && it.subject.names.iter().any(|name| name == path);
     let view = |problem: &ProblemEntry| {
         let ProblemEntry { code, title, mut since, mut cause, .. } = problem.clone();
         // An entry for several paths has the time of the first, and perhaps its cause too.
@@ -215,7 +216,7 @@ fn problems_of(path: &str, state: &Value, problems: &[ProblemEntry], shows_cause
         }
         PathProblemView { code, title, since, cause: shows_cause.then_some(cause) }
     };
-    problems.iter().filter(is_about).map(view).collect()
+    problems.iter().filter(|problem| problem.concerns_path(path)).map(view).collect()
 }
 
 async fn describe(

@@ -6,7 +6,7 @@ mod report;
 
 pub use weft_problems::{
     ProblemChanges, ProblemCode, ProblemEntry, ProblemFinding, ProblemList, ProblemSeverity, ProblemSubject, Problems,
-    SubjectKind,
+    SubjectKind, list_names,
 };
 
 pub use self::board::ProblemBoard;

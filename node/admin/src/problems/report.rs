@@ -57,6 +57,8 @@ impl ProblemReport {
             for text in [&mut problem.code, &mut problem.title, &mut problem.cause, &mut problem.remedy] {
                 text.truncate(text.floor_char_boundary(PROBLEM_TEXT_BYTES_MAX));
             }
+            // Only the problems of absent nodes have paths, and each node finds those by itself.
+            problem.paths.clear();
             problem.nodes = vec![node.to_owned()];
             !names.is_empty() && !ProblemCode::parse(&problem.code).is_some_and(ProblemCode::is_shared)
         });

@@ -1,6 +1,5 @@
 //! Checks the members and the quorum, as this node sees them.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use weft_admin::problems::{ProblemCode, ProblemFinding, SubjectKind};
@@ -9,6 +8,7 @@ use weft_cluster::membership::{Cluster, MemberStatus, NodeStatus};
 use weft_cluster::ownership::{MemberState, NodeId};
 use weft_proto::wire::check_in::RefusedBox;
 
+use super::dark_paths::DarkPaths;
 use super::unconnected::Symptoms;
 use super::voters::describe_spare;
 
@@ -68,7 +68,8 @@ impl<'a> Members<'a> {
         } else {
             "start or reconnect a majority of the voters"
         };
-        let cause = format!("it hears {heard} of {voters}, and no leader; new publishers have to wait");
+        let cause =
+            format!("it hears {heard} of {voters}, and no leader; new publishers and cameras on demand have to wait");
         Some(self.own(ProblemCode::NoQuorum, cause, remedy))
     }
 
@@ -102,13 +103,13 @@ impl<'a> Members<'a> {
         Some(self.own(ProblemCode::ClockWrong, cause, "run NTP on all nodes"))
     }
 
-    /// The members that do not run. `stranded` counts the sources that only each of them may pull.
-    pub(super) fn absent(&self, stranded: &BTreeMap<NodeId, usize>, symptoms: &Symptoms) -> Vec<ProblemFinding> {
+    /// The members that do not run, with the paths that wait for each.
+    pub(super) fn absent(&self, dark: impl Fn(&NodeStatus) -> DarkPaths, symptoms: &Symptoms) -> Vec<ProblemFinding> {
         let absent = self.status.permanent_nodes().filter(|node| node.id != self.me && !is_running(node));
-        absent.map(|node| self.describe_absence(node, stranded.get(&node.id).copied(), symptoms)).collect()
+        absent.flat_map(|node| dark(node).attach_to(self.describe_absence(node, symptoms))).collect()
     }
 
-    fn describe_absence(&self, node: &NodeStatus, stranded: Option<usize>, symptoms: &Symptoms) -> ProblemFinding {
+    fn describe_absence(&self, node: &NodeStatus, symptoms: &Symptoms) -> ProblemFinding {
         let mut cause = match node.state {
             _ if node.has_stopped => "it was shut down".to_owned(),
             MemberState::Joined => "it has joined, but has never come up".to_owned(),
@@ -117,9 +118,6 @@ impl<'a> Members<'a> {
         };
         if let Some(symptom) = symptoms.get(&node.id) {
             cause += &format!("; its address {symptom}");
-        }
-        if let Some(sources) = stranded {
-            cause += &format!("; no running node is permitted to pull its {}", count(sources, "source"));
         }
         if node.voter && self.status.quorum {
             cause += &format!("; the cluster {}", describe_spare(self.status.spare_voters()));
@@ -224,6 +222,8 @@ pub(in crate::app) async fn refusals(cluster: &Cluster) -> Vec<ProblemFinding> {
 
 #[cfg(test)]
 mod tests {
+    use weft_proto::id::PathName;
+
     use super::super::testing::{described, healthy, seen_by};
     use super::*;
 
@@ -232,7 +232,10 @@ mod tests {
         let status = healthy();
         let a = seen_by(&status, 0);
         let single = [a.quorum(), a.lag(), a.clock(), a.single_voter()].into_iter().flatten();
-        assert_eq!(described(single.chain(a.absent(&BTreeMap::new(), &Symptoms::new())).chain(a.draining())), [""; 0]);
+        assert_eq!(
+            described(single.chain(a.absent(|_| DarkPaths::default(), &Symptoms::new())).chain(a.draining())),
+            [""; 0]
+        );
     }
 
     #[test]
@@ -242,12 +245,20 @@ mod tests {
         status.nodes[1].has_stopped = true;
         status.nodes[2].suspect = true;
         status.quorum = false;
-        let findings = seen_by(&status, 0).absent(&[(NodeId(2), 10_000)].into(), &Symptoms::new());
+        let paths = |names: &[&str]| names.iter().map(|name| PathName::new(name).unwrap()).collect();
+        let dark = |node: &NodeStatus| match node.id {
+            NodeId(2) => DarkPaths::new(&paths(&["till", "yard"]), &paths(&["door"]), |path| path.as_str() == "door"),
+            _ => DarkPaths::default(),
+        };
+        let findings = seen_by(&status, 0).absent(dark, &Symptoms::new());
         assert!(!findings[0].remedy.contains("8700"), "{findings:?}");
         let expected = [
             "nodeDown b: it was shut down",
-            "nodeDown c: its heartbeats do not arrive; no running node is permitted to pull its 10000 sources",
+            "nodeDown c: its heartbeats do not arrive; no running node is permitted to pull its 2 sources: till, yard; \
+             without a quorum, no node can take over its 1 path: door; not recorded: door",
+            "notRecorded door: its node c is down, and no other can take it over",
         ];
+        assert_eq!(findings[1].paths, ["door", "till", "yard"]);
         assert_eq!(described(findings), expected);
     }
 

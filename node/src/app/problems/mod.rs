@@ -4,6 +4,7 @@
 //! | File | Checks |
 //! |---|---|
 //! | `members`, `links`, `peers` | The members and the quorum; the links between them; the configured peers |
+//! | `dark_paths` | The paths that wait for an absent member |
 //! | `voters` | How many more voters the cluster can lose |
 //! | `unconnected` | How the address of an absent member responds |
 //! | `machine` | The data folder's disk and files, and certificates |
@@ -17,6 +18,7 @@
 //! A cause says only what was observed. Guesses belong in the remedy.
 
 mod announcer;
+mod dark_paths;
 mod file_access;
 mod file_edits;
 mod inputs;
@@ -44,7 +46,7 @@ use tracing::{error, info, warn};
 use weft_admin::api::ConfigSource as _;
 use weft_admin::problems::{ProblemBoard, ProblemChanges, ProblemFinding, ProblemSeverity, Problems};
 use weft_cluster::Storage;
-use weft_cluster::membership::{BootstrapProgress, Cluster, MemberStatus};
+use weft_cluster::membership::{BootstrapProgress, Cluster, MemberStatus, NodeStatus};
 use weft_cluster::task::{spawn_blocking, spawn_local};
 use weft_config::policy::ConfigPolicy;
 use weft_serve::forward::ForwardRegistry;
@@ -52,6 +54,7 @@ use weft_serve::pull::SourceRegistry;
 use weft_serve::session::Services;
 
 use self::announcer::Announcer;
+use self::dark_paths::DarkPaths;
 use self::members::Members;
 use self::placement::PlacementCheck;
 use self::publishers::PublisherCheck;
@@ -195,8 +198,10 @@ impl Checker {
 
         if !members.is_edge() {
             let placement = self.placement.check(cluster, &self.parts.policy);
-            findings.extend(placement.findings(status.quorum));
-            findings.extend(members.absent(&placement.stranded, &self.symptoms.lock()));
+            let config = services.config.load_full();
+            findings.extend(placement.findings(status, &config));
+            let dark = |node: &NodeStatus| DarkPaths::of(node, &placement.stranded, status.quorum, cluster, &config);
+            findings.extend(members.absent(dark, &self.symptoms.lock()));
             findings.extend(members.draining());
             findings.extend(members.single_voter());
             findings.extend(voters::check(status));

@@ -1,15 +1,16 @@
 //! Checks that every source has a node.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use weft_admin::problems::{ProblemCode, ProblemFinding, SubjectKind};
 use weft_cluster::Policy as _;
-use weft_cluster::membership::Cluster;
+use weft_cluster::membership::{Cluster, MemberStatus};
 use weft_cluster::ownership::{MemberState, NodeId, State};
 use weft_config::Config;
 use weft_config::policy::{ConfigPolicy, unplaceable};
 use weft_proto::id::PathName;
 
+use super::dark_paths::not_recorded;
 use super::inputs::CheckInputs;
 
 /// The paths that are looked up under one lock of the state. Commits wait for that lock.
@@ -27,8 +28,8 @@ pub(super) struct PlacementCheck {
 pub(super) struct Placement {
     unplaceable: Vec<ProblemFinding>,
     unassigned: Vec<ProblemFinding>,
-    /// The number of sources that wait for each absent node. They are part of that node's problem.
-    pub(super) stranded: BTreeMap<NodeId, usize>,
+    /// The sources that wait for each absent node. They are part of that node's problem.
+    pub(super) stranded: BTreeMap<NodeId, BTreeSet<PathName>>,
 }
 
 impl PlacementCheck {
@@ -42,10 +43,15 @@ impl PlacementCheck {
 }
 
 impl Placement {
-    /// Without a quorum no source can be assigned, and that is the problem.
-    pub(super) fn findings(&self, has_quorum: bool) -> impl Iterator<Item = ProblemFinding> {
-        let unassigned = if has_quorum { self.unassigned.as_slice() } else { &[] };
-        self.unplaceable.iter().chain(unassigned).cloned()
+    pub(super) fn findings(&self, status: &MemberStatus, config: &Config) -> Vec<ProblemFinding> {
+        let mut findings = self.unplaceable.clone();
+        if status.quorum {
+            findings.extend(self.unassigned.iter().cloned());
+        } else if status.raft_status.stalled.is_none() {
+            // A node that cannot store the log does not learn of assignments, and reports its disk instead.
+            findings.extend(self.unassigned.iter().map(|finding| without_quorum(finding, config)));
+        }
+        findings
     }
 
     fn of(cluster: &Cluster, config: &Config, sources: &[PathName]) -> Self {
@@ -101,7 +107,7 @@ impl Placement {
         } else {
             // If no member may pull it, it is unplaceable.
             if let Some(node) = permitted().next() {
-                *self.stranded.entry(node).or_default() += 1;
+                self.stranded.entry(node).or_default().insert(path.original());
             }
             return;
         };
@@ -113,4 +119,15 @@ impl Placement {
             remedy,
         ));
     }
+}
+
+/// Without a quorum no source can be assigned, whatever the state of the nodes.
+fn without_quorum(unassigned: &ProblemFinding, config: &Config) -> ProblemFinding {
+    let path = &unassigned.subject;
+    let cause = "it has no node, and cannot get one without a quorum";
+    let remedy = "restore the quorum";
+    if PathName::new(path).is_ok_and(|path| config.record(&path).enabled) {
+        return not_recorded(path, cause, remedy);
+    }
+    ProblemFinding::new(ProblemCode::SourceUnassigned, SubjectKind::Path, path, cause, remedy)
 }

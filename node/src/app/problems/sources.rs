@@ -50,7 +50,10 @@ pub(super) fn check(parts: &CheckedParts, has_quorum: bool) -> Vec<ProblemFindin
             continue;
         }
         let Some(source) = config.path(&path).and_then(|(_, found)| found.pulled()) else { continue };
-        if is_draining && source.on_demand.is_none() {
+        if source.exclusive && !has_quorum {
+            let finding = failing(&config, &path, "it has `sourceExclusive`, and its node has no quorum");
+            findings.push(ProblemFinding { remedy: "restore the quorum".to_owned(), ..finding });
+        } else if is_draining && source.on_demand.is_none() {
             let remedy = "end the drain with `weft cluster undrain`, or let another node pull it".to_owned();
             findings.push(ProblemFinding {
                 remedy,
@@ -58,7 +61,7 @@ pub(super) fn check(parts: &CheckedParts, has_quorum: bool) -> Vec<ProblemFindin
             });
         } else if let Some(unreachable) = sources.unreachable(&path) {
             findings.push(failing(&config, &path, &unreachable.reason));
-        } else if source.on_demand.is_none() && (has_quorum || !source.exclusive) {
+        } else if source.on_demand.is_none() {
             let cause = "it is assigned to this node, but has neither delivered media nor failed";
             let remedy = "look for the path in the node's log, and try its URL with `weft inspect`";
             let finding =

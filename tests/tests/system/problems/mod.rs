@@ -1,6 +1,7 @@
 //! The list of problems: each code starts and ends, and every surface shows it. Tests of other subjects cover some codes.
 
 mod configuration;
+mod dark_paths;
 mod footage;
 mod healthy;
 mod machine;

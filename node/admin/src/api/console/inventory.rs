@@ -11,7 +11,7 @@ use super::PathOwners;
 use super::meter::{HISTORY_POINTS, HISTORY_STEP, MediaLoad};
 use super::report::{LinkSummary, NodeReport, PathSummary, SessionSummary};
 use crate::api::StatusView;
-use crate::problems::ProblemEntry;
+use crate::problems::{ProblemCode, ProblemEntry};
 
 /// Loads by node label.
 pub(super) type NodeLoads = BTreeMap<String, MediaLoad>;
@@ -126,6 +126,32 @@ impl ReportCache {
         merge_sessions(&mut all.sessions);
         all.sessions.sort_by(|a, b| (&a.created, &a.id).cmp(&(&b.created, &b.id)));
         all
+    }
+}
+
+impl Inventory {
+    /// Gives the paths of absent nodes the state that those nodes cannot report.
+    pub(super) fn mark_dark_paths(&mut self, problems: &[ProblemEntry]) {
+        for problem in problems {
+            for name in &problem.paths {
+                if let Some(path) = self.path_without_stream(name) {
+                    path.state = "failing".to_owned();
+                    path.error = Some(problem.what());
+                }
+            }
+            if problem.code == ProblemCode::NotRecorded.name() {
+                for name in &problem.subject.names {
+                    if let Some(path) = self.path_without_stream(name) {
+                        path.record = "stopped".to_owned();
+                    }
+                }
+            }
+        }
+    }
+
+    fn path_without_stream(&mut self, name: &str) -> Option<&mut PathSummary> {
+        let index = self.paths.binary_search_by(|path| path.name.as_str().cmp(name)).ok()?;
+        Some(&mut self.paths[index]).filter(|path| path.state != "live")
     }
 }
 

@@ -148,6 +148,11 @@ impl Console {
         self.backends.problems.publisher_absent_since(path)
     }
 
+    /// Whether this node is one of several, and has no quorum.
+    pub(super) fn lacks_quorum(&self) -> bool {
+        self.live.borrow().status.as_ref().is_some_and(|status| !status.quorum && status.nodes.len() > 1)
+    }
+
     /// The list of problems. A silent node must not delay the caller, so the request continues in its own task.
     pub(super) async fn problems(&self) -> Vec<ProblemEntry> {
         let board = self.backends.problems.clone();
@@ -269,8 +274,9 @@ impl Console {
                 &status,
                 console.backends.node.info().uptime,
             );
-            let inventory = reports.merge(&owners, console.backends.node.configured_paths());
+            let mut inventory = reports.merge(&owners, console.backends.node.configured_paths());
             let problems = console.backends.problems.known().items;
+            inventory.mark_dark_paths(&problems);
             console.publish(Some(Arc::new(Inventory { problems, has_sessions, ..inventory })));
         })
         .await;

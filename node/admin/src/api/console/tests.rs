@@ -175,3 +175,17 @@ fn history_copies_do_not_grow_with_cluster() {
         assert!(rounds.iter().sum::<usize>() > 2 * 480 && rounds[0] <= meter::HISTORY_POINTS, "{members} members");
     }
 }
+
+#[test]
+fn paths_of_an_absent_node_are_not_idle() {
+    use crate::problems::{ProblemCode, ProblemFinding, SubjectKind};
+
+    let absence = ProblemFinding::new(ProblemCode::NodeDown, SubjectKind::Node, "c", "", "");
+    let absence = ProblemFinding { paths: vec!["door".into()], ..absence };
+    let unrecorded = ProblemFinding::new(ProblemCode::NotRecorded, SubjectKind::Path, "door", "", "");
+    let mut inventory = ReportCache::default().merge(&PathOwners::new(), vec!["door".into(), "yard".into()]);
+    inventory.mark_dark_paths(&[absence, unrecorded].map(|finding| finding.to_problem("a", SystemTime::UNIX_EPOCH)));
+    let [door, yard] = &inventory.paths[..] else { panic!("expected two paths") };
+    assert_eq!((&*door.state, door.error.as_deref(), &*door.record), ("failing", Some("Node down: c"), "stopped"));
+    assert_eq!((&*yard.state, &*yard.record), ("idle", ""));
+}

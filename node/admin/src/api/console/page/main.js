@@ -158,7 +158,8 @@ function header() {
 function alerts() {
   /** @type {(title: string, text: string) => HTMLElement} */
   const alert = (title, text) => h('p.alert', { 'data-state': 'error' }, h('strong', {}, title), ' ', text);
-  if (!frame) return failure && alert('No connection.', `${failure} Trying again…`);
+  if (!frame && failure) return alert('No connection.', `${failure} Trying again…`);
+  if (!frame) return viewer?.lacksQuorum && alert('This node has no quorum.', 'Running streams continue; new publishers and changes wait.');
   const { node, quorum } = frame.status;
   if (failure) return alert(isCluster() ? `No connection to node ${node}.` : 'No connection.', `${failure} This is the state at ${time(frame.time)}. Trying again…`);
   return !quorum && isCluster() && alert(`Node ${node} has no quorum.`, 'Running streams continue; new publishers and changes wait. Owners may be out of date.');

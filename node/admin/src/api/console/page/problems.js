@@ -14,7 +14,7 @@ const NAMES_MAX = 8;
 export const urgent = (/** @type {Frame} */ frame) => frame.problems.filter(({ severity }) => severity !== 'note');
 
 /** @type {(problem: Problem, type: string, name: string) => boolean} */
-export const isAbout = ({ subject }, type, name) => subject.type === type && subject.names.includes(name);
+export const isAbout = ({ subject, paths = [] }, type, name) => (subject.type === type ? subject.names : type === 'path' ? paths : []).includes(name);
 
 /** The number of urgent problems, as a link to the whole list. */
 export function problemBadge(/** @type {number | null} */ total) {

@@ -5,6 +5,7 @@
 /** @import { Frame, Link, Member, Path } from './types.js' */
 import { badge, h, redraw } from './dom.js';
 import { bitrate, count, milliseconds, percent } from './format.js';
+import { isAbout } from './problems.js';
 import { href } from './route.js';
 
 /** @typedef {{ x: number, y: number, width: number, height: number }} Box */
@@ -197,7 +198,7 @@ function pointAt(/** @type {string} */ node) {
 /** @type {(card: Card, frame: Frame, path?: Path) => HTMLElement} */
 function nodeCard(card, frame, path) {
   const { id, name, state, role } = card.member;
-  const lines = path ? partInPath(name, path) : workload(card.member, frame);
+  const lines = path ? partInPath(name, path, frame) : workload(card.member, frame);
   const rank = path
     ? (path.node === name && 'owner') || (path.standbys.includes(name) && 'standby')
     : frame.status.leader === name ? 'leader' : role !== 'voter' && role;
@@ -220,8 +221,9 @@ function workload({ name, state, paths }, { loads, links, paths: known }) {
   ];
 }
 
-/** @type {(node: string, path: Path) => string[]} */
-function partInPath(node, path) {
+/** @type {(node: string, path: Path, frame: Frame) => string[]} */
+function partInPath(node, path, frame) {
+  if (frame.problems.some((problem) => isAbout(problem, 'node', node) && isAbout(problem, 'path', path.name))) return ['The camera waits for it'];
   const [parent] = path.relays.find(([, to]) => to === node) || [];
   const feed = node === path.node ? `${bitrate(path.load.inbound)} in` : parent && `From ${parent}`;
   return feed || path.standbys.includes(node) || path.readers[node] ? [feed || '', count(path.readers[node] || 0, 'reader')] : [];

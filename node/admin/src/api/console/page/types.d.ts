@@ -27,7 +27,7 @@ export interface ClusterEvent { id: number; time: string; level: string; text: s
 
 export interface Problem {
   code: string; severity: string; title: string; subject: { type: string; names: string[]; omitted: number }; nodes: string[];
-  since: string; cause: string; remedy: string;
+  paths?: string[]; since: string; cause: string; remedy: string;
 }
 
 export interface RecordingProblem { kind: string; severity: string; subject: string; message: string; node: string }
@@ -64,7 +64,7 @@ export interface Camera {
 
 export interface Viewer {
   user: string | null; isAdministrator: boolean; needsSetup: boolean; linkExpires: string | null; groups: string[]; itemCount: number; items: Camera[];
-  problemCount?: number | null;
+  problemCount?: number | null; lacksQuorum?: boolean;
 }
 
 export interface SavedLogin { id: string; user: string; note: string; created: string }
