@@ -337,7 +337,7 @@ impl ClusterSource for ClusterApi {
             }
             let owner = owner.ok_or_else(|| ClusterError::NotFound(format!("{path}: no node pulls it")))?;
             if owner.claim.node == known.id {
-                return Err(ClusterError::Conflict(format!("{path}: node {node} already pulls it")));
+                return Ok(MoveTarget::Owner);
             }
             Ok(if known.id == self.cluster.id() { MoveTarget::This } else { MoveTarget::Other(known.id) })
         }

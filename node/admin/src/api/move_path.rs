@@ -30,6 +30,8 @@ struct MoveRequest {
 /// The destination of a move.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MoveTarget {
+    /// The node that pulls the source already.
+    Owner,
     /// The local node.
     This,
     /// Another node.
@@ -84,6 +86,7 @@ async fn move_source(
     let failed = |error: ClusterError| error.into_response();
     let mover = source.mover(path.clone(), node.clone()).await.map_err(failed)?;
     let is_accepted = match (mover, &aggregator.others) {
+        (MoveTarget::Owner, _) => true,
         (MoveTarget::This, _) => aggregator.source.take_source(&path, true),
         (MoveTarget::Other(to), Some(others)) => {
             others.ask(to, TakeSource { path: path.to_string(), pinned: true }).await == Some(true)

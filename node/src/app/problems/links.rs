@@ -34,7 +34,11 @@ fn sentences(members: &Members<'_>, is_wanted: impl Fn(&Detour) -> bool) -> Vec<
 fn find<'a>(members: &Members<'a>, is_wanted: impl Fn(&Detour) -> bool) -> impl Iterator<Item = ProblemFinding> {
     let running: BTreeMap<NodeId, &NodeStatus> =
         members.status.nodes.iter().filter(|node| is_running(node)).map(|node| (node.id, node)).collect();
-    let wanted = members.status.detours.iter().filter(move |detour| is_wanted(detour));
+    // Pool nodes get their streams through the other nodes anyway.
+    let permanent: BTreeSet<NodeId> = members.status.permanent_nodes().map(|node| node.id).collect();
+    let matters =
+        move |Detour { between: (a, b), via }: &Detour| via.is_none() || permanent.contains(a) || permanent.contains(b);
+    let wanted = members.status.detours.iter().filter(move |detour| is_wanted(detour) && matters(detour));
     wanted.filter_map(move |Detour { between, via }| {
         describe([running.get(&between.0)?, running.get(&between.1)?], via.is_some())
     })
@@ -96,6 +100,19 @@ mod tests {
         status.nodes[1].suspect = true;
         assert_eq!(check(&seen_by(&status, 0)), []);
         assert_eq!(unreadable(&seen_by(&status, 0)), [""; 0]);
+    }
+
+    #[test]
+    fn detour_between_pool_nodes_is_normal() {
+        let mut status = healthy();
+        let [one, other] = [1, 2].map(|number| NodeId(0xf000_0001_0000_0000 + number));
+        for id in [one, other] {
+            status.nodes.push(NodeStatus { id, voter: false, reaches: vec![NodeId(0)], ..status.nodes[0].clone() });
+        }
+        status.detours = vec![Detour { between: (one, other), via: Some(NodeId(0)) }];
+        assert_eq!(check(&seen_by(&status, 0)), []);
+        status.detours[0].between.0 = NodeId(1);
+        assert_eq!(check(&seen_by(&status, 0)).len(), 1);
     }
 
     #[test]

@@ -66,7 +66,8 @@ impl<'a> Members<'a> {
         let remedy = if heard > raft.voters.len() / 2 {
             "look for slow disks and overloaded machines among the voters"
         } else {
-            "start or reconnect a majority of the voters"
+            "start or reconnect a majority of the voters; if their data is lost for good, stop a surviving core node and \
+             run `weft cluster recover --force` there"
         };
         let cause =
             format!("it hears {heard} of {voters}, and no leader; new publishers and cameras on demand have to wait");

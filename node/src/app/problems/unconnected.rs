@@ -32,18 +32,22 @@ async fn run(mesh: Mesh, cluster: Cluster, symptoms: Arc<Mutex<Symptoms>>) {
         tokio::time::sleep(PROBE_INTERVAL).await;
         let mut peers = mesh.peers();
         peers.retain(|peer| peer.link.is_none() && cluster.state().read().is_core(peer.node));
-        let found = join_all(peers.iter().map(|peer| probe(&mesh, &peer.address))).await;
+        let found = join_all(peers.iter().map(|peer| probe(&mesh, peer.node, &peer.address))).await;
         *symptoms.lock() = peers.iter().zip(found).filter_map(|(peer, symptom)| Some((peer.node, symptom?))).collect();
     }
 }
 
-async fn probe(mesh: &Mesh, address: &str) -> Option<&'static str> {
+async fn probe(mesh: &Mesh, node: NodeId, address: &str) -> Option<&'static str> {
     if !responds_on_tcp(address).await {
         return None;
     }
-    match mesh.acquaint(address).await.err()? {
-        ConnectionRefusal::Deadline => Some(TCP_ONLY),
-        ConnectionRefusal::Certificate => Some("answers, but a certificate is refused: compare the two clocks"),
+    match mesh.acquaint(address).await {
+        Ok(hello) if hello.node != node => Some("answers as another node, as after the loss of its data folder"),
+        Err(ConnectionRefusal::Deadline) => Some(TCP_ONLY),
+        Err(ConnectionRefusal::Certificate) => Some(
+            "answers, but a certificate is refused: a node that has lost its data since `weft cluster rekey` needs a join \
+             token; otherwise compare the two clocks",
+        ),
         _ => None,
     }
 }

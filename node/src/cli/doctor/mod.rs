@@ -48,6 +48,9 @@ const FIREWALL: &str = "firewall";
 const OTHER_NODE: &str = "not checked: the node at `--api` runs with other settings or as another user; \
     run this as its user, with its `--config`, `--data` and port flags";
 
+const PORTS_OF_OTHER_NODE: &str = "a node with another data folder, or of another user, is running on these ports; to check \
+    it, run this as its user with its `--data`; to start a second node, give that one other ports";
+
 /// Fails if any check finds an error.
 pub(super) fn run(mut api: ApiArgs, source: &LoadSource) -> Exit {
     let loaded = match Config::load(source) {
@@ -64,9 +67,13 @@ pub(super) fn run(mut api: ApiArgs, source: &LoadSource) -> Exit {
     let is_api_here = api.api.parse().is_ok_and(|url| local_node::address(&url).is_some());
     let api = ApiClient::new(api, source);
     // The configuration does not describe the node that the user means, so neither do its ports.
-    let is_other_node =
-        is_api_named && is_api_here && node.is_none() && api.get::<serde_json::Value>("/health").is_ok();
-    let ports = if is_other_node { vec![(CheckStatus::Note, OTHER_NODE.into())] } else { machine::ports(config, node) };
+    let is_other_node = || is_api_here && node.is_none() && api.get::<serde_json::Value>("/health").is_ok();
+    let mut ports = machine::ports(config, node);
+    if is_api_named && is_other_node() {
+        ports = vec![(CheckStatus::Note, OTHER_NODE.into())];
+    } else if !is_api_named && ports.iter().any(|(status, _)| *status == CheckStatus::Error) && is_other_node() {
+        ports = vec![(CheckStatus::Warning, PORTS_OF_OTHER_NODE.into())];
+    }
 
     let errors = app::missing(&loaded).into_iter().map(|problem| (CheckStatus::Error, problem.to_string()));
     let is_grave = |message: &str| config.auth.ignored_paths.iter().any(|(_, warning)| warning == message);

@@ -162,6 +162,27 @@ fn doctor_distinguishes_own_node_from_conflicts() {
 }
 
 #[test]
+fn doctor_recognises_a_node_with_another_data_folder() {
+    let _limit = Deadline::seconds(60);
+    let cluster = Cluster::form(&["a"]);
+    let other = tempfile::tempdir().unwrap();
+    let doctor = cluster.nodes[0].command().arg("--data").arg(other.path()).arg("doctor").output().unwrap();
+    let report = String::from_utf8_lossy(&doctor.stdout);
+    assert!(report.contains("a node with another data folder") && !report.contains("stop it"), "{report}");
+}
+
+#[test]
+fn move_to_the_present_owner_succeeds() {
+    let _limit = Deadline::seconds(60);
+    let cameras = weft_tests::camera::Cameras::start();
+    let cluster = Cluster::with(&[Setup::new("a").with_path("door", &format!("source: '{}'", cameras.url("door")))]);
+    let epoch = cluster.wait_owner("door", Some("a"));
+    let (code, text) = weft(&cluster.nodes[0], "cluster move door a");
+    assert!(code == 0 && text.contains("node a pulls door"), "{text}");
+    assert_eq!(cluster.wait_owner("door", Some("a")), epoch);
+}
+
+#[test]
 fn package_has_completions_and_man_pages() {
     let folder = tempfile::tempdir().unwrap();
     tools::run(Command::new(rust_files::root().join("deploy/install")).arg(tools::weft()).arg(folder.path()));

@@ -33,6 +33,31 @@ fn absent_nodes_are_not_blamed_on_udp() {
 }
 
 #[test]
+fn wiped_nodes_are_told_from_broken_links() {
+    let _limit = Deadline::seconds(150);
+    let mut cluster = Cluster::form_with_real_timers(&["a", "b", "c"]);
+    let api = cluster.nodes[0].api_address();
+    cluster.nodes[1..].iter_mut().for_each(|node| _ = node.kill());
+    for node in &mut cluster.nodes[1..] {
+        node.wipe();
+        node.start();
+    }
+    wait_start(api, "noQuorum", &["weft cluster recover"]);
+    wait_start(api, "nodeDown", &["the loss of its data folder"]);
+}
+
+#[test]
+fn wiped_node_needs_a_token_after_a_rekey() {
+    let _limit = Deadline::seconds(150);
+    let mut cluster = Cluster::form_with_real_timers(&["a", "b", "c"]);
+    administer(&cluster, "rekey");
+    cluster.nodes[2].kill();
+    cluster.nodes[2].wipe();
+    cluster.nodes[2].start();
+    wait_start(cluster.nodes[0].api_address(), "nodeDown", &["needs a join token"]);
+}
+
+#[test]
 fn one_node_sends_the_events_of_the_cluster() {
     let _limit = Deadline::seconds(120);
     let receiver = AuthServer::start();
