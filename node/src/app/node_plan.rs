@@ -1,4 +1,4 @@
-//! Works out what a removal, a drain or a scope does to the quorum, to cameras and to footage.
+//! Works out what a removal, a retirement, a drain or a scope does to the quorum, to cameras and to footage.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -27,6 +27,7 @@ impl ClusterApi {
         let mut may_lose_footage = !node.facts.witness && !node.id.is_pool();
         match &change {
             NodeChange::Remove => refuse_last_node(&status, node)?,
+            NodeChange::Retire => refuse_retirement(&status, node)?,
             NodeChange::Scope(scope) => {
                 refuse_core_node(node)?;
                 may_lose_footage = old_scope.patterns().iter().any(|old| !scope.patterns().contains(old));
@@ -83,6 +84,22 @@ impl ClusterApi {
     }
 }
 
+/// Refuses at the start what would fail in a later step, and leave the node drained.
+fn refuse_retirement(status: &MemberStatus, node: &NodeStatus) -> Result<(), ClusterError> {
+    refuse_last_node(status, node)?;
+    let name = &node.facts.name;
+    let obstacle = if !status.quorum {
+        "the cluster has no quorum, and can make no change".to_owned()
+    } else if !node.state.is_running() || node.suspect {
+        format!("{name} is not running, so its footage cannot be saved: start it, or run `weft cluster remove {name}`")
+    } else if node.voter && !can_spare(status, node) {
+        format!("without {name} there is no quorum: bring the other voters back first")
+    } else {
+        return Ok(());
+    };
+    Err(ClusterError::Conflict(obstacle))
+}
+
 fn quorum_effect(status: &MemberStatus, node: &NodeStatus, change: &NodeChange) -> ChangeEffect {
     let name = &node.facts.name;
     let is_drain = matches!(change, NodeChange::Drain);
@@ -114,6 +131,7 @@ fn footage_effect(name: &str, sole: Option<BTreeMap<PathName, usize>>, change: &
     let remedy = format!("unless you first run `weft recordings evacuate {name}`");
     let fate = match change {
         NodeChange::Remove => format!("can no longer be played, {remedy}"),
+        NodeChange::Retire => "will be saved first".to_owned(),
         NodeChange::Drain => "cannot be played while it is stopped".to_owned(),
         NodeChange::Scope(_) => format!("will not be uploaded outside its scope, {remedy}"),
     };
@@ -126,6 +144,8 @@ fn footage_effect(name: &str, sole: Option<BTreeMap<PathName, usize>>, change: &
     };
     let segments = sole.values().sum();
     let sentence = |names: &str| format!("only {name} has {} of {names}, which {fate}", count(segments, "segment"));
-    let effect = ChangeEffect::on_paths(EffectKind::FootageUnreachable, sole.keys(), sentence)?;
+    let is_saved = matches!(change, NodeChange::Retire);
+    let kind = if is_saved { EffectKind::FootageSaved } else { EffectKind::FootageUnreachable };
+    let effect = ChangeEffect::on_paths(kind, sole.keys(), sentence)?;
     Some(ChangeEffect { segments: Some(segments as u64), ..effect })
 }

@@ -177,7 +177,19 @@ pub(super) enum ClusterCommand {
     },
     /// Rotate the cluster's keys without a restart, after a node was removed or a disk was lost
     Rekey(ApiArgs),
-    /// Remove a node permanently
+    /// Take a running node out for good: drain it, save the footage that only it has, and remove it
+    Retire {
+        /// Its name or its id
+        node: String,
+        /// Disconnect its remaining clients after this time
+        #[arg(long, value_name = "TIME", value_parser = duration, default_value = "60s")]
+        deadline: Duration,
+        #[command(flatten)]
+        plan: PlanArgs,
+        #[command(flatten)]
+        ask: ApiArgs,
+    },
+    /// Remove a node permanently, without saving its footage
     Remove {
         /// Its name or its id
         node: String,

@@ -12,7 +12,7 @@ use super::args::ClusterCommand;
 use super::client::{ApiClient, ApiClientError};
 use super::data_folder::{leave, offline, recover, restore};
 use super::table::{age, some, table, text};
-use super::{balance, complain, drain, fleet, node_plan, problems, reach, say};
+use super::{balance, complain, drain, fleet, node_plan, problems, reach, retire, say};
 use crate::app::describe_spare;
 
 /// Runs a `weft cluster` subcommand.
@@ -62,6 +62,9 @@ pub(super) fn run(task: ClusterCommand, source: &LoadSource) -> Exit {
                 format!("{} nodes have new keys; earlier join tokens and the old secret are now invalid", done["nodes"])
             };
             change(&api(client), Method::POST, "/cluster/rekey", None, message)
+        }
+        ClusterCommand::Retire { node, deadline, plan, ask: client } => {
+            retire::run(&api(client), &node, deadline, plan)
         }
         ClusterCommand::Remove { node, force, plan, ask: client } => {
             let path = format!("/cluster/nodes/{node}{}", if force { "?force=true" } else { "" });

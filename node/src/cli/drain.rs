@@ -86,12 +86,18 @@ fn named(client: &ApiClient, node: Option<String>) -> Result<String, String> {
     }
 }
 
-fn request_json(client: &ApiClient, method: Method, path: &str, body: Option<Value>) -> Result<Value, String> {
+pub(super) fn request_json(
+    client: &ApiClient,
+    method: Method,
+    path: &str,
+    body: Option<Value>,
+) -> Result<Value, String> {
     let bytes = client.ask(method, path, body).map_err(|error| error.to_string())?;
     serde_json::from_slice(&bytes).map_err(|error| format!("invalid API response: {error}"))
 }
 
-fn until_empty(client: &ApiClient, path: &str, deadline: Option<Duration>) -> Result<Value, String> {
+/// Polls the drain at `path` until the node is empty, and prints its progress.
+pub(super) fn until_empty(client: &ApiClient, path: &str, deadline: Option<Duration>) -> Result<Value, String> {
     let begun = Instant::now();
     let mut printed = String::new();
     loop {
@@ -99,7 +105,7 @@ fn until_empty(client: &ApiClient, path: &str, deadline: Option<Duration>) -> Re
         if view["draining"] != true {
             return Err(format!("the drain of node {} was cancelled", text(&view["node"])));
         }
-        if view["publishers"] == 0 && view["readers"] == 0 && view["delaySecondsLeft"].is_null() {
+        if is_empty(&view) {
             return Ok(view);
         }
         if deadline.is_some_and(|deadline| begun.elapsed() > deadline + GRACE) {
@@ -112,6 +118,10 @@ fn until_empty(client: &ApiClient, path: &str, deadline: Option<Duration>) -> Re
         }
         sleep(POLL_INTERVAL);
     }
+}
+
+pub(super) fn is_empty(view: &Value) -> bool {
+    view["draining"] == true && view["publishers"] == 0 && view["readers"] == 0 && view["delaySecondsLeft"].is_null()
 }
 
 fn sentence(view: &Value) -> String {

@@ -26,6 +26,7 @@ mod progress;
 mod prompt;
 mod reach;
 mod recordings;
+mod retire;
 mod service;
 mod sessions;
 mod setup;

@@ -1,4 +1,4 @@
-//! Shows the plan of `weft cluster remove`, `drain` and `scope`.
+//! Shows the plan of `weft cluster remove`, `retire`, `drain` and `scope`.
 
 use clap::Args;
 use serde_json::Value;
@@ -34,26 +34,31 @@ pub(super) fn route(node: &str, change: &str, paths: &[String]) -> String {
 impl PlanArgs {
     /// Shows a plan, and then makes the change if it is wanted.
     pub(super) fn run(self, client: &ApiClient, route: &str, change: impl FnOnce() -> Exit) -> Exit {
-        let response = client.get::<Value>(route).map_err(|error| error.to_string());
-        if self.dry_run {
-            let show = |response: Value| {
-                if client.json {
-                    response.to_string()
-                } else {
-                    format!("{}\nnothing was changed", sentences(&response))
-                }
-            };
-            return finish(response.map(show));
+        match client.get(route) {
+            Ok(response) => self.confirm_and_run(client, &response, change),
+            Err(error) if self.dry_run => finish(Err(error.to_string())),
+            // An older node has no plan. Any other error is reported by the change itself.
+            Err(_) => change(),
         }
-        // An older node has no plan. Any other error is reported by the change itself.
-        let Ok(response) = response else { return change() };
-        let has_loss = effects(&response).any(|effect| LOSSES.iter().any(|kind| effect["kind"] == *kind));
+    }
+
+    /// Like [`Self::run`], with a plan that has been fetched.
+    pub(super) fn confirm_and_run(self, client: &ApiClient, response: &Value, change: impl FnOnce() -> Exit) -> Exit {
+        if self.dry_run {
+            let shown = if client.json {
+                response.to_string()
+            } else {
+                format!("{}\nnothing was changed", sentences(response))
+            };
+            return finish(Ok(shown));
+        }
+        let has_loss = effects(response).any(|effect| LOSSES.iter().any(|kind| effect["kind"] == *kind));
         let asks = has_loss && !self.yes && is_terminal();
-        if asks && !confirm(&format!("{}.", sentences(&response))) {
+        if asks && !confirm(&format!("{}.", sentences(response))) {
             return finish(Err("nothing was changed".to_owned()));
         }
         if !asks {
-            complain(&sentences(&response));
+            complain(&sentences(response));
         }
         change()
     }

@@ -1,4 +1,4 @@
-//! `/cluster/nodes/{node}/plan`: the consequences of a removal, a drain or a scope.
+//! `/cluster/nodes/{node}/plan`: the consequences of a removal, a retirement, a drain or a scope.
 //!
 //! It is a route of its own, because an older node would ignore `dryRun` and make the change.
 
@@ -22,6 +22,8 @@ use super::openapi::{Routes, Schema, get};
 pub enum NodeChange {
     /// It is removed.
     Remove,
+    /// It is drained, its footage is saved, and it is removed.
+    Retire,
     /// It is drained, and then stopped.
     Drain,
     /// It is an edge, and gets this scope.
@@ -34,7 +36,7 @@ struct NodePlanView {
 }
 
 pub(super) fn routes() -> Routes<Arc<dyn ClusterSource>> {
-    let changes = json!({"type": "string", "enum": ["remove", "drain", "scope"]});
+    let changes = json!({"type": "string", "enum": ["remove", "retire", "drain", "scope"]});
     let operation = get("/cluster/nodes/{node}/plan", "The consequences of a change of a node")
         .parameter(json!({"in": "query", "name": "change", "required": true, "schema": changes}))
         .query("paths", "string", "A pattern of the new scope; may be repeated");
@@ -57,8 +59,9 @@ fn parse(query: &[(String, String)]) -> Result<NodeChange, String> {
         |name: &str| Vec::from_iter(query.iter().filter(|(key, _)| key == name).map(|(_, value)| value.clone()));
     match values("change").concat().as_str() {
         "remove" => Ok(NodeChange::Remove),
+        "retire" => Ok(NodeChange::Retire),
         "drain" => Ok(NodeChange::Drain),
         "scope" => PathScope::parse(&values("paths")).map(NodeChange::Scope).map_err(|error| error.to_string()),
-        _ => Err("`change` expects remove, drain or scope".to_owned()),
+        _ => Err("`change` expects remove, retire, drain or scope".to_owned()),
     }
 }

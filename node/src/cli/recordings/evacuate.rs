@@ -27,7 +27,7 @@ pub(in crate::cli) struct EvacuateArgs {
 }
 
 pub(super) fn run(args: &EvacuateArgs, api: &ApiClient) -> Result<(), ApiClientError> {
-    let progress = follow(args, api)?;
+    let progress = follow(&args.node, args.path.as_ref(), api)?;
     let EvacuationProgress { total, saved, error, .. } = &progress;
     if api.json {
         say(&json!(progress).to_string());
@@ -39,9 +39,14 @@ pub(super) fn run(args: &EvacuateArgs, api: &ApiClient) -> Result<(), ApiClientE
     error.as_ref().map_or(Ok(()), |error| Err(ApiClientError::Refused(describe(error))))
 }
 
-fn follow(args: &EvacuateArgs, api: &ApiClient) -> Result<EvacuationProgress, ApiClientError> {
+/// Runs an evacuation to its end, with a progress bar.
+pub(in crate::cli) fn follow(
+    node: &str,
+    path: Option<&PathName>,
+    api: &ApiClient,
+) -> Result<EvacuationProgress, ApiClientError> {
     let mut query = form_urlencoded::Serializer::new(String::new());
-    query.append_pair("node", &args.node).extend_pairs(args.path.as_ref().map(|path| ("path", path.as_str())));
+    query.append_pair("node", node).extend_pairs(path.map(|path| ("path", path.as_str())));
     let query = query.finish();
     let start = || api.send_within(Method::POST, &format!("/v3/recordings/evacuate?{query}"), DISK_TIMEOUT);
     let mut progress: EvacuationProgress = start()?;

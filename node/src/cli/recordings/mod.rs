@@ -2,7 +2,7 @@
 
 mod decisions;
 mod delete;
-mod evacuate;
+pub(super) mod evacuate;
 mod export;
 mod list;
 pub(super) mod status;

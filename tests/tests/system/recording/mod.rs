@@ -31,6 +31,7 @@ pub(crate) mod playlists;
 mod recovery;
 mod released_footage;
 mod retention;
+mod retirement;
 mod s3;
 mod seeking;
 mod slow_links;

@@ -98,6 +98,8 @@ pub enum EffectKind {
     FootageInherited,
     /// Footage can no longer be played.
     FootageUnreachable,
+    /// Footage that only one node has is saved elsewhere.
+    FootageSaved,
     /// A new second storage cannot be used.
     StorageFails,
     /// A disk will fill up with footage that may not be deleted.
