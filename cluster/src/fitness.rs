@@ -184,7 +184,7 @@ impl Fitness {
         reports.recordings.retain(|_, (_, expires)| now < *expires);
     }
 
-    fn is_log_stalled(&self, node: NodeId) -> bool {
+    pub(crate) fn is_log_stalled(&self, node: NodeId) -> bool {
         self.reports.lock().stalled_logs.get(&node).is_some_and(|expires| Instant::now() < *expires)
     }
 

@@ -257,6 +257,7 @@ impl ClusterSource for ClusterApi {
             Ok(StatusView {
                 leader: leader.map(|node| node.facts.name.clone()).filter(|_| status.quorum),
                 quorum: status.quorum,
+                spare_voters: status.spare_voters(),
                 level: status.level,
                 node: self.node.clone(),
                 term: status.raft_status.term,
@@ -332,7 +333,7 @@ impl ClusterSource for ClusterApi {
             }
             let owner = owner.ok_or_else(|| ClusterError::NotFound(format!("{path}: no node pulls it")))?;
             if owner.claim.node == known.id {
-                return Err(ClusterError::Conflict(format!("{path}: node {node} already pulls it")));
+                return Ok(MoveTarget::Owner);
             }
             Ok(if known.id == self.cluster.id() { MoveTarget::This } else { MoveTarget::Other(known.id) })
         }
@@ -452,7 +453,7 @@ pub(super) fn can_spare(status: &MemberStatus, node: &NodeStatus) -> bool {
     }
 }
 
-pub(super) fn is_working(node: &NodeStatus) -> bool {
+fn is_working(node: &NodeStatus) -> bool {
     node.state.is_running() && !node.suspect && !node.is_lagging
 }
 

@@ -1,4 +1,4 @@
-//! Works out what a removal, a drain or a scope does to the quorum, to cameras and to footage.
+//! Works out what a removal, a retirement, a drain or a scope does to the quorum, to cameras and to footage.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,8 +10,9 @@ use weft_cluster::ownership::PublisherKind;
 use weft_config::{ChangeEffect, EffectKind};
 use weft_proto::id::PathName;
 
-use super::cluster_api::{ClusterApi, can_spare, is_working, named, refuse_last_node};
+use super::cluster_api::{ClusterApi, can_spare, named, refuse_last_node};
 use super::fleet_api::refuse_core_node;
+use super::problems::voters::describe_spare;
 
 impl ClusterApi {
     pub(super) async fn plan_change(
@@ -27,6 +28,7 @@ impl ClusterApi {
         let mut may_lose_footage = Task::KeepFootage.suits(&self.cluster.state().read(), node.id);
         match &change {
             NodeChange::Remove => refuse_last_node(&status, node)?,
+            NodeChange::Retire => refuse_retirement(&status, node)?,
             NodeChange::Scope(scope) => {
                 refuse_core_node(node)?;
                 may_lose_footage = old_scope.patterns().iter().any(|old| !scope.patterns().contains(old));
@@ -92,23 +94,46 @@ impl ClusterApi {
     }
 }
 
+/// Refuses at the start what would fail in a later step, and leave the node drained.
+fn refuse_retirement(status: &MemberStatus, node: &NodeStatus) -> Result<(), ClusterError> {
+    refuse_last_node(status, node)?;
+    let name = &node.facts.name;
+    let obstacle = if !status.quorum {
+        "the cluster has no quorum, and can make no change".to_owned()
+    } else if !node.state.is_running() || node.suspect {
+        format!("{name} is not running, so its footage cannot be saved: start it, or run `weft cluster remove {name}`")
+    } else if node.voter && !can_spare(status, node) {
+        format!("without {name} there is no quorum: bring the other voters back first")
+    } else {
+        return Ok(());
+    };
+    Err(ClusterError::Conflict(obstacle))
+}
+
 fn quorum_effect(status: &MemberStatus, node: &NodeStatus, change: &NodeChange) -> ChangeEffect {
     let name = &node.facts.name;
-    let others = || status.nodes.iter().filter(|other| other.id != node.id && other.is_core());
-    let working = count(others().filter(|other| is_working(other)).count(), "working core node");
-    let is_only_voter = others().all(|other| !other.voter);
-    let (is_kept, text) = match change {
-        _ if !status.quorum => (false, "the cluster has no quorum, and can make no change".to_owned()),
-        _ if !node.voter => (true, format!("the quorum does not depend on {name}")),
-        NodeChange::Drain if !can_spare(status, node) || !is_only_voter && status.needs_vote_of(node.id) => {
-            (false, format!("there is no quorum while {name} is stopped"))
-        }
-        _ if !can_spare(status, node) => {
-            (false, format!("without {name} there is no quorum, so removing it needs `--force`"))
-        }
-        _ => (true, format!("without {name}, the cluster keeps its quorum with {working}")),
+    let is_drain = matches!(change, NodeChange::Drain);
+    let spare =
+        if is_drain { status.spare_voters_without(node.id) } else { status.spare_voters_after_removing(node.id) };
+    let outlook = describe_spare(spare);
+    let (is_kept, text) = if !status.quorum {
+        (false, "the cluster has no quorum, and can make no change".to_owned())
+    } else if !node.voter {
+        (true, format!("the quorum does not depend on {name}; the cluster {}", describe_spare(status.spare_voters())))
+    } else if !is_drain && !can_spare(status, node) {
+        (false, format!("without {name} there is no quorum, so removing it needs `--force`"))
+    } else if spare >= 0 {
+        (true, format!("without {name}, the cluster keeps its quorum, and {outlook}"))
+    } else if is_drain && (!can_spare(status, node) || status.needs_vote_of(node.id)) {
+        (false, format!("there is no quorum while {name} is stopped"))
+    } else {
+        (false, format!("without {name}, the cluster {outlook}; stopping one of them can cost the quorum"))
     };
-    ChangeEffect::new(if is_kept { EffectKind::QuorumKept } else { EffectKind::QuorumLost }, text)
+    let kind = if is_kept { EffectKind::QuorumKept } else { EffectKind::QuorumLost };
+    ChangeEffect {
+        spare_voters: Some(if node.voter { spare } else { status.spare_voters() }),
+        ..ChangeEffect::new(kind, text)
+    }
 }
 
 /// `sole` counts the segments that only this node has, if it has responded.
@@ -116,6 +141,7 @@ fn footage_effect(name: &str, sole: Option<BTreeMap<PathName, usize>>, change: &
     let remedy = format!("unless you first run `weft recordings evacuate {name}`");
     let fate = match change {
         NodeChange::Remove => format!("can no longer be played, {remedy}"),
+        NodeChange::Retire => "will be saved first".to_owned(),
         NodeChange::Drain => "cannot be played while it is stopped".to_owned(),
         NodeChange::Scope(_) => format!("will not be uploaded outside its scope, {remedy}"),
     };
@@ -128,6 +154,8 @@ fn footage_effect(name: &str, sole: Option<BTreeMap<PathName, usize>>, change: &
     };
     let segments = sole.values().sum();
     let sentence = |names: &str| format!("only {name} has {} of {names}, which {fate}", count(segments, "segment"));
-    let effect = ChangeEffect::on_paths(EffectKind::FootageUnreachable, sole.keys(), sentence)?;
+    let is_saved = matches!(change, NodeChange::Retire);
+    let kind = if is_saved { EffectKind::FootageSaved } else { EffectKind::FootageUnreachable };
+    let effect = ChangeEffect::on_paths(kind, sole.keys(), sentence)?;
     Some(ChangeEffect { segments: Some(segments as u64), ..effect })
 }

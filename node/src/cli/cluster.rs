@@ -12,7 +12,8 @@ use super::args::ClusterCommand;
 use super::client::{ApiClient, ApiClientError};
 use super::data_folder::{leave, offline, recover, restore};
 use super::table::{age, some, table, text};
-use super::{balance, complain, drain, fleet, node_plan, problems, reach, say};
+use super::{balance, complain, drain, fleet, node_plan, problems, reach, retire, say};
+use crate::app::describe_spare;
 
 /// Runs a `weft cluster` subcommand.
 pub(super) fn run(task: ClusterCommand, source: &LoadSource) -> Exit {
@@ -61,6 +62,9 @@ pub(super) fn run(task: ClusterCommand, source: &LoadSource) -> Exit {
                 format!("{} nodes have new keys; earlier join tokens and the old secret are now invalid", done["nodes"])
             };
             change(&api(client), Method::POST, "/cluster/rekey", None, message)
+        }
+        ClusterCommand::Retire { node, deadline, plan, ask: client } => {
+            retire::run(&api(client), &node, deadline, plan)
         }
         ClusterCommand::Remove { node, force, plan, ask: client } => {
             let path = format!("/cluster/nodes/{node}{}", if force { "?force=true" } else { "" });
@@ -128,6 +132,10 @@ fn status(status: &Value, problems: &[String]) -> String {
         format!("term: {}, log index {}, applied {}", status["term"], status["log"][0], status["log"][1]),
         format!("level: {}", status["level"]),
     ];
+    // An older node does not send the figure.
+    if let Some(spare) = status["spareVoters"].as_i64().filter(|_| status["quorum"] == true) {
+        lines.insert(2, format!("voters: the cluster {}", describe_spare(spare as i32)));
+    }
     let revision = status["configuration"]["revision"].as_u64();
     lines.extend(revision.map(|revision| format!("configuration: revision {revision}")));
     lines.extend(reach::detours(status).into_iter().map(|detour| format!("detour: {detour}")));

@@ -213,7 +213,7 @@ impl DrillSite<'_> {
     fn check_problems(&self) -> Result<()> {
         let model = &self.model;
         let mut excused = model.excused.clone();
-        excused.extend((model.cores.len() == 2).then_some("singleVoter"));
+        excused.extend(["singleVoter", "noSpareVoter"].iter().filter(|_| model.cores.len() == 2));
         excused.extend(
             model
                 .file

@@ -16,7 +16,8 @@ use weft_cluster::ownership::NodeId;
 use weft_cluster::task::spawn_local;
 use weft_proto::id::PathName;
 
-use super::{MoveQuery, SourceMoves};
+use super::SourceMoves;
+use super::queries::AdoptSource;
 use crate::app::cluster_api::label;
 
 const SCAN_INTERVAL: Duration = Duration::from_millis(500);
@@ -122,8 +123,8 @@ impl SourceMoves {
             (label(&state, target), record.epoch.0)
         };
         info!(%path, to, "moving the source, because this node {reason}");
-        let answer = self.ask(target, MoveQuery::AdoptSource { path: path.to_string(), epoch }, MOVE_TIMEOUT).await;
-        let failure: Option<String> = answer.unwrap_or_else(|| Some("the node did not answer".to_owned()));
+        let answer = self.ask(target, AdoptSource { path: path.to_string(), epoch }, MOVE_TIMEOUT).await;
+        let failure = answer.unwrap_or_else(|| Some("the node did not answer".to_owned()));
         if let Some(error) = failure.filter(|_| self.owns(&path)) {
             warn!(%path, to, "cannot move the source: {error}");
         }

@@ -4,6 +4,8 @@
 //! | File | Checks |
 //! |---|---|
 //! | `members`, `links`, `peers` | The members and the quorum; the links between them; the configured peers |
+//! | `dark_paths` | The paths that wait for an absent member |
+//! | `voters` | How many more voters the cluster can lose |
 //! | `unconnected` | How the address of an absent member responds |
 //! | `machine` | The data folder's disk and files, and certificates |
 //! | `settings`, `file_access`, `file_edits` | The configuration and its file; the users of that file; its overridden edits |
@@ -16,6 +18,7 @@
 //! A cause says only what was observed. Guesses belong in the remedy.
 
 mod announcer;
+mod dark_paths;
 mod file_access;
 mod file_edits;
 mod inputs;
@@ -31,6 +34,7 @@ mod sources;
 #[cfg(test)]
 mod testing;
 mod unconnected;
+pub(super) mod voters;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -42,7 +46,7 @@ use tracing::{error, info, warn};
 use weft_admin::api::ConfigSource as _;
 use weft_admin::problems::{ProblemBoard, ProblemChanges, ProblemCode, ProblemFinding, ProblemSeverity, Problems};
 use weft_cluster::Storage;
-use weft_cluster::membership::{BootstrapProgress, Cluster, MemberStatus};
+use weft_cluster::membership::{BootstrapProgress, Cluster, MemberStatus, NodeStatus};
 use weft_cluster::task::{spawn_blocking, spawn_local};
 use weft_config::policy::ConfigPolicy;
 use weft_serve::forward::ForwardRegistry;
@@ -50,6 +54,7 @@ use weft_serve::pull::SourceRegistry;
 use weft_serve::session::Services;
 
 use self::announcer::Announcer;
+use self::dark_paths::DarkPaths;
 use self::members::Members;
 use self::placement::PlacementCheck;
 use self::publishers::PublisherCheck;
@@ -197,10 +202,13 @@ impl Checker {
 
         if !members.is_edge() {
             let placement = self.placement.check(cluster, &self.parts.policy);
-            findings.extend(placement.findings(status.quorum));
-            findings.extend(members.absent(&placement.stranded, &self.symptoms.lock()));
+            let config = services.config.load_full();
+            findings.extend(placement.findings(status, &config));
+            let dark = |node: &NodeStatus| DarkPaths::of(node, &placement.stranded, status.quorum, cluster, &config);
+            findings.extend(members.absent(dark, &self.symptoms.lock()));
             findings.extend(members.draining());
             findings.extend(members.single_voter());
+            findings.extend(voters::check(status));
             findings
                 .extend(settings::absent_file(&self.parts.configuration.in_force(), status.permanent_nodes().count()));
             board.set_peers(members.running_peers().map(|peer| (peer.id, &peer.facts)));

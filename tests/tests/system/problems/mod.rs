@@ -1,10 +1,12 @@
 //! The list of problems: each code starts and ends, and every surface shows it. Tests of other subjects cover some codes.
 
 mod configuration;
+mod dark_paths;
 mod footage;
 mod healthy;
 mod machine;
 mod members;
+mod spare_voters;
 mod streams;
 mod surfaces;
 

@@ -60,6 +60,7 @@ fn status(state_of_b: &'static str, leader: &str, applied: u64) -> Arc<StatusVie
     Arc::new(StatusView {
         leader,
         quorum: true,
+        spare_voters: 0,
         level: 1,
         node: "a".into(),
         term: 1,
@@ -173,4 +174,18 @@ fn history_copies_do_not_grow_with_cluster() {
         assert!(rounds.len() * members <= 480 * COPIES_PER_STEP, "{members} members");
         assert!(rounds.iter().sum::<usize>() > 2 * 480 && rounds[0] <= meter::HISTORY_POINTS, "{members} members");
     }
+}
+
+#[test]
+fn paths_of_an_absent_node_are_not_idle() {
+    use crate::problems::{ProblemCode, ProblemFinding, SubjectKind};
+
+    let absence = ProblemFinding::new(ProblemCode::NodeDown, SubjectKind::Node, "c", "", "");
+    let absence = ProblemFinding { paths: vec!["door".into()], ..absence };
+    let unrecorded = ProblemFinding::new(ProblemCode::NotRecorded, SubjectKind::Path, "door", "", "");
+    let mut inventory = ReportCache::default().merge(&PathOwners::new(), vec!["door".into(), "yard".into()]);
+    inventory.mark_dark_paths(&[absence, unrecorded].map(|finding| finding.to_problem("a", SystemTime::UNIX_EPOCH)));
+    let [door, yard] = &inventory.paths[..] else { panic!("expected two paths") };
+    assert_eq!((&*door.state, door.error.as_deref(), &*door.record), ("failing", Some("Node down: c"), "stopped"));
+    assert_eq!((&*yard.state, &*yard.record), ("idle", ""));
 }

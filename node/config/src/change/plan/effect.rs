@@ -43,6 +43,9 @@ pub struct ChangeEffect {
     /// The number of segments.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub segments: Option<u64>,
+    /// How many more voters the cluster can lose after the change.
+    #[serde(rename = "spareVoters", skip_serializing_if = "Option::is_none")]
+    pub spare_voters: Option<i32>,
     /// The same as a sentence.
     pub text: String,
 }
@@ -95,6 +98,8 @@ pub enum EffectKind {
     FootageInherited,
     /// Footage can no longer be played.
     FootageUnreachable,
+    /// Footage that only one node has is saved elsewhere.
+    FootageSaved,
     /// A new second storage cannot be used.
     StorageFails,
     /// A disk will fill up with footage that may not be deleted, or no remaining node can record a source.
@@ -109,7 +114,7 @@ pub enum EffectKind {
     PublisherDisconnected,
     /// The cluster keeps its quorum.
     QuorumKept,
-    /// The cluster loses its quorum.
+    /// The cluster loses its quorum, at the latest when its draining nodes stop.
     QuorumLost,
     /// Further effects of the kind before it are not listed.
     More,
@@ -144,6 +149,7 @@ impl ChangeEffect {
             key: None,
             seconds: None,
             segments: None,
+            spare_voters: None,
             text,
         }
     }
