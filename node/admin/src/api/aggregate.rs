@@ -11,7 +11,7 @@ use weft_cluster::ownership::NodeId;
 use weft_proto::id::PathName;
 use weft_serve::session::registry::{CollectionKind, KickScope};
 
-use super::config::{Caller, is_privileged};
+use super::config::{RequestUser, is_privileged};
 use super::fan_out::FanOut;
 use super::list::NameSearch;
 use super::peers::{PEER_TIMEOUT, PeerNodes};
@@ -62,7 +62,7 @@ impl Aggregator {
     }
 
     /// Shows a caller with credentials the secrets in queries, by which a backend recognises its sessions.
-    pub(super) fn for_caller(self, caller: &Caller) -> Self {
+    pub(super) fn for_caller(self, caller: &RequestUser) -> Self {
         Self { queries: if is_privileged(caller) { Queries::Verbatim } else { Queries::Redacted }, ..self }
     }
 

@@ -168,7 +168,7 @@ const IDEMPOTENCY_KEY: HeaderName = HeaderName::from_static("idempotency-key");
 pub(super) type ConfigState = State<Arc<dyn ConfigSource>>;
 pub(super) type ConfigResult = Result<Response, ConfigError>;
 /// The caller's identity, if known.
-pub(super) type Caller = Option<Extension<User>>;
+pub(super) type RequestUser = Option<Extension<User>>;
 
 /// The headers of a change, and its `dryRun`.
 pub(super) struct ChangeHead {
@@ -258,14 +258,18 @@ async fn global(State(source): ConfigState, uri: Uri) -> Response {
     tagged(in_force.settings_revision, shown)
 }
 
-async fn defaults(State(source): ConfigState, caller: Caller, Query(secrets): Query<SecretsQuery>) -> ConfigResult {
+async fn defaults(
+    State(source): ConfigState,
+    caller: RequestUser,
+    Query(secrets): Query<SecretsQuery>,
+) -> ConfigResult {
     let in_force = source.in_force();
     Ok(tagged(in_force.settings_revision, in_force.shown_defaults(secrets.granted(&caller)?)))
 }
 
 async fn paths(
     State(source): ConfigState,
-    caller: Caller,
+    caller: RequestUser,
     Query(query): Query<PageQuery>,
     Query(secrets): Query<SecretsQuery>,
 ) -> ConfigResult {
@@ -279,7 +283,7 @@ async fn paths(
 
 async fn path(
     State(source): ConfigState,
-    caller: Caller,
+    caller: RequestUser,
     Path(name): Path<String>,
     Query(secrets): Query<SecretsQuery>,
 ) -> ConfigResult {
@@ -298,11 +302,11 @@ pub(super) struct SecretsQuery {
 
 impl SecretsQuery {
     /// Tools in `apiPrivilegedIPs` get the secrets without asking: they copy a path to rename it.
-    fn granted(&self, caller: &Caller) -> Result<Secrets, ConfigError> {
+    fn granted(&self, caller: &RequestUser) -> Result<Secrets, ConfigError> {
         self.granted_or(caller.as_ref().is_some_and(|user| user.has_privileged_address), caller)
     }
 
-    pub(super) fn granted_or(&self, is_default: bool, caller: &Caller) -> Result<Secrets, ConfigError> {
+    pub(super) fn granted_or(&self, is_default: bool, caller: &RequestUser) -> Result<Secrets, ConfigError> {
         if !self.secrets.as_deref().map_or(is_default, |value| is_set(Some(value))) {
             return Ok(Secrets::Redacted);
         }
@@ -312,7 +316,7 @@ impl SecretsQuery {
 }
 
 /// Whether the caller authenticated as a user, or is in `apiPrivilegedIPs`.
-pub(super) fn is_privileged(caller: &Caller) -> bool {
+pub(super) fn is_privileged(caller: &RequestUser) -> bool {
     caller.as_ref().is_some_and(|user| user.name.is_some() || user.has_privileged_address)
 }
 
@@ -322,7 +326,7 @@ pub(super) fn needs_privilege(in_force: &EffectiveConfig, key: &str) -> bool {
     is_protected(key) || has_privileged_networks && identifies_callers(key)
 }
 
-async fn patch_global(State(source): ConfigState, caller: Caller, head: ChangeHead, body: Bytes) -> ConfigResult {
+async fn patch_global(State(source): ConfigState, caller: RequestUser, head: ChangeHead, body: Bytes) -> ConfigResult {
     let in_force = source.in_force();
     let mut fields = in_force.changed_global(patch_fields(&in_force, &keys::GLOBAL, &body)?);
     // Clients send back what they read. Drop these keys if unchanged, or the request would be refused.
@@ -357,13 +361,13 @@ async fn patch_global(State(source): ConfigState, caller: Caller, head: ChangeHe
     Ok(tagged(revision, ChangedBody { status: OK.status, warnings: warnings_of(&plan), plan }))
 }
 
-async fn patch_defaults(source: ConfigState, caller: Caller, head: ChangeHead, body: Bytes) -> ConfigResult {
+async fn patch_defaults(source: ConfigState, caller: RequestUser, head: ChangeHead, body: Bytes) -> ConfigResult {
     patch_path_keys(source, None, caller, &head, &body).await
 }
 
 async fn add_path(
     source: ConfigState,
-    caller: Caller,
+    caller: RequestUser,
     Path(name): Path<String>,
     head: ChangeHead,
     body: Bytes,
@@ -373,7 +377,7 @@ async fn add_path(
 
 async fn patch_path(
     source: ConfigState,
-    caller: Caller,
+    caller: RequestUser,
     Path(name): Path<String>,
     head: ChangeHead,
     body: Bytes,
@@ -383,7 +387,7 @@ async fn patch_path(
 
 async fn replace_path(
     source: ConfigState,
-    caller: Caller,
+    caller: RequestUser,
     Path(name): Path<String>,
     head: ChangeHead,
     body: Bytes,
@@ -391,11 +395,21 @@ async fn replace_path(
     change(source, Edit::ReplacePath(name, fields(&body)?), caller, &head).await
 }
 
-async fn delete_path(source: ConfigState, caller: Caller, Path(name): Path<String>, head: ChangeHead) -> ConfigResult {
+async fn delete_path(
+    source: ConfigState,
+    caller: RequestUser,
+    Path(name): Path<String>,
+    head: ChangeHead,
+) -> ConfigResult {
     change(source, Edit::DeletePath(name), caller, &head).await
 }
 
-pub(super) async fn change(State(source): ConfigState, edit: Edit, caller: Caller, head: &ChangeHead) -> ConfigResult {
+pub(super) async fn change(
+    State(source): ConfigState,
+    edit: Edit,
+    caller: RequestUser,
+    head: &ChangeHead,
+) -> ConfigResult {
     if head.is_dry_run {
         return revisions::apply_change(source, edit, write_request(head, &caller)?, true)
             .await
@@ -418,7 +432,7 @@ pub(super) fn warnings_of(plan: &[ChangeEffect]) -> Vec<String> {
 async fn patch_path_keys(
     source: ConfigState,
     path: Option<String>,
-    caller: Caller,
+    caller: RequestUser,
     head: &ChangeHead,
     body: &[u8],
 ) -> ConfigResult {
@@ -457,7 +471,7 @@ pub(super) fn fields(body: &[u8]) -> Result<EditFields, ConfigError> {
     read.map_err(|error| EditError::Invalid(format!("the body is not a JSON object: {error}")).into())
 }
 
-pub(super) fn write_request(head: &ChangeHead, caller: &Caller) -> Result<WriteRequest, ConfigError> {
+pub(super) fn write_request(head: &ChangeHead, caller: &RequestUser) -> Result<WriteRequest, ConfigError> {
     let text = |name: &HeaderName| head.headers.get(name).map(|value| value.to_str().unwrap_or_default());
     let invalid = |message: &str| ConfigError::Edit(EditError::Invalid(message.to_owned()));
     let expected = match text(&header::IF_MATCH) {

@@ -13,7 +13,7 @@ use weft_cluster::task::spawn_blocking;
 use weft_config::{Edit, EditError, EditFields, keys, without_nulls};
 
 use super::config::{
-    Caller, ChangeHead, ChangedBody, ConfigError, ConfigResult, ConfigSource, ConfigState, change, conditional,
+    ChangeHead, ChangedBody, ConfigError, ConfigResult, ConfigSource, ConfigState, RequestUser, change, conditional,
 };
 use super::openapi::{Routes, Schema, post};
 
@@ -73,7 +73,7 @@ impl<'de> Visitor<'de> for NamedFields {
     }
 }
 
-async fn batch(source: ConfigState, caller: Caller, head: ChangeHead, body: Bytes) -> ConfigResult {
+async fn batch(source: ConfigState, caller: RequestUser, head: ChangeHead, body: Bytes) -> ConfigResult {
     let ignores_null = source.in_force().config.patch_ignores_null;
     let parsed = spawn_blocking(move || parse(&body, ignores_null)).await;
     change(source, parsed.map_err(|error| ConfigError::Internal(error.to_string()))??, caller, &head).await

@@ -16,7 +16,7 @@ use weft_serve::audit::AuditAct;
 
 use super::access::IMAGES_NEED_LOGIN;
 use super::config::{
-    Caller, ChangeHead, ChangedBody, ConfigResult, ConfigSource, ConfigState, change, conditional, fields,
+    ChangeHead, ChangedBody, ConfigResult, ConfigSource, ConfigState, RequestUser, change, conditional, fields,
     is_privileged,
 };
 use super::openapi::{KeyLevelSchema, Routes, Schema, post};
@@ -67,7 +67,7 @@ pub(super) fn routes() -> Routes<Arc<dyn ConfigSource>> {
 
 async fn rename(
     source: ConfigState,
-    caller: Caller,
+    caller: RequestUser,
     Path(from): Path<String>,
     head: ChangeHead,
     body: Bytes,
@@ -76,7 +76,12 @@ async fn rename(
     change(source, Edit::RenamePath(from, name), caller, &head).await
 }
 
-async fn try_source(State(source): ConfigState, caller: Caller, Path(name): Path<String>, body: Bytes) -> ConfigResult {
+async fn try_source(
+    State(source): ConfigState,
+    caller: RequestUser,
+    Path(name): Path<String>,
+    body: Bytes,
+) -> ConfigResult {
     let path = PathName::new(&name).map_err(|error| EditError::Invalid(error.to_string()))?;
     let mut fields = fields(&body)?;
     fields.extend(["sourceOnDemand", "disabled"].map(|key| (key.to_owned(), false.into())));

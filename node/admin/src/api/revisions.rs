@@ -18,8 +18,8 @@ use weft_config::{
 use super::OK;
 use super::audit;
 use super::config::{
-    Caller, ChangeHead, ConfigError, ConfigResult, ConfigSource, ConfigState, DryRunResponse, Revision, SecretsQuery,
-    WriteRequest, conditional, needs_privilege, tagged, warnings_of, write_request,
+    ChangeHead, ConfigError, ConfigResult, ConfigSource, ConfigState, DryRunResponse, RequestUser, Revision,
+    SecretsQuery, WriteRequest, conditional, needs_privilege, tagged, warnings_of, write_request,
 };
 use super::openapi::{Routes, Schema, get, post};
 use super::shapes::Timestamp;
@@ -193,7 +193,7 @@ struct ExportView {
     text: String,
 }
 
-async fn export(State(source): ConfigState, caller: Caller, Query(query): Query<SecretsQuery>) -> ConfigResult {
+async fn export(State(source): ConfigState, caller: RequestUser, Query(query): Query<SecretsQuery>) -> ConfigResult {
     let in_force = source.in_force();
     if in_force.shared.edge.is_some() {
         return Err(ConfigError::OnEdge(
@@ -239,7 +239,7 @@ pub(super) struct ChangeResponse {
     plan: Vec<ChangeEffect>,
 }
 
-async fn import_file(State(source): ConfigState, caller: Caller, head: ChangeHead, body: Bytes) -> ConfigResult {
+async fn import_file(State(source): ConfigState, caller: RequestUser, head: ChangeHead, body: Bytes) -> ConfigResult {
     let ImportRequest { name, text, merge, dry_run } = request(&body, "{\"name\": …, \"text\": …}")?;
     let mut write = write_request(&head, &caller)?;
     let peers = source.supplied_by_peers().await;
@@ -272,7 +272,7 @@ struct RollbackRequest {
     dry_run: bool,
 }
 
-async fn rollback(State(source): ConfigState, caller: Caller, head: ChangeHead, body: Bytes) -> ConfigResult {
+async fn rollback(State(source): ConfigState, caller: RequestUser, head: ChangeHead, body: Bytes) -> ConfigResult {
     let RollbackRequest { revision, dry_run } = request(&body, "{\"revision\": n}")?;
     let old = source.document(revision).await?;
     let in_force = source.in_force();

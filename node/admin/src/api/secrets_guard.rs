@@ -8,13 +8,13 @@ use axum::response::{IntoResponse, Response};
 use weft_config::protected::has_users;
 
 use super::access::LocalCaller;
-use super::config::{Caller, ConfigSource, is_privileged};
+use super::config::{ConfigSource, RequestUser, is_privileged};
 use super::needs_credentials;
 
 /// Requires credentials. While no users are configured, local callers are exempt so that existing scripts still work.
 pub(super) async fn guard_secrets(
     config: Option<Arc<dyn ConfigSource>>,
-    caller: Caller,
+    caller: RequestUser,
     local: Option<Extension<LocalCaller>>,
     answer: impl Future<Output: IntoResponse>,
 ) -> Response {

@@ -21,7 +21,7 @@ use weft_config::users::{self, UserEdit};
 use weft_config::{Edit, EditError, EditFields, EffectiveConfig};
 use weft_serve::auth::constant_time_eq;
 
-use super::config::{Caller, ConfigResult, is_privileged};
+use super::config::{ConfigResult, RequestUser, is_privileged};
 use super::openapi::{Routes, Schema, post};
 use super::revisions::request;
 use super::users::hash_password;
@@ -99,7 +99,7 @@ impl SetupLink {
     }
 }
 
-async fn renew(State((link, config)): SetupState, caller: Caller) -> Response {
+async fn renew(State((link, config)): SetupState, caller: RequestUser) -> Response {
     if !is_privileged(&caller) {
         needs_credentials("a setup link needs credentials")
     } else if config.in_force().config.auth.has_administrator() {

@@ -16,8 +16,8 @@ use weft_config::{ChangeEffect, Edit, EditError, EditFields, EffectiveConfig};
 use super::OK;
 use super::audit;
 use super::config::{
-    Caller, ChangeHead, ChangedBody, ConfigError, ConfigResult, ConfigSource, ConfigState, change, conditional, fields,
-    tagged, write_request,
+    ChangeHead, ChangedBody, ConfigError, ConfigResult, ConfigSource, ConfigState, RequestUser, change, conditional,
+    fields, tagged, write_request,
 };
 use super::list::PageQuery;
 use super::openapi::{Routes, Schema, delete, get, patch, post};
@@ -109,7 +109,7 @@ fn view((index, (id, mut user)): (usize, (Uuid, Value))) -> Value {
     user
 }
 
-async fn add(State(source): ConfigState, caller: Caller, head: ChangeHead, body: Bytes) -> ConfigResult {
+async fn add(State(source): ConfigState, caller: RequestUser, head: ChangeHead, body: Bytes) -> ConfigResult {
     let request = write_request(&head, &caller)?;
     // A repeated request must get the id of the first.
     let id = request.id.as_deref().map_or_else(Uuid::new_v4, users::id_of);
@@ -124,7 +124,7 @@ async fn add(State(source): ConfigState, caller: Caller, head: ChangeHead, body:
 
 async fn patch_user(
     source: ConfigState,
-    caller: Caller,
+    caller: RequestUser,
     Path(id): Path<String>,
     head: ChangeHead,
     body: Bytes,
@@ -135,7 +135,7 @@ async fn patch_user(
 
 async fn replace(
     source: ConfigState,
-    caller: Caller,
+    caller: RequestUser,
     Path(id): Path<String>,
     head: ChangeHead,
     body: Bytes,
@@ -144,7 +144,12 @@ async fn replace(
     change(source, Edit::User(edit), caller, &head).await
 }
 
-async fn delete_user(source: ConfigState, caller: Caller, Path(id): Path<String>, head: ChangeHead) -> ConfigResult {
+async fn delete_user(
+    source: ConfigState,
+    caller: RequestUser,
+    Path(id): Path<String>,
+    head: ChangeHead,
+) -> ConfigResult {
     change(source, Edit::User(UserEdit::Delete(parse_id(&id)?)), caller, &head).await
 }
 

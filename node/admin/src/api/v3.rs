@@ -17,7 +17,7 @@ use weft_serve::audit::AuditAct;
 use weft_serve::session::registry::CollectionKind;
 
 use super::aggregate::{Aggregator, MergedPage, MissingNodes, PathSelection};
-use super::config::Caller;
+use super::config::RequestUser;
 use super::list::{PageQuery, is_set};
 use super::openapi::{Operation, Routes, Schema, get, post};
 use super::rows::PATHS;
@@ -132,7 +132,7 @@ async fn no_name() -> ApiError {
 async fn list(
     kind: CollectionKind,
     State(aggregator): AggregatorState,
-    caller: Caller,
+    caller: RequestUser,
     Query(query): Query<PageQuery>,
 ) -> ApiResult {
     let window = query.window()?;
@@ -182,7 +182,7 @@ impl ScopeQuery {
 async fn one(
     kind: CollectionKind,
     State(aggregator): AggregatorState,
-    caller: Caller,
+    caller: RequestUser,
     Path(name): Path<String>,
     Query(scope): Query<ScopeQuery>,
 ) -> ApiResult {

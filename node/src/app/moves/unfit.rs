@@ -44,9 +44,9 @@ struct MisplacedSource {
 
 /// Decides when each misplaced source is offered, and to whom. Performs no I/O.
 #[derive(Default)]
-struct MoveAttempts(BTreeMap<PathName, SourceAttempts>);
+struct MoveAttempts(BTreeMap<PathName, MoveSchedule>);
 
-struct SourceAttempts {
+struct MoveSchedule {
     due: Instant,
     pause: Duration,
     /// When each node was last asked.
@@ -64,7 +64,7 @@ impl MoveAttempts {
         let mut earlier = std::mem::take(&mut self.0);
         let mut wave: Vec<(&MisplacedSource, NodeId)> = Vec::new();
         for source in sources {
-            let first = || SourceAttempts { due: now + GRACE, pause: MOVE_TIMEOUT, asked: BTreeMap::new() };
+            let first = || MoveSchedule { due: now + GRACE, pause: MOVE_TIMEOUT, asked: BTreeMap::new() };
             let mut attempts = earlier.remove(&source.path).unwrap_or_else(first);
             let load = |node| owned(node) + wave.iter().filter(|(_, target)| *target == node).count();
             let is_due = source.is_online && now >= attempts.due && wave.len() < WAVE_MAX;
