@@ -198,9 +198,10 @@ impl FailureDetector {
         self.link_timings.remove(&node);
     }
 
-    /// Returns the health of an incarnation. Unknown nodes and incarnations are assumed to be alive.
+    /// Returns the health of an incarnation. Unknown nodes and later incarnations are assumed to be alive. An earlier one
+    /// is judged by the latest process, which may die before the cluster has recorded its start.
     pub fn health(&self, node: NodeId, incarnation: u64, now: Now) -> PeerHealth {
-        let Some(peer) = self.peers.get(&node).filter(|peer| peer.incarnation == incarnation) else {
+        let Some(peer) = self.peers.get(&node).filter(|peer| peer.incarnation >= incarnation) else {
             return PeerHealth::Alive;
         };
         let silent = now.since(peer.heard.max(self.since)).saturating_sub(self.pause(now));
@@ -251,15 +252,21 @@ mod tests {
     }
 
     #[test]
+    fn detects_failure_of_a_process_whose_start_was_never_recorded() {
+        let mut detector = watching();
+        detector.on_heartbeat(B, 2, at(1000));
+        assert_eq!(detector.health(B, 1, at(1000)), PeerHealth::Alive);
+        run(&mut detector, 1050, 1600);
+        assert_eq!(detector.health(B, 1, at(1600)), PeerHealth::Down);
+    }
+
+    #[test]
     fn detects_failure_before_first_heartbeat() {
         let mut detector = watching();
         // The next incarnation is marked as up but never sends a heartbeat.
         detector.expect(B, 2, at(1000));
         run(&mut detector, 1050, 1550);
-        assert_eq!(
-            (detector.health(B, 2, at(1550)), detector.health(B, 1, at(1550))),
-            (PeerHealth::Suspect, PeerHealth::Alive)
-        );
+        assert_eq!(detector.health(B, 2, at(1550)), PeerHealth::Suspect);
         detector.expect(B, 2, at(1550));
         run(&mut detector, 1600, 1600);
         assert_eq!(detector.health(B, 2, at(1600)), PeerHealth::Down);
