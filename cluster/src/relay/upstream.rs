@@ -469,6 +469,7 @@ impl Upstream {
 
     pub(super) fn publisher_left(&self, end: LiveEdge) {
         self.path.left_at.send_replace(Some(end));
+        debug!(path = %self.path.stream.path(), "the relayed publisher has left");
     }
 
     pub(super) fn tracks(&self) -> Option<Tracks> {

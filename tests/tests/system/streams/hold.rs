@@ -25,6 +25,7 @@ fn new_readers_get_nothing_on_any_node() {
     held.video(10);
     drop(publisher);
     cluster.wait("the publisher's end", |cluster| cluster.nodes[0].log().contains("publisher left"));
+    cluster.wait("the relay to learn of it", |cluster| cluster.nodes[1].log().contains("relayed publisher has left"));
 
     std::thread::scope(|scope| {
         for node in &cluster.nodes {
