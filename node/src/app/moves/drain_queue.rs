@@ -3,12 +3,10 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::{Duration, Instant};
 
-use weft_cluster::limits::QUERIES_WAITING_MAX;
 use weft_cluster::ownership::NodeId;
 use weft_proto::id::PathName;
 
-/// The most moves under way. A node drops the requests that its queue cannot hold, and a burst of claims times out.
-const WAVE_MAX: usize = QUERIES_WAITING_MAX / 2;
+use super::WAVE_MAX;
 
 /// A move counts as under way for at most this long, so that slow and dead cameras do not hold up the others.
 const UNDER_WAY_MAX: Duration = Duration::from_secs(1);

@@ -22,6 +22,7 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use weft_cluster::fitness::Task;
+use weft_cluster::limits::QUERIES_WAITING_MAX;
 use weft_cluster::membership::Cluster;
 use weft_cluster::ownership::{NodeId, State};
 use weft_cluster::task::spawn_local;
@@ -38,6 +39,13 @@ use super::offers::SourceOffers;
 /// The most sources with the same restrictions that a node lists for one plan, and the most in all.
 const GROUP_PATHS_MAX: usize = 1000;
 const LISTED_PATHS_MAX: usize = 5000;
+
+/// The timeout for a move, which outlasts the target's attempt.
+const MOVE_TIMEOUT: Duration = Duration::from_secs(11);
+
+/// The most moves that a node starts at once. A node drops the requests that its queue cannot hold, and a burst of claims
+/// times out.
+const WAVE_MAX: usize = QUERIES_WAITING_MAX / 2;
 
 /// How long an operator's move may take before its pin is dropped.
 const PIN_GRACE: Duration = Duration::from_secs(20);

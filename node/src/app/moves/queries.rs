@@ -8,7 +8,7 @@ use weft_base::query::{self, Caller, Callers, PeerQuery, QueryRouter};
 use weft_cluster::ownership::{NodeId, State};
 use weft_proto::id::PathName;
 
-use super::{MovableGroup, SourceMoves};
+use super::{MOVE_TIMEOUT, MovableGroup, SourceMoves};
 
 /// A query that [`SourceMoves`] answers.
 pub(super) trait MoveQuery: PeerQuery {
@@ -34,9 +34,9 @@ impl MoveQuery for MovableSources {
 /// Takes over a source unless its epoch has changed. The response is the error, if any. Without one, an exclusive
 /// source has only begun to move.
 #[derive(Serialize, Deserialize)]
-pub(super) struct AdoptSource {
-    pub(super) path: String,
-    pub(super) epoch: u64,
+struct AdoptSource {
+    path: String,
+    epoch: u64,
 }
 
 impl PeerQuery for AdoptSource {
@@ -107,6 +107,15 @@ impl SourceMoves {
         self.add::<AdoptSource>(router);
         self.add::<SuspendSource>(router);
         self.add::<ResumeSource>(router);
+    }
+
+    /// Asks a node to take over a source that still has this epoch.
+    pub(super) async fn move_to(self: &Arc<Self>, node: NodeId, path: &PathName, epoch: u64) -> Result<(), String> {
+        match self.ask(node, AdoptSource { path: path.to_string(), epoch }, MOVE_TIMEOUT).await {
+            Some(None) => Ok(()),
+            Some(Some(error)) => Err(error),
+            None => Err("the node did not answer".to_owned()),
+        }
     }
 
     /// Sends a query to a node, which may be this one.

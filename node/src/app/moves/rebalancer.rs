@@ -21,7 +21,7 @@ use weft_cluster::task::spawn_local;
 use weft_proto::id::PathName;
 
 use super::SourceMoves;
-use super::queries::{AdoptSource, MovableSources};
+use super::queries::MovableSources;
 use super::schedule::RebalanceSchedule;
 use crate::app::cluster_api::label;
 
@@ -34,9 +34,6 @@ const PLAN_MOVES_MAX: usize = 1000;
 
 /// The timeout for a node's list of sources.
 const LIST_TIMEOUT: Duration = Duration::from_secs(3);
-
-/// The timeout for a move, which outlasts the target's attempt.
-const MOVE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// An operator's request for the plan, passed on to the leader. If true, the leader also starts it.
 #[derive(Serialize, Deserialize)]
@@ -215,15 +212,14 @@ impl Rebalancer {
         if !helps || !self.may_receive(*to, purpose) {
             return false;
         }
-        let answer = self.moves.ask(*to, AdoptSource { path: path.to_string(), epoch }, MOVE_TIMEOUT).await;
-        let failure: Option<String> = answer.unwrap_or_else(|| Some("the node did not answer".to_owned()));
-        match &failure {
-            None => info!(%path, from = from_name, to = to_name, "source moved to even out the load"),
-            Some(error) => warn!(%path, from = from_name, to = to_name, "cannot move the source: {error}"),
+        let result = self.moves.move_to(*to, path, epoch).await;
+        match &result {
+            Ok(()) => info!(%path, from = from_name, to = to_name, "source moved to even out the load"),
+            Err(error) => warn!(%path, from = from_name, to = to_name, "cannot move the source: {error}"),
         }
-        self.moves.sources.rebalanced[usize::from(failure.is_some())].fetch_add(1, Ordering::Relaxed);
-        self.schedule.lock().moved(step, failure.is_none(), Instant::now());
-        failure.is_none()
+        self.moves.sources.rebalanced[usize::from(result.is_err())].fetch_add(1, Ordering::Relaxed);
+        self.schedule.lock().moved(step, result.is_ok(), Instant::now());
+        result.is_ok()
     }
 
     /// A node without a load report is silent or runs an older release.

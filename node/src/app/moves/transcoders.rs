@@ -10,7 +10,6 @@ use weft_cluster::task::spawn_local;
 use weft_media::transcode::Transcoders;
 
 use super::SourceMoves;
-use super::queries::AdoptSource;
 use crate::app::cluster_api::label;
 
 /// How soon a change of the slots is reported.
@@ -19,9 +18,6 @@ const REPORT_POLL: Duration = Duration::from_millis(100);
 /// The pause between two looks at the outputs. A node moves one at a time, and waits longer to see the effect.
 const CHECK_INTERVAL: Duration = Duration::from_secs(2);
 const MOVE_PAUSE: Duration = Duration::from_secs(5);
-
-/// The timeout for a move, which outlasts the target's attempt.
-const MOVE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Starts the tasks on this thread. The transcoders get a thread of their own, once a path has `transcode`.
 pub(in crate::app) fn start(transcoders: Arc<Transcoders>, moves: Arc<SourceMoves>) {
@@ -40,8 +36,10 @@ async fn report(transcoders: &Transcoders, moves: &SourceMoves) {
     loop {
         let report = transcoders.report();
         let has_changed = std::mem::replace(&mut last, report) != report;
-        if let Some(report) = report.filter(|_| has_changed || Instant::now() >= due) {
-            moves.cluster.report_transcoding(report, Some(round).filter(|_| !has_changed)).await;
+        if let Some(report) = report
+            && (has_changed || Instant::now() >= due)
+        {
+            moves.cluster.report_transcoding(report, (!has_changed).then_some(round)).await;
             (due, round) = (Instant::now() + LOAD_INTERVAL, round.wrapping_add(1));
         }
         sleep(REPORT_POLL).await;
@@ -61,11 +59,10 @@ async fn hand_over(transcoders: &Transcoders, moves: &Arc<SourceMoves>) {
             let state = moves.cluster.state().read();
             (label(&state, node), state.paths().get(&path).map_or(0, |record| record.epoch.0))
         };
-        let query = AdoptSource { path: path.to_string(), epoch };
-        match moves.ask(node, query, MOVE_TIMEOUT).await {
-            Some(None) if is_struggling => info!(%path, to, "transcoder moved, because it does not keep up here"),
-            Some(None) => info!(%path, to, "transcoder moved to a node with more free slots"),
-            error => debug!(%path, to, ?error, "cannot move the transcoder"),
+        match moves.move_to(node, &path, epoch).await {
+            Ok(()) if is_struggling => info!(%path, to, "transcoder moved, because it does not keep up here"),
+            Ok(()) => info!(%path, to, "transcoder moved to a node with more free slots"),
+            Err(error) => debug!(%path, to, "cannot move the transcoder: {error}"),
         }
         sleep(MOVE_PAUSE).await;
     }

@@ -11,13 +11,11 @@ use tokio::time::sleep;
 use tracing::{info, warn};
 use weft_cluster::Assignment;
 use weft_cluster::fitness::Unfit;
-use weft_cluster::limits::QUERIES_WAITING_MAX;
 use weft_cluster::ownership::NodeId;
 use weft_cluster::task::spawn_local;
 use weft_proto::id::PathName;
 
-use super::SourceMoves;
-use super::queries::AdoptSource;
+use super::{MOVE_TIMEOUT, SourceMoves, WAVE_MAX};
 use crate::app::cluster_api::label;
 
 const SCAN_INTERVAL: Duration = Duration::from_millis(500);
@@ -25,12 +23,8 @@ const SCAN_INTERVAL: Duration = Duration::from_millis(500);
 /// How long a source waits before its first move. A fault that all nodes share is reported by all of them meanwhile.
 const GRACE: Duration = Duration::from_millis(1500);
 
-/// The timeout for a move, which outlasts the target's attempt. It is also the first pause between attempts.
-const MOVE_TIMEOUT: Duration = Duration::from_secs(11);
+/// The pause between attempts starts at [`MOVE_TIMEOUT`], and doubles up to this.
 const PAUSE_MAX: Duration = Duration::from_secs(300);
-
-/// The most moves that one scan starts. A node drops the requests that its queue cannot hold.
-const WAVE_MAX: usize = QUERIES_WAITING_MAX / 2;
 
 /// A source that other nodes would run better.
 struct MisplacedSource {
@@ -68,8 +62,8 @@ impl MoveAttempts {
             let mut attempts = earlier.remove(&source.path).unwrap_or_else(first);
             let load = |node| owned(node) + wave.iter().filter(|(_, target)| *target == node).count();
             let is_due = source.is_online && now >= attempts.due && wave.len() < WAVE_MAX;
-            let targets = source.targets.iter().copied().filter(|_| is_due);
-            if let Some(target) = targets.min_by_key(|node| (attempts.asked.get(node).copied(), load(*node))) {
+            let rank = |node: &NodeId| (attempts.asked.get(node).copied(), load(*node));
+            if is_due && let Some(target) = source.targets.iter().copied().min_by_key(rank) {
                 attempts.asked.insert(target, now);
                 attempts.due = now + attempts.pause;
                 attempts.pause = (attempts.pause * 2).min(PAUSE_MAX);
@@ -123,9 +117,9 @@ impl SourceMoves {
             (label(&state, target), record.epoch.0)
         };
         info!(%path, to, "moving the source, because this node {reason}");
-        let answer = self.ask(target, AdoptSource { path: path.to_string(), epoch }, MOVE_TIMEOUT).await;
-        let failure = answer.unwrap_or_else(|| Some("the node did not answer".to_owned()));
-        if let Some(error) = failure.filter(|_| self.owns(&path)) {
+        if let Err(error) = self.move_to(target, &path, epoch).await
+            && self.owns(&path)
+        {
             warn!(%path, to, "cannot move the source: {error}");
         }
     }
