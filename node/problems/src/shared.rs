@@ -117,6 +117,11 @@ impl Problems {
         self.raised.lock().values().flat_map(BTreeMap::values).cloned().collect()
     }
 
+    /// The subjects of the raised findings of a code.
+    pub fn subjects(&self, code: ProblemCode) -> Vec<String> {
+        self.raised.lock().get(&code).into_iter().flat_map(BTreeMap::keys).cloned().collect()
+    }
+
     /// Looks up a raised finding.
     pub fn get(&self, code: ProblemCode, subject: &str) -> Option<RaisedFinding> {
         self.raised.lock().get(&code)?.get(subject).cloned()

@@ -51,6 +51,22 @@ struct FolderFault {
     remedy: &'static str,
 }
 
+/// The settings of one path for each folder that this node may have to record to.
+#[derive(Default)]
+struct FoldersInUse {
+    folders: Vec<RecordConfig>,
+    config: Option<Arc<Config>>,
+    placement: OwnPlacement,
+}
+
+/// The paths that this node may own.
+#[derive(Default, PartialEq, Eq)]
+struct OwnPlacement {
+    /// The paths that name nodes or a zone, and whether this node is among them.
+    named: BTreeMap<String, bool>,
+    takes_others: bool,
+}
+
 /// Tells the cluster about changes at once, and repeats a report for as long as it has any keys.
 struct ReportSender {
     cluster: Cluster,
@@ -62,9 +78,10 @@ struct ReportSender {
 pub(crate) async fn report_unwritable(context: Arc<WriteContext>, cluster: Cluster) {
     let mut sender = ReportSender { cluster: cluster.clone(), last: RecordReport::default(), round: 0 };
     let mut probe = FolderProbe::new(context.clone());
+    let mut in_use = FoldersInUse::default();
     loop {
         let config = context.files.config.load_full();
-        let folders = folders_in_use(&config, &cluster);
+        let folders = in_use.update(&config, &cluster).to_vec();
         let keys: Vec<RecordKey> = folders.iter().map(|record| record.folder_key).collect();
         let begun = Instant::now();
         let mut job = spawn_blocking(move || {
@@ -84,19 +101,36 @@ pub(crate) async fn report_unwritable(context: Arc<WriteContext>, cluster: Clust
     }
 }
 
-/// The settings of one path for each folder that this node may have to record to.
-fn folders_in_use(config: &Config, cluster: &Cluster) -> Vec<RecordConfig> {
-    let (state, me) = (cluster.state().read(), cluster.id());
-    if !Task::KeepFootage.suits(&state, me) {
-        return Vec::new();
+impl FoldersInUse {
+    /// Walks through all paths only if the configuration or this node's part in it has changed.
+    fn update(&mut self, config: &Arc<Config>, cluster: &Cluster) -> &[RecordConfig] {
+        let placement = OwnPlacement::of(config, cluster);
+        let is_same_config = self.config.as_ref().is_some_and(|known| Arc::ptr_eq(known, config));
+        if !is_same_config || placement != self.placement {
+            let mut seen = BTreeSet::new();
+            let recorded =
+                config.paths.records().filter(|(name, it)| it.needs_recorder(false) && placement.may_own(name));
+            let firsts = recorded.filter(|(_, record)| seen.insert(record.folder_key));
+            self.folders = firsts.map(|(_, record)| record.clone()).collect();
+            (self.config, self.placement) = (Some(config.clone()), placement);
+        }
+        &self.folders
     }
-    let named = config.paths.node_rules().map(|(path, rule)| (path.to_string(), rule.permits(&state, me)));
-    let (named, takes_others) = (named.collect::<BTreeMap<_, _>>(), SourceRule::default().permits(&state, me));
-    drop(state);
-    let may_own = |name: &str| named.get(name).copied().unwrap_or(takes_others);
-    let mut seen = BTreeSet::new();
-    let recorded = config.paths.records().filter(|(name, it)| it.needs_recorder(false) && may_own(name));
-    recorded.filter(|(_, record)| seen.insert(record.folder_key)).map(|(_, record)| record.clone()).collect()
+}
+
+impl OwnPlacement {
+    fn of(config: &Config, cluster: &Cluster) -> Self {
+        let (state, me) = (cluster.state().read(), cluster.id());
+        if !Task::KeepFootage.suits(&state, me) {
+            return Self::default();
+        }
+        let named = config.paths.node_rules().map(|(path, rule)| (path.to_string(), rule.permits(&state, me)));
+        Self { named: named.collect(), takes_others: SourceRule::default().permits(&state, me) }
+    }
+
+    fn may_own(&self, path: &str) -> bool {
+        self.named.get(path).copied().unwrap_or(self.takes_others)
+    }
 }
 
 impl ReportSender {
@@ -104,7 +138,7 @@ impl ReportSender {
         let has_changed = report != self.last;
         if has_changed || !report.is_empty() {
             self.round = self.round.wrapping_add(1);
-            self.cluster.report_recordings(report.clone(), Some(self.round).filter(|_| !has_changed)).await;
+            self.cluster.report_recordings(report.clone(), (!has_changed).then_some(self.round)).await;
         }
         self.last = report;
     }
@@ -121,9 +155,8 @@ impl FolderProbe {
     }
 
     fn check(&mut self, config: &Config, folders: &[RecordConfig]) {
-        let raised = self.context.files.problems.raised().into_iter().map(|raised| raised.finding);
-        let stopped = raised.filter(|finding| finding.code == ProblemCode::NotRecorded);
-        let stopped: BTreeSet<PathName> = stopped.filter_map(|finding| PathName::new(&finding.subject).ok()).collect();
+        let stopped = self.context.files.problems.subjects(ProblemCode::NotRecorded);
+        let stopped: BTreeSet<PathName> = stopped.iter().filter_map(|subject| PathName::new(subject).ok()).collect();
         let suspects: BTreeSet<RecordKey> = stopped.iter().map(|path| config.record(path).folder_key).collect();
 
         let mut earlier = std::mem::take(&mut self.folders);
@@ -137,7 +170,10 @@ impl FolderProbe {
         for path in std::mem::take(&mut self.paths).into_keys().chain(stopped.clone()) {
             let record = config.record(&path);
             let works_above = self.folders.get(&record.folder_key).is_some_and(|folder| folder.fault.is_none());
-            let Some(template) = record.template.as_ref().ok().filter(|_| works_above) else { continue };
+            let Ok(template) = &record.template else { continue };
+            if !works_above {
+                continue;
+            }
             let name = template.root(Some(&path)).folder;
             if let Err(fault) = try_write(&name) {
                 let has_stopped_recorder = stopped.contains(&path);
