@@ -78,7 +78,7 @@ pub struct Fitness {
     reports: Arc<Mutex<DiskReports>>,
 }
 
-/// What nodes report about their disks, and when each report expires.
+/// The nodes' reports about their disks, each with its expiry time.
 #[derive(Debug, Default)]
 struct DiskReports {
     stalled_logs: BTreeMap<NodeId, Instant>,
@@ -117,7 +117,7 @@ impl SourceFitness {
         self.records && self.relays
     }
 
-    /// What this node cannot do that the `other` can, if that makes the other one better.
+    /// Returns the reason why this node is worse than `other`, if it is.
     pub fn shortfall(self, other: Self) -> Option<Unfit> {
         match self {
             _ if self >= other => None,

@@ -169,6 +169,11 @@ impl Cluster {
         state.members().iter().map(|(node, _)| node).filter(|node| self.fitness().is_fit(&state, *node, task)).collect()
     }
 
+    /// Whether this node's role lets it do a task at all.
+    pub fn suits(&self, task: Task) -> bool {
+        task.suits(&self.state.read(), self.id)
+    }
+
     /// Returns where a path's source may run.
     pub fn source_rule(&self, path: &PathName) -> SourceRule {
         self.rules.of(path)

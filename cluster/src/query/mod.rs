@@ -49,7 +49,7 @@ pub struct QueryResponses<R = Bytes> {
     pub parts: Vec<NodeResponse<R>>,
     /// The sorted labels of the nodes that did not respond in time.
     pub missing: Vec<String>,
-    /// Those of the missing nodes that refused the query.
+    /// The missing nodes that refused the query.
     pub refused: Vec<NodeId>,
 }
 

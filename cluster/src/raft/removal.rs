@@ -12,6 +12,7 @@ use tokio::time::{Instant, timeout};
 use tracing::info;
 
 use super::consensus::{Consensus, RaftStatus};
+use crate::fitness::Task;
 use crate::mesh::Transport;
 use crate::ownership::{NodeId, State};
 
@@ -67,8 +68,8 @@ fn next_step(state: &State, status: &RaftStatus, node: NodeId) -> RemovalStep {
     let mut voters = status.voters.clone();
     voters.retain(|voter| *voter != node && !state.members().was_removed(*voter));
     if voters.is_empty() {
-        let heirs =
-            status.replicated.iter().filter(|(heir, _)| *heir != node && is_running(heir) && state.is_core(*heir));
+        let is_heir = |heir: &NodeId| *heir != node && is_running(heir) && Task::Vote.suits(state, *heir);
+        let heirs = status.replicated.iter().filter(|(heir, _)| is_heir(heir));
         voters.extend(heirs.max_by_key(|(_, index)| *index).map(|(heir, _)| *heir));
     }
     if voters.iter().filter(|voter| is_running(voter)).count() > voters.len() / 2 {

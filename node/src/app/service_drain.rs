@@ -7,8 +7,6 @@ use tracing::info;
 use weft_admin::api::{ApiSource as _, DrainCommand};
 use weft_cluster::Occupants;
 use weft_cluster::fitness::Task;
-use weft_cluster::membership::MemberStatus;
-use weft_cluster::ownership::MemberState;
 
 use super::Node;
 
@@ -30,7 +28,7 @@ impl Node {
             while !self.fabric.is_draining() || self.fabric.occupants() != Occupants::default() {
                 sleep(POLL_INTERVAL).await;
             }
-            while self.cluster.status().await.is_some_and(|status| is_handing_vote_on(&status)) {
+            while self.is_handing_vote_on().await {
                 sleep(POLL_INTERVAL).await;
             }
         };
@@ -39,12 +37,13 @@ impl Node {
             info!(publishers, readers, "`serviceDrainTimeout` has passed: disconnecting the remaining clients");
         }
     }
-}
 
-/// Whether this draining node is the only voter and has an heir, or is in the middle of changing the voters.
-fn is_handing_vote_on(status: &MemberStatus) -> bool {
-    let raft = &status.raft_status;
-    let mut others = status.nodes.iter().filter(|node| Some(node.id) != raft.leader && node.state == MemberState::Up);
-    let has_heir = others.any(|node| !node.facts.witness && node.is_core() && node.is_dialable == Some(true));
-    raft.leads && (raft.voters.len() == 1 && has_heir || raft.changing_to.is_some())
+    /// Whether this draining node is the only voter and has an heir, or is in the middle of changing the voters.
+    async fn is_handing_vote_on(&self) -> bool {
+        let Some(status) = self.cluster.status().await else { return false };
+        let (raft, fit) = (&status.raft_status, self.cluster.nodes_fit_for(Task::StandIn));
+        let mut others = status.nodes.iter().filter(|node| Some(node.id) != raft.leader);
+        let has_heir = others.any(|node| fit.contains(&node.id) && node.is_dialable == Some(true));
+        raft.leads && (raft.voters.len() == 1 && has_heir || raft.changing_to.is_some())
+    }
 }

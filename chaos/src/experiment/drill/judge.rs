@@ -213,7 +213,9 @@ impl DrillSite<'_> {
     fn check_problems(&self) -> Result<()> {
         let model = &self.model;
         let mut excused = model.excused.clone();
-        excused.extend(["singleVoter", "noSpareVoter"].iter().filter(|_| model.cores.len() == 2));
+        if model.cores.len() == 2 {
+            excused.extend(["singleVoter", "noSpareVoter"]);
+        }
         excused.extend(
             model
                 .file

@@ -34,7 +34,7 @@ pub trait PeerQuery: Serialize + DeserializeOwned + 'static {
     /// Whether it is sent without the wrapping object. Its first field must then be called [`Self::NAME`].
     const IS_FLAT: bool = false;
 
-    /// What the receiver sends back.
+    /// The type of the response.
     type Response: QueryResponse;
 
     /// Restricts the callers further, by what they ask for. A query that edges may ask usually checks its paths here.

@@ -60,7 +60,7 @@ impl Archive {
 
     fn nodes_among(&self, path: Option<&PathName>, is_wanted: impl Fn(&State, NodeId) -> bool) -> Audience {
         let mut audience = Audience::default();
-        if !self.cluster.is_pool() {
+        if self.cluster.suits(Task::KeepFootage) {
             audience.add(self.fabric.node(), Some(self.cluster.id()), HolderKind::Here(self.local.clone()));
         }
         // Without a quorum nobody is declared down, and each request would wait for its timeout.

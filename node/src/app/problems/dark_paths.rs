@@ -21,7 +21,7 @@ pub(super) struct DarkPaths {
     stranded: Vec<String>,
     /// Paths that it still owns, because nothing moves without a quorum.
     stuck: Vec<String>,
-    /// Those of both kinds that should be recorded.
+    /// The stranded and stuck paths that should be recorded.
     unrecorded: Vec<String>,
 }
 
