@@ -60,7 +60,7 @@ impl<'a> Retirement<'a> {
         if self.client.json {
             return Ok(json!({"id": self.id, "name": name, "saved": progress.saved}).to_string());
         }
-        Ok(format!("node {name} ({}) is retired", self.id))
+        Ok(format!("node {name} ({}) is retired: stop and disable its service", self.id))
     }
 
     fn drain(&self, deadline: Duration) -> Result<(), String> {
