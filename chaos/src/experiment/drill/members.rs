@@ -15,6 +15,8 @@ impl DrillSite<'_> {
         self.machines.transcript.push(format!("weft-chaos drill --cameras {port} &"));
         let model = self.model.clone();
         STORAGES.iter().try_for_each(|storage| self.machines.create_folder(&format!("{SHARE}/{storage}")))?;
+        // The outer storage removes its folders once they are empty, and this one is also the folder of its paths `shop/…`.
+        self.machines.write(&format!("{SHARE}/{}/README", STORAGES[2]), "Recordings of the shop")?;
         self.machines.create_folder(CORES[0])?;
         self.write_file(&model, CORES[0])?;
         self.start(&model, CORES[0], None)?;
