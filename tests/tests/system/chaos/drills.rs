@@ -8,35 +8,54 @@ use weft_tests::deadline::Deadline;
 use weft_tests::tools;
 
 fn replay(steps: &str) {
+    replay_with(steps, "");
+}
+
+fn replay_with(steps: &str, options: &str) {
     let _limit = Deadline::seconds(240);
     let tool = ChaosTool::new(&[]);
     fs::write(tool.file("steps"), steps).unwrap();
-    assert!(!tool.expect(0, "drill steps --reduce-for 0s").contains("left out"));
+    assert!(!tool.expect(0, &format!("drill steps --reduce-for 0s{options}")).contains("left out"));
 }
 
-fn run_seed(seed: u32, steps: usize, options: &str) -> serde_json::Value {
+fn run_seed(seed: u32, steps: usize) {
     let _limit = Deadline::seconds(580);
     let tool = ChaosTool::new(&[]);
-    tool.expect(0, &format!("drill --seed {seed} --steps {steps} --reduce-for 0s{options}"));
+    tool.expect(0, &format!("drill --seed {seed} --steps {steps} --reduce-for 0s"));
     let journal = tool.journal(&format!("drill-{seed}"));
     assert_eq!(journal["experiment"]["turns"].as_array().unwrap().len(), steps);
-    journal
 }
 
 #[test]
 fn short_drill_passes() {
-    run_seed(4, 25, "");
+    run_seed(4, 25);
 }
 
 #[test]
 fn long_drill_passes() {
-    run_seed(1, 80, "");
+    run_seed(1, 80);
 }
 
 #[test]
 fn long_drill_upgrades_from_the_last_release() {
-    let journal = run_seed(3, 50, &format!(" --upgrade-from {}", tools::release("66dc123e").display()));
-    assert!(journal["weft"]["steps"]["upgrade"].as_u64() > Some(1));
+    replay_with(
+        r#"{"step": "grow", "node": "b", "used": false}
+           {"step": "grow", "node": "c", "used": false}
+           {"step": "add-edge"}
+           {"step": "add-camera", "path": "shop/till", "camera": 2, "storage": "cloud"}
+           {"step": "upgrade", "node": "b"}
+           {"step": "kill-leader"}
+           {"step": "copies", "path": "lobby", "copies": 2}
+           {"step": "upgrade", "node": "a"}
+           {"step": "kill-leader"}
+           {"step": "drain", "node": "c"}
+           {"step": "upgrade", "node": "c"}
+           {"step": "export", "path": "shop/till"}
+           {"step": "upgrade", "node": "shop"}
+           {"step": "kill-leader"}
+           {"step": "export", "path": "lobby"}"#,
+        &format!(" --upgrade-from {}", tools::release("66dc123e").display()),
+    );
 }
 
 #[test]
