@@ -164,6 +164,26 @@ fn hls_js_plays_on_at_300_kilobits() {
     assert_timing!(since.elapsed().as_secs() < 23, "20 s of video took {:?}: {state}", since.elapsed());
 }
 
+/// By then, the main stream's muxer has stopped, and the files of the player's old playlist are gone.
+#[test]
+fn hls_js_returns_after_over_a_minute() {
+    let _limit = Deadline::seconds(300);
+    let cluster = Cluster::with(&[Setup::new("a").with_all_protocols().with_path(PATH, SUB_STREAM)]);
+    let _publishers = publish_two_paths(&cluster, [0, 0]);
+    let viewer = HlsViewer::open(HLS_JS, &cluster.nodes[0], 4 * FAST_LINK);
+    viewer.wait_playing("the best rendition", |width| width == HIGH);
+    viewer.link.limit(SLOW_LINK);
+    viewer.wait_playing("the sub stream", |width| width == LOW);
+    let start = number(&viewer.wait_for("a state", |_| true), "time");
+    for seconds in [35.0, 70.0] {
+        viewer.wait_for("the sub stream to play on", |state| number(state, "time") > start + seconds);
+    }
+    viewer.link.limit(4 * FAST_LINK);
+    viewer.wait_playing("the best rendition again", |width| width == HIGH);
+    let state = viewer.wait_for("a state", |_| true);
+    assert!(state["noted"].get("fragLoadError 404").is_none(), "{state}");
+}
+
 /// The camera has no audio, and its main stream has a slightly lower frame rate.
 #[test]
 fn hls_js_returns_to_a_lower_frame_rate() {
