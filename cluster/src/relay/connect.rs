@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 use quinn::crypto::rustls::HandshakeData;
 use quinn::{Connection, VarInt};
 use tokio::sync::oneshot;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 use tracing::debug;
 use weft_proto::wire::control::{ControlRequest, ControlResponse};
 use weft_proto::wire::entry::NodeId;
@@ -37,6 +37,9 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// How often nodes that could not be connected are tried again.
 const PROBE_INTERVAL: Duration = Duration::from_secs(1);
+
+/// How often one of the working links is checked again, because a firewall may close a port that no stream uses yet.
+const RECHECK_INTERVAL: Duration = Duration::from_secs(5);
 
 const UNUSED: u32 = 6;
 
@@ -168,6 +171,7 @@ pub(super) async fn probe(shard: Rc<Shard>) {
     let relays = &shard.relays.0;
     let mut checked = HashMap::new();
     let mut was_blocked = Vec::new();
+    let (mut recheck_at, mut turn) = (Instant::now() + RECHECK_INTERVAL, 0);
     loop {
         sleep(PROBE_INTERVAL).await;
         let (failed, linked): (Vec<NodeId>, Vec<NodeId>) = {
@@ -187,6 +191,12 @@ pub(super) async fn probe(shard: Rc<Shard>) {
         }
         was_blocked = blocked;
         checked.retain(|node, incarnation| linked.contains(node) && *incarnation == shard.relays.incarnation(*node));
+        if Instant::now() >= recheck_at {
+            (recheck_at, turn) = (Instant::now() + RECHECK_INTERVAL, turn + 1);
+            if let Some(node) = recheck(&shard, &linked, turn).await {
+                checked.remove(&node);
+            }
+        }
         let is_new = |node: &NodeId| !checked.contains_key(node) && !relays.topology.read().is_edge(*node);
         let is_due = |node: &NodeId| failed.contains(node) || is_new(node);
         let due: Vec<NodeId> = linked.into_iter().filter(is_due).collect();
@@ -197,4 +207,21 @@ pub(super) async fn probe(shard: Rc<Shard>) {
             connection.close(VarInt::from_u32(UNUSED), b"probe");
         }
     }
+}
+
+/// Dials the node whose turn it is, and returns it if that fails. Only a second failure counts, so that a short stall does
+/// not reroute running streams. Edges do not take part, because their uplink may be metered.
+async fn recheck(shard: &Shard, linked: &[NodeId], turn: usize) -> Option<NodeId> {
+    let node = {
+        let (map, me) = (shard.relays.0.topology.read(), shard.relays.0.me);
+        let is_due = |node: &&NodeId| map.is_dialable(**node) != Some(false) && map.carries_media(me, **node);
+        let nodes: Vec<_> =
+            linked.iter().filter(|node| !map.is_edge(me) && !map.is_edge(**node)).filter(is_due).collect();
+        *nodes[turn.checked_rem(nodes.len())?]
+    };
+    let Ok(Some(connection)) = timeout(CONNECT_TIMEOUT, dial(shard, node, Dialer::Child)).await else {
+        return Some(node);
+    };
+    connection.close(VarInt::from_u32(UNUSED), b"probe");
+    None
 }
