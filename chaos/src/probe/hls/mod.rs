@@ -36,7 +36,8 @@ pub fn watch(url: &Url) -> Result<ReaderSession, ProbeError> {
                 let text = String::from_utf8_lossy(&response.body);
                 let playlist = text.lines().find(|line| !line.starts_with('#') && !line.is_empty());
                 let playlist = playlist.ok_or_else(|| wrong("no media playlist found"))?;
-                let viewer = HlsViewer::new(&headers, &folder, playlist);
+                // Weft offers whole segments to players that may switch between renditions. This one never does.
+                let viewer = HlsViewer::new(&headers, &folder, &playlist.replace("&parts=no", ""));
                 let media = MediaTransport::Parts(Box::new(viewer));
                 return Ok(ReaderSession {
                     requested_ns,
