@@ -75,6 +75,8 @@ pub(crate) struct LocalFiles {
     /// The files that have been begun since the retention last looked.
     pub(crate) begun: Mutex<Vec<BegunFile>>,
     pub(crate) noted: places::NotedPaths,
+    /// The paths that have written to a place without having a note there, until the next survey takes them.
+    pub(crate) unnoted: Mutex<BTreeSet<(FileTemplate, PathName)>>,
     /// Set when the retention has something new to note, such as the first file of a path.
     pub(crate) needs_survey: AtomicBool,
     /// The files of running downloads.
@@ -136,6 +138,7 @@ impl LocalFiles {
             open: Mutex::default(),
             begun: Mutex::default(),
             noted: Arc::default(),
+            unnoted: Mutex::default(),
             needs_survey: AtomicBool::new(false),
             held: HeldFiles::default(),
             served_at: Arc::default(),
@@ -153,10 +156,11 @@ impl LocalFiles {
 
     fn note_place(&self, template: &FileTemplate, path: &PathName) {
         let place = template.for_search();
+        // The configuration may change again before the next survey, and then name neither the path nor the place.
         if self.noted.lock().get(&place).is_none_or(|paths| !paths.contains(path)) {
+            self.unnoted.lock().insert((place.clone(), path.clone()));
             self.request_survey();
         }
-        // The configuration may change again before the next survey.
         if !self.memory.read(|known| known.record_paths.contains(&place.to_string())) {
             self.memory.change(|known| known.record_paths.insert(place.to_string()));
             *self.places.lock() = None;

@@ -169,16 +169,17 @@ impl Retention {
                     noted.entry(template).or_default().insert(path);
                 }
             }
-            // The paths of a pattern have no note yet if they began to record after the last survey.
-            let is_pattern = |entry: &str| !PathName::new(entry).is_ok_and(|name| previous.paths.has_name(&name));
-            let patterns = previous.paths.records().filter(|(entry, record)| record.enabled && is_pattern(entry));
-            let templates = patterns.filter_map(|(_, record)| Some(record.template.as_ref().ok()?.for_search()));
-            let given_up: BTreeSet<_> = templates.filter(|template| narrow.contains(template)).collect();
-            for place in places.all.iter().filter(|place| given_up.contains(&place.template)) {
-                noted.entry(place.template.clone()).or_default().extend(self.files.paths_in(places, place));
-            }
         }
         *self.files.noted.lock() = noted;
+    }
+
+    /// Adds the paths that have begun to record since the last survey to those that the search looks for.
+    pub(super) fn publish_unnoted(&self) {
+        let unnoted = std::mem::take(&mut *self.files.unnoted.lock());
+        let mut noted = self.files.noted.lock();
+        for (place, path) in unnoted {
+            noted.entry(place).or_default().insert(path);
+        }
     }
 
     /// Remembers the places that have segments, and forgets the unused ones that are there but have none.

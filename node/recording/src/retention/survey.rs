@@ -35,6 +35,7 @@ impl Retention {
         let stored = self.read_notes(&places, &mut state);
         let notes = state.notes();
         self.publish_noted(&places, &notes, Some(&previous));
+        self.publish_unnoted();
         self.timekeeper.restore(notes.values().flat_map(|notes| &notes.slow_intervals));
         let slow_intervals: Vec<_> = self.timekeeper.read().log.slow_intervals().collect();
 

@@ -100,12 +100,14 @@ fn keys_apply_without_reconnecting() {
     wait::until("the earlier place to follow", 30, || (!server.folder().join("recordings/cam").exists()).then_some(()));
 }
 
+/// Both changes usually come between two surveys of the disk.
 #[test]
 fn first_footage_of_a_pattern_follows_a_new_place() {
-    let server = Server::with(&format!("apiPrivilegedIPs: [127.0.0.1]\npathDefaults: {{{SHORT}}}"));
+    let server = Server::with("apiPrivilegedIPs: [127.0.0.1]\npathDefaults: {recordPartDuration: 100ms}");
     let change = |keys| super::support::change(server.api_address(), "PATCH", "pathdefaults/patch", &keys);
     let publisher = weft_tests::publisher::Publisher::start(server.rtsp_address(), "cam").unwrap();
     let folder = server.folder().join("recordings/cam");
+    change(serde_json::json!({"record": true}));
     wait_files(&folder, 1);
     drop(publisher);
     change(serde_json::json!({"recordPath": "other/%path/%s", "recordDeleteAfter": "1s"}));
