@@ -55,6 +55,8 @@ fn figure_of(readers: &ReaderFigures<'_>, probe: &Probe, seen: &Observations, no
         BehindLive => readers.0.iter().filter_map(|reader| reader.behind_ns).max().map(millis),
         FramesLost => readers.worst(|reader| reader.lost).map(|frames| frames as f64),
         FramesDuplicated => readers.sum(|reader| reader.repeats.len() as u64),
+        FramesRepeated => readers.worst(|reader| reader.timeline.repeated).map(|frames| frames as f64),
+        TimelineShift => readers.worst(|reader| reader.timeline.shift_ns).map(millis),
         FramesCorrupt => readers.sum(|reader| reader.corrupt),
         FramesMixed => readers.sum(|reader| fencing::mixed_frames(seen, reader)),
         Disconnects => readers.sum(|reader| reader.disconnects.len() as u64),

@@ -1,6 +1,8 @@
 //! A synthetic H.264 stream that any decoder accepts: a grey 1280x720 image in the constrained baseline profile.
 //! Keyframes are IDR slices of Intra16x16 macroblocks without residual; other frames contain only skipped macroblocks.
 //! Padding in the [`Stamp`]'s SEI makes up the target bitrate. Section numbers refer to ITU-T H.264.
+//!
+//! The slices of a shared encoder end with one uncompressed macroblock, which makes each of them unique.
 
 use super::stamp::Stamp;
 
@@ -11,6 +13,8 @@ const MBS: u32 = WIDTH_MBS * HEIGHT_MBS;
 const KEY_WEIGHT: f64 = 6.0;
 /// `log2_max_frame_num`: frame numbers count modulo 256.
 const FRAME_NUM_BITS: u32 = 8;
+/// Samples of a macroblock in 4:2:0.
+const MB_SAMPLES: usize = 384;
 
 /// Generates the access units of one publisher.
 #[derive(Debug)]
@@ -29,6 +33,15 @@ pub struct H264Generator {
     sei: Vec<u8>,
     key_pad: u32,
     other_pad: u32,
+    /// The number of the encoder, if other connections get the same slices.
+    shared_encoder: Option<u32>,
+}
+
+/// Identifies a frame of a shared encoder.
+#[derive(Clone, Copy, Debug)]
+struct FrameMark {
+    encoder: u32,
+    seq: u32,
 }
 
 /// One access unit, as NAL units without start codes.
@@ -55,7 +68,7 @@ impl H264Generator {
         let group_bytes = bitrate as f64 / 8.0 * f64::from(group_len) / f64::from(fps);
         let other = group_bytes / (f64::from(group_len - 1) + KEY_WEIGHT);
         let (sps, pps) = (sps(fps, bitrate), pps());
-        let key_slices = [slice(true, 0, 0), slice(true, 0, 1)];
+        let key_slices = [slice(true, 0, 0, None), slice(true, 0, 1, None)];
         let key_fixed = sps.len() + pps.len() + key_slices[0].len();
         let key_bytes = if group_len == 1 { group_bytes } else { other * KEY_WEIGHT };
         Self {
@@ -65,13 +78,24 @@ impl H264Generator {
             groups: 0,
             group_len,
             key_pad: Stamp::pad_for((key_bytes as usize).saturating_sub(key_fixed)),
-            other_pad: Stamp::pad_for((other as usize).saturating_sub(slice(false, 1, 0).len())),
+            other_pad: Stamp::pad_for((other as usize).saturating_sub(slice(false, 1, 0, None).len())),
             sps,
             pps,
             key_slices,
             slice: Vec::new(),
             sei: Vec::new(),
+            shared_encoder: None,
         }
+    }
+
+    /// Makes each slice depend only on `encoder` and the sequence number, as if the encoder ran without its clients.
+    /// Keyframes can then no longer be forced.
+    #[must_use]
+    pub const fn of_shared_encoder(mut self, encoder: u32) -> Self {
+        self.shared_encoder = Some(encoder);
+        self.key_pad = self.key_pad.saturating_sub(MB_SAMPLES as u32);
+        self.other_pad = self.other_pad.saturating_sub(MB_SAMPLES as u32);
+        self
     }
 
     /// Returns the SPS and PPS, for use in a session description.
@@ -91,7 +115,9 @@ impl H264Generator {
 
     /// Generates the next unit, stamped with `sent_ns`.
     pub fn unit(&mut self, sent_ns: u64) -> Unit<'_> {
-        let (seq, place) = (self.next, self.place);
+        let seq = self.next;
+        // Encoders differ in the phase of their groups.
+        let place = self.shared_encoder.map_or(self.place, |encoder| (seq + encoder % self.group_len) % self.group_len);
         self.next += 1;
         self.place = (place + 1) % self.group_len;
         let key = place == 0;
@@ -99,12 +125,15 @@ impl H264Generator {
         let stamp = Stamp { path: self.path, seq, key, sent_ns, pad_len };
         self.sei.clear();
         stamp.write_sei(&mut self.sei);
-        let slice = if key {
+        let slice = if let Some(encoder) = self.shared_encoder {
+            self.slice = slice(key, place, seq / self.group_len % 2, Some(FrameMark { encoder, seq }));
+            &self.slice
+        } else if key {
             // Two IDR pictures in a row must differ in idr_pic_id (section 7.4.3).
             self.groups += 1;
             &self.key_slices[(self.groups % 2) as usize]
         } else {
-            self.slice = slice(false, place, 0);
+            self.slice = slice(false, place, 0, None);
             &self.slice
         };
         Unit { stamp, nals: [&self.sps, &self.pps, &self.sei, slice] }
@@ -164,7 +193,7 @@ fn pps() -> Vec<u8> {
 }
 
 /// Builds a slice that covers a whole frame (sections 7.3.3 and 7.3.4).
-fn slice(key: bool, frame_num: u32, idr_pic_id: u32) -> Vec<u8> {
+fn slice(key: bool, frame_num: u32, idr_pic_id: u32, mark: Option<FrameMark>) -> Vec<u8> {
     let mut bits = BitWriter::default();
     bits.ue(0);
     bits.ue(if key { 7 } else { 5 }); // all slices of the picture are I, or P
@@ -179,13 +208,23 @@ fn slice(key: bool, frame_num: u32, idr_pic_id: u32) -> Vec<u8> {
     }
     bits.ue(0); // slice_qp_delta, se(0)
     bits.ue(1); // no deblocking
+    // The mark comes last, because it would change how the macroblocks after it are coded.
+    let plain_mbs = MBS - u32::from(mark.is_some());
     if key {
-        for _ in 0..MBS {
+        for _ in 0..plain_mbs {
             // mb_type 3 = I_16x16_2_0_0 (DC, no coefficients), chroma DC, no quantiser change, empty DC block
             bits.bits(0b0010_0111, 8);
         }
     } else {
-        bits.ue(MBS); // mb_skip_run
+        bits.ue(plain_mbs); // mb_skip_run
+    }
+    if let Some(FrameMark { encoder, seq }) = mark {
+        bits.ue(if key { 25 } else { 30 }); // I_PCM
+        bits.align();
+        // Each luma sample is black or white for one bit, and the rest is grey.
+        let number = u64::from(encoder) << 32 | u64::from(seq);
+        let samples = (0..64).map(|bit| if number >> bit & 1 == 1 { 235 } else { 16 });
+        samples.chain(std::iter::repeat(128)).take(MB_SAMPLES).for_each(|sample| bits.bits(sample, 8));
     }
     bits.nal(if key { 0x65 } else { 0x41 })
 }
@@ -207,6 +246,11 @@ impl BitWriter {
             self.bytes[last] |= ((value >> bit & 1) as u8) << (7 - self.used % 8);
             self.used += 1;
         }
+    }
+
+    /// Fills the current byte with zeros.
+    const fn align(&mut self) {
+        self.used = self.used.next_multiple_of(8);
     }
 
     /// `ue(v)`, section 9.1.
@@ -273,6 +317,21 @@ mod tests {
     }
 
     #[test]
+    fn shared_encoder_gives_all_connections_the_same_unique_slices() {
+        let slices = |connection, encoder, seqs: std::ops::Range<u32>| -> Vec<Vec<u8>> {
+            let mut generator = H264Generator::new(connection, 500_000, 30, 10).of_shared_encoder(encoder);
+            generator.skip_to(seqs.start);
+            generator.begin_group();
+            seqs.map(|_| generator.unit(1).nals().last().unwrap().to_vec()).collect()
+        };
+        let first = slices(0, 3, 0..40);
+        assert_eq!(first[13..], slices(1, 3, 13..40));
+        assert_eq!((0..40).filter(|seq| first[*seq][0] == 0x65).collect::<Vec<_>>(), [7, 17, 27, 37]);
+        let all: std::collections::BTreeSet<_> = first.into_iter().chain(slices(0, 13, 0..40)).collect();
+        assert_eq!(all.len(), 80);
+    }
+
+    #[test]
     fn sps_round_trips() {
         let sps = sps(30, 2_000_000);
         assert_eq!(sps[..4], [0x67, 66, 0xc0, 31]);
@@ -286,8 +345,8 @@ mod tests {
 
     #[test]
     fn key_slice_has_one_byte_per_macroblock() {
-        let key = slice(true, 0, 1);
+        let key = slice(true, 0, 1, None);
         assert!((3_600..3_610).contains(&key.len()));
-        assert!(slice(false, 255, 0).len() < 12);
+        assert!(slice(false, 255, 0, None).len() < 12);
     }
 }

@@ -8,6 +8,7 @@ pub(super) mod history;
 mod node;
 pub(super) mod reader;
 pub(super) mod recovery;
+mod timeline;
 mod traces;
 
 use std::collections::{BTreeMap, BTreeSet};

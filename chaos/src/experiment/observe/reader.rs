@@ -9,6 +9,7 @@ use std::ops::Range;
 
 use hdrhistogram::Histogram;
 
+use super::timeline::ReaderTimeline;
 use crate::experiment::SECOND_NS;
 use crate::experiment::schema::Protocol;
 use crate::probe::reader::ReceivedFrame;
@@ -47,6 +48,7 @@ pub(crate) struct ReaderRecord {
     pub(crate) behind_ns: Option<u64>,
     pub(crate) lost: u64,
     pub(crate) repeats: Vec<Repeat>,
+    pub(crate) timeline: ReaderTimeline,
     pub(crate) corrupt: u64,
     /// Arrival times of frames from a different publisher in the middle of a group.
     pub(crate) interleaved: Vec<u64>,
@@ -99,6 +101,7 @@ impl ReaderRecord {
             behind_ns: None,
             lost: 0,
             repeats: Vec::new(),
+            timeline: ReaderTimeline::default(),
             corrupt: 0,
             interleaved: Vec::new(),
             sources: Vec::new(),
@@ -130,11 +133,12 @@ impl ReaderRecord {
         self.gaps.clear();
         self.disconnects.clear();
         self.lost = 0;
+        self.timeline = ReaderTimeline::default();
     }
 
     /// Records a frame. `joining` spans from the connection's first request to its acceptance.
     pub(crate) fn frame(&mut self, frame: ReceivedFrame, joining: &Range<u64>) {
-        let ReceivedFrame { stamp, arrived_ns, is_corrupt } = frame;
+        let ReceivedFrame { stamp, arrived_ns, is_corrupt, .. } = frame;
         let is_new = self.is_new(frame, joining);
         self.corrupt += u64::from(is_corrupt);
         self.follow_source(stamp, arrived_ns);
@@ -145,6 +149,9 @@ impl ReaderRecord {
         }
         if stamp.sent_ns > joining.end {
             self.latencies.saturating_record(arrived_ns.saturating_sub(stamp.sent_ns));
+            if self.has_stamps {
+                self.timeline.add(stamp.seq, frame.timestamp, self.frame_ns);
+            }
         }
         if is_new {
             self.end_gap(frame);
@@ -225,6 +232,7 @@ impl ReaderRecord {
     }
 
     pub(crate) fn disconnected(&mut self, now_ns: u64) {
+        self.timeline.disconnected();
         if self.previous.take().is_some() {
             self.disconnects.push(now_ns);
         }
@@ -271,7 +279,7 @@ pub(in crate::experiment) mod tests {
         let mut reader = ReaderRecord::new("a", "cam", Protocol::Rtsp, 10, false);
         for (path, seq) in runs.iter().flat_map(|(path, seqs)| seqs.clone().map(|seq| (*path, seq))) {
             let stamp = Stamp { path, seq, key: seq % 10 == 0, sent_ns: u64::from(seq) * SECOND_NS / 10, pad_len: 0 };
-            reader.frame(ReceivedFrame { stamp, arrived_ns: stamp.sent_ns, is_corrupt: false }, &(0..0));
+            reader.frame(ReceivedFrame { stamp, arrived_ns: stamp.sent_ns, timestamp: 0, is_corrupt: false }, &(0..0));
         }
         reader
     }
@@ -296,7 +304,7 @@ pub(in crate::experiment) mod tests {
             // Two frames sent before the reader joined at 1 s, then a live frame after the skip.
             for (seq, sent, read) in [(0, 0, first_read), (1, 0, 5), (50, 5, 5)] {
                 let stamp = Stamp { path: 0, seq, key: seq % 10 == 0, sent_ns: sent * SECOND_NS, pad_len: 0 };
-                let frame = ReceivedFrame { stamp, arrived_ns: read * SECOND_NS, is_corrupt: false };
+                let frame = ReceivedFrame { stamp, arrived_ns: read * SECOND_NS, timestamp: 0, is_corrupt: false };
                 reader.frame(frame, &(SECOND_NS..SECOND_NS));
             }
             assert_eq!(reader.longest_wait_ns().map(|wait_ns| wait_ns / SECOND_NS), Some(4));
@@ -309,7 +317,7 @@ pub(in crate::experiment) mod tests {
         for seq in seqs {
             let sent_ns = u64::from(seq) * SECOND_NS / 10;
             let stamp = Stamp { path: 0, seq, key: seq % 10 == 0, sent_ns, pad_len: 0 };
-            let frame = ReceivedFrame { stamp, arrived_ns: arrived_s * SECOND_NS, is_corrupt: false };
+            let frame = ReceivedFrame { stamp, arrived_ns: arrived_s * SECOND_NS, timestamp: 0, is_corrupt: false };
             reader.frame(frame, &(joined_ns..joined_ns));
         }
     }

@@ -143,6 +143,8 @@ pub(crate) struct StreamSpec {
     pub(crate) count: usize,
     /// Whether the tool acts as an RTSP camera that the cluster pulls from.
     pub(crate) pulled: bool,
+    /// Whether all connections of the camera or the publishers carry the same frames, and get no keyframe of their own.
+    pub(crate) shared_encoder: bool,
     /// The site on whose private network the camera is.
     pub(crate) site: Option<String>,
     /// An earlier stream that the cluster pulls over HLS from its publisher's node.
@@ -182,6 +184,7 @@ impl Default for StreamSpec {
             path: "cam".into(),
             count: 1,
             pulled: false,
+            shared_encoder: false,
             site: None,
             copy_of: None,
             publish: Protocol::Rtsp,

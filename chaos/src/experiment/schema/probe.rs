@@ -57,6 +57,8 @@ pub(crate) enum Measure {
     BehindLive,
     FramesLost,
     FramesDuplicated,
+    FramesRepeated,
+    TimelineShift,
     FramesCorrupt,
     FramesMixed,
     Disconnects,
@@ -123,9 +125,8 @@ impl Measure {
         use Measure::*;
         match self {
             GapMax | GapP99 | LatencyP50 | LatencyP99 | FirstFrameP50 | FirstFrameP99 | BehindLive | PullOverlap
-            | ClaimGap | ClaimP50 | ClaimP99 | DownTime | HealTime | RecordingGap | RecordedGapMax | RecoveryTime => {
-                "ms"
-            }
+            | ClaimGap | ClaimP50 | ClaimP99 | DownTime | HealTime | RecordingGap | RecordedGapMax | RecoveryTime
+            | TimelineShift => "ms",
             MemorySlope | HeapSlope => "MB/h",
             DescriptorSlope => "per hour",
             _ => "",

@@ -1,5 +1,6 @@
 //! Sends a stream over one connection in real time.
 
+use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 use std::io;
 
 use crate::experiment::SECOND_NS;
@@ -42,9 +43,17 @@ pub(super) fn feed(
         (number, publishers[0].time.start)
     };
     let (fps, silence, mut generator) = (u64::from(stream.fps), sink.silence(), generator(stream, number));
+    if stream.shared_encoder {
+        generator = generator.of_shared_encoder(encoder_number(path));
+    }
     let current = || (now_ns() - zero_ns) * fps / SECOND_NS;
     let first = current() + 1;
     let (mut frame, mut samples, mut sent) = (first, 0, None);
+    if stream.shared_encoder {
+        // Its audio frames also begin at the same times for all connections.
+        let begun = first * u64::from(aac::RATE) / fps;
+        samples = begun.next_multiple_of(silence.samples.into()) - begun;
+    }
     while run.over.sleep_until(zero_ns + frame * SECOND_NS / fps) {
         let is_sent = match order() {
             // Like a live encoder, drop frames that are more than a second late.
@@ -77,4 +86,9 @@ pub(super) fn feed(
 fn generator(stream: &StreamSpec, number: u16) -> H264Generator {
     let group = (stream.gop.0.as_secs_f64() * f64::from(stream.fps)).round() as u32;
     H264Generator::new(number, stream.bitrate.0, stream.fps, group)
+}
+
+/// Each path has its own shared encoder.
+fn encoder_number(path: &str) -> u32 {
+    BuildHasherDefault::<DefaultHasher>::default().hash_one(path) as u32
 }

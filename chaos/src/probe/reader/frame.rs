@@ -7,6 +7,8 @@ use crate::probe::stamp::Stamp;
 pub(crate) struct ReceivedFrame {
     pub(crate) stamp: Stamp,
     pub(crate) arrived_ns: u64,
+    /// The timestamp that the server gave it, at 90 kHz.
+    pub(crate) timestamp: u32,
     /// Whether the payload differs from what was sent.
     pub(crate) is_corrupt: bool,
 }

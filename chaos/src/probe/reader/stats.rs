@@ -338,7 +338,7 @@ impl ReaderStats {
         let Some(PartialUnit { stamp, timestamp, broken, is_duplicate }) = self.open.take() else { return };
         let wrong = self.check.as_mut().is_some_and(|check| std::mem::take(&mut **check).wrong);
         if let Some(frames) = self.frames.as_mut().filter(|_| !broken) {
-            frames.push(ReceivedFrame { stamp, arrived_ns: now_ns, is_corrupt: wrong });
+            frames.push(ReceivedFrame { stamp, arrived_ns: now_ns, timestamp, is_corrupt: wrong });
         }
         if is_duplicate {
             return;

@@ -54,7 +54,7 @@ impl UnstampedReader {
         let stamp = |seq| Stamp { path: u16::MAX, seq, key: true, sent_ns: arrived_ns, pad_len: 0 };
         Some(
             (first..self.frames)
-                .map(|seq| ReceivedFrame { stamp: stamp(seq), arrived_ns, is_corrupt: false })
+                .map(|seq| ReceivedFrame { stamp: stamp(seq), arrived_ns, timestamp: 0, is_corrupt: false })
                 .collect(),
         )
     }

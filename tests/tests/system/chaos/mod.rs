@@ -7,5 +7,6 @@ mod freezes;
 mod namespaces;
 mod recordings;
 mod scenarios;
+mod shared_encoder;
 mod transcoders;
 mod verdicts;
