@@ -135,7 +135,7 @@ capacityReaders: 0
 capacityEgressMbps: 0
 # The node is full while it uses this share of all its cores; 0 is no limit.
 capacityCPUPercent: 0
-# Move sources without a gap from nodes with many paths to nodes with few.
+# Move sources from nodes with many paths to nodes with few.
 rebalance: yes
 # How long the nodes must stay up and uneven before sources start to move.
 rebalanceDelay: 1m

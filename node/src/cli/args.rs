@@ -126,7 +126,7 @@ pub(super) enum ClusterCommand {
         #[command(flatten)]
         ask: ApiArgs,
     },
-    /// Even out the sources now, by moving them without a gap
+    /// Even out the sources now, by moving them
     Rebalance {
         /// Only show the plan
         #[arg(long)]

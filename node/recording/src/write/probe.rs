@@ -1,7 +1,7 @@
 //! Finds out where this node cannot record, also while it records nothing, and tells the other nodes. Recorded sources
 //! then go to a node that can.
 //!
-//! A disk counts as full shortly before its recorders would stop, so that their sources move without a gap.
+//! A disk counts as full shortly before its recorders would stop, so that their sources move in time.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write as _;

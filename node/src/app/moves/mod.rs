@@ -122,7 +122,7 @@ impl SourceMoves {
         self.offers.take(path, false).await
     }
 
-    /// Whether a source can move without a gap, and has no reason to stay.
+    /// Whether a source can move without disconnecting first, and has no reason to stay.
     fn is_movable(&self, Assignment { path, source }: &Assignment) -> bool {
         let is_found_here =
             || self.cluster.state().read().source_find(path).is_some_and(|it| it.node == self.cluster.id());

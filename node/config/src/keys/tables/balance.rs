@@ -19,7 +19,7 @@ pub(crate) static KEYS: &[Key] = &[
         "The node is full while it uses this share of all its cores; 0 is no limit.",
     )
     .since("0.2.0"),
-    key("rebalance", Kind::Bool, "yes", "Move sources without a gap from nodes with many paths to nodes with few.")
+    key("rebalance", Kind::Bool, "yes", "Move sources from nodes with many paths to nodes with few.")
         .shared()
         .since("0.2.0"),
     key(
