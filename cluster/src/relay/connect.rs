@@ -171,7 +171,8 @@ pub(super) async fn probe(shard: Rc<Shard>) {
     let relays = &shard.relays.0;
     let mut checked = HashMap::new();
     let mut was_blocked = Vec::new();
-    let (mut recheck_at, mut turn) = (Instant::now() + RECHECK_INTERVAL, 0);
+    let mut recheck_at = Instant::now() + RECHECK_INTERVAL;
+    let mut turn = 0;
     loop {
         sleep(PROBE_INTERVAL).await;
         let (failed, linked): (Vec<NodeId>, Vec<NodeId>) = {
@@ -192,7 +193,8 @@ pub(super) async fn probe(shard: Rc<Shard>) {
         was_blocked = blocked;
         checked.retain(|node, incarnation| linked.contains(node) && *incarnation == shard.relays.incarnation(*node));
         if Instant::now() >= recheck_at {
-            (recheck_at, turn) = (Instant::now() + RECHECK_INTERVAL, turn + 1);
+            recheck_at = Instant::now() + RECHECK_INTERVAL;
+            turn += 1;
             if let Some(node) = recheck(&shard, &linked, turn).await {
                 checked.remove(&node);
             }
@@ -212,12 +214,16 @@ pub(super) async fn probe(shard: Rc<Shard>) {
 /// Dials the node whose turn it is, and returns it if that fails. Only a second failure counts, so that a short stall does
 /// not reroute running streams. Edges do not take part, because their uplink may be metered.
 async fn recheck(shard: &Shard, linked: &[NodeId], turn: usize) -> Option<NodeId> {
+    let relays = &shard.relays.0;
     let node = {
-        let (map, me) = (shard.relays.0.topology.read(), shard.relays.0.me);
-        let is_due = |node: &&NodeId| map.is_dialable(**node) != Some(false) && map.carries_media(me, **node);
-        let nodes: Vec<_> =
-            linked.iter().filter(|node| !map.is_edge(me) && !map.is_edge(**node)).filter(is_due).collect();
-        *nodes[turn.checked_rem(nodes.len())?]
+        let map = relays.topology.read();
+        if map.is_edge(relays.me) {
+            return None;
+        }
+        // No edge is dialable.
+        let is_working = |node: &NodeId| map.is_dialable(*node) != Some(false) && map.carries_media(relays.me, *node);
+        let nodes: Vec<NodeId> = linked.iter().copied().filter(is_working).collect();
+        nodes[turn.checked_rem(nodes.len())?]
     };
     let Ok(Some(connection)) = timeout(CONNECT_TIMEOUT, dial(shard, node, Dialer::Child)).await else {
         return Some(node);

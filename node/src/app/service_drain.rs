@@ -41,7 +41,8 @@ impl Node {
     /// Whether this draining node is the only voter and has an heir, or is in the middle of changing the voters.
     async fn is_handing_vote_on(&self) -> bool {
         let Some(status) = self.cluster.status().await else { return false };
-        let (raft, fit) = (&status.raft_status, self.cluster.nodes_fit_for(Task::StandIn));
+        let raft = &status.raft_status;
+        let fit = self.cluster.nodes_fit_for(Task::StandIn);
         let mut others = status.nodes.iter().filter(|node| Some(node.id) != raft.leader);
         let has_heir = others.any(|node| fit.contains(&node.id) && node.is_dialable == Some(true));
         raft.leads && (raft.voters.len() == 1 && has_heir || raft.changing_to.is_some())

@@ -112,7 +112,8 @@ impl FoldersInUse {
                 config.paths.records().filter(|(name, it)| it.needs_recorder(false) && placement.may_own(name));
             let firsts = recorded.filter(|(_, record)| seen.insert(record.folder_key));
             self.folders = firsts.map(|(_, record)| record.clone()).collect();
-            (self.config, self.placement) = (Some(config.clone()), placement);
+            self.config = Some(config.clone());
+            self.placement = placement;
         }
         &self.folders
     }
@@ -120,7 +121,8 @@ impl FoldersInUse {
 
 impl OwnPlacement {
     fn of(config: &Config, cluster: &Cluster) -> Self {
-        let (state, me) = (cluster.state().read(), cluster.id());
+        let state = cluster.state().read();
+        let me = cluster.id();
         if !Task::KeepFootage.suits(&state, me) {
             return Self::default();
         }
