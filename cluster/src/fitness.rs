@@ -3,6 +3,8 @@
 //! The inputs are the node's role and state, its links, and what it reports about its disks. A node that reports nothing
 //! counts as fit. Work moves only to a node that is fitter, so a fault that all nodes share moves nothing.
 
+mod sources;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -25,10 +27,14 @@ pub enum Task {
     Ingest,
     /// To have footage on its disks.
     KeepFootage,
+    /// To delete and upload the footage that it finds on its disks. What a pool node finds belongs to another node.
+    ManageFootage,
     /// To record a path that it owns.
     Record(RecordTarget),
     /// To do work for other nodes: keeping their footage, or taking their publishers.
     StandIn,
+    /// To do work that names neither it nor its zone: pulling any source, or serving any viewer.
+    ServeAnySite,
     /// To exchange media with other nodes.
     Relay,
     /// To be sent new viewers.
@@ -64,6 +70,14 @@ pub enum Unfit {
     CannotRelay,
 }
 
+/// The parts of a node's role that limit its tasks. A core node has none of them.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct RoleLimits {
+    pub(crate) is_witness: bool,
+    pub(crate) is_pool: bool,
+    pub(crate) is_edge: bool,
+}
+
 /// How well a node would run a source. Greater is better, and footage outranks viewers on other nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct SourceFitness {
@@ -91,23 +105,51 @@ const STALL_VALID: Duration = Duration::from_millis(1200);
 impl Task {
     /// Whether a node's role lets it do this at all, whatever its present state.
     pub fn suits(self, state: &State, node: NodeId) -> bool {
-        self.check_role(state, node).is_ok()
+        self.check_role(RoleLimits::of(state, node)).is_ok()
     }
 
-    fn check_role(self, state: &State, node: NodeId) -> Result<(), Unfit> {
-        let is_witness = state.members().get(node).is_some_and(|member| member.facts.witness);
-        let needs_disk = !matches!(self, Self::Own | Self::Relay | Self::TakeViewers);
+    /// Whether a node's role and committed state let it do this. Unlike [`Fitness::check`], that is the same on all nodes.
+    pub fn is_open_to(self, state: &State, node: NodeId) -> bool {
+        self.check_member(state, node).is_ok()
+    }
+
+    fn check_member(self, state: &State, node: NodeId) -> Result<(), Unfit> {
+        self.check_role(RoleLimits::of(state, node))?;
+        match state.members().get(node).map(|member| member.state) {
+            Some(MemberState::Draining) if self.is_new_work() => Err(Unfit::Draining),
+            Some(MemberState::Up | MemberState::Draining) => Ok(()),
+            Some(MemberState::Joined | MemberState::Down) | None => Err(Unfit::NotUp),
+        }
+    }
+
+    pub(crate) const fn check_role(self, role: RoleLimits) -> Result<(), Unfit> {
+        let is_for_witness = matches!(self, Self::Vote | Self::ManageFootage);
+        let needs_disk = !matches!(self, Self::Own | Self::ServeAnySite | Self::Relay | Self::TakeViewers);
         match self {
-            _ if is_witness && self != Self::Vote => Err(Unfit::Witness),
-            _ if needs_disk && node.is_pool() => Err(Unfit::PoolNode),
-            Self::Vote | Self::StandIn if state.is_edge(node) => Err(Unfit::Edge),
+            _ if role.is_witness && !is_for_witness => Err(Unfit::Witness),
+            _ if role.is_pool && needs_disk => Err(Unfit::PoolNode),
+            Self::Vote | Self::StandIn | Self::ServeAnySite if role.is_edge => Err(Unfit::Edge),
             _ => Ok(()),
         }
     }
 
     /// Whether the task means more work, which a draining node does not take.
     const fn is_new_work(self) -> bool {
-        matches!(self, Self::Own | Self::Ingest | Self::StandIn | Self::TakeViewers)
+        matches!(self, Self::Own | Self::Ingest | Self::StandIn | Self::ServeAnySite | Self::TakeViewers)
+    }
+}
+
+impl RoleLimits {
+    fn of(state: &State, node: NodeId) -> Self {
+        let is_witness = state.members().get(node).is_some_and(|member| member.facts.witness);
+        Self { is_witness, is_pool: node.is_pool(), is_edge: state.is_edge(node) }
+    }
+}
+
+impl State {
+    /// The serving core node with the lowest id. It does the work that only one node of the cluster should do.
+    pub fn first_serving_core(&self) -> Option<NodeId> {
+        self.members().iter().map(|(node, _)| node).find(|node| Task::StandIn.is_open_to(self, *node))
     }
 }
 
@@ -134,12 +176,7 @@ impl Fitness {
 
     /// Checks whether a node can do a task now.
     pub fn check(&self, state: &State, node: NodeId, task: Task) -> Result<(), Unfit> {
-        task.check_role(state, node)?;
-        match state.members().get(node).map(|member| member.state) {
-            Some(MemberState::Draining) if task.is_new_work() => return Err(Unfit::Draining),
-            Some(MemberState::Up | MemberState::Draining) => {}
-            Some(MemberState::Joined | MemberState::Down) | None => return Err(Unfit::NotUp),
-        }
+        task.check_member(state, node)?;
         match task {
             Task::Vote | Task::Own | Task::Ingest if self.is_log_stalled(node) => Err(Unfit::LogStalled),
             Task::Record(target) if self.has_record_report(node, |it| it.refuses(target)) => Err(Unfit::CannotRecord),

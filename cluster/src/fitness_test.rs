@@ -58,6 +58,8 @@ fn role_and_state_limit_the_tasks() {
     let (draining, witness, down) = (Some(Unfit::Draining), Some(Unfit::Witness), Some(Unfit::NotUp));
     assert_eq!(verdicts(Task::Vote), [None, None, down, Some(Unfit::PoolNode)]);
     assert_eq!(verdicts(Task::Ingest), [draining, witness, down, Some(Unfit::PoolNode)]);
+    assert_eq!(verdicts(Task::ManageFootage), [None, None, down, Some(Unfit::PoolNode)]);
+    assert_eq!(verdicts(Task::ServeAnySite), [draining, witness, down, None]);
     assert_eq!(verdicts(Task::Relay), [None, witness, down, None]);
     assert_eq!(verdicts(Task::TakeViewers), [draining, witness, down, None]);
 }

@@ -2,6 +2,7 @@
 
 use super::leader::voters::voters_wanted;
 use super::status::{MemberStatus, NodeStatus};
+use crate::fitness::Task;
 use crate::ownership::{MemberState, NodeId};
 
 impl NodeStatus {
@@ -28,7 +29,7 @@ impl MemberStatus {
 
     /// The same figure once a node is removed, and a learner has taken its place.
     pub fn spare_voters_after_removing(&self, node: NodeId) -> i32 {
-        let others = || self.nodes.iter().filter(|other| other.id != node && other.is_core());
+        let others = || self.nodes.iter().filter(|other| other.id != node && other.suits(Task::Vote));
         let voters = self.raft_status.voters.iter().filter(|voter| **voter != node).count();
         let dependable = self.dependable_voters().filter(|voter| voter.id != node).count();
         let learners = others().filter(|other| !other.voter && other.is_dialable != Some(false));

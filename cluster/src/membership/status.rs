@@ -9,7 +9,7 @@ use weft_proto::wire::load::LoadReport;
 use super::health::heartbeats::LinkClock;
 use super::leader::voters::voters_wanted;
 use super::member::{Inner, Member};
-use crate::fitness::Task;
+use crate::fitness::{RoleLimits, Task};
 use crate::liveness::PeerHealth;
 use crate::mesh::Transport;
 use crate::ownership::{MemberInfo, MemberState, NodeId, State};
@@ -87,6 +87,12 @@ pub struct NodeStatus {
 }
 
 impl NodeStatus {
+    /// See [`Task::suits`].
+    pub const fn suits(&self, task: Task) -> bool {
+        let role = RoleLimits { is_witness: self.facts.witness, is_pool: self.id.is_pool(), is_edge: self.edge };
+        task.check_role(role).is_ok()
+    }
+
     /// Whether it is neither an edge nor a pool node.
     pub const fn is_core(&self) -> bool {
         !self.edge && !self.id.is_pool()
@@ -127,7 +133,8 @@ impl MemberStatus {
         let places: BTreeSet<_> = self.permanent_nodes().map(place).collect();
         let members: BTreeSet<NodeId> = self.nodes.iter().map(|node| node.id).collect();
         let votes = self.raft_status.voters.len();
-        let may_vote = self.permanent_nodes().filter(|node| node.is_dialable != Some(false)).count();
+        let may_vote =
+            self.nodes.iter().filter(|node| node.suits(Task::Vote) && node.is_dialable != Some(false)).count();
         !members.contains(&me)
             // A removed node counts as a voter until it is replaced.
             || !self.raft_status.voters.is_subset(&members)
@@ -216,7 +223,7 @@ fn media_nodes(state: &State) -> impl Iterator<Item = NodeId> + Clone {
 }
 
 fn media_via(state: &State, map: &LinkMap, a: NodeId, b: NodeId) -> Option<NodeId> {
-    media_nodes(state).find(|node| state.members().is_serving(*node) && map.may_relay(*node, a, b))
+    media_nodes(state).find(|node| Task::Own.is_open_to(state, *node) && map.may_relay(*node, a, b))
 }
 
 fn detours(state: &State, raft_status: &RaftStatus, map: &LinkMap) -> Vec<Detour> {

@@ -44,19 +44,7 @@ impl MemberState {
     }
 }
 
-impl MemberRecord {
-    /// Whether the member may acquire new paths.
-    pub fn is_serving(&self) -> bool {
-        self.state == MemberState::Up && !self.facts.witness
-    }
-}
-
 impl Members {
-    /// Whether a node may acquire new paths.
-    pub fn is_serving(&self, node: NodeId) -> bool {
-        self.get(node).is_some_and(MemberRecord::is_serving)
-    }
-
     /// Whether a node is a member that counts as running.
     pub fn is_running(&self, node: NodeId) -> bool {
         self.get(node).is_some_and(|member| member.state.is_running())
@@ -162,13 +150,14 @@ impl Members {
         }
     }
 
-    /// Checks that this incarnation of the node may acquire new paths.
+    /// Checks that this incarnation of the node may acquire new paths. All releases must judge an entry alike, so this does
+    /// not follow the rules of [fitness](crate::fitness).
     pub(super) fn check_serving(&self, node: NodeId, incarnation: u64) -> Result<(), EntryRefusal> {
         let member = self.members.get(&node).ok_or(EntryRefusal::NotAMember)?;
         if member.incarnation != incarnation {
             return Err(EntryRefusal::OtherIncarnation);
         }
-        if member.is_serving() { Ok(()) } else { Err(EntryRefusal::NotServing) }
+        if member.state == MemberState::Up && !member.facts.witness { Ok(()) } else { Err(EntryRefusal::NotServing) }
     }
 
     fn started(&mut self, node: NodeId, incarnation: u64) -> Result<&mut MemberRecord, EntryRefusal> {

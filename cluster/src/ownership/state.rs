@@ -131,12 +131,6 @@ impl State {
         self.members.get(node).is_some() && !self.is_edge(node) && !self.is_reserved_for_pool(node)
     }
 
-    /// The serving core node with the lowest id. It does the work that only one node of the cluster should do.
-    pub fn first_serving_core(&self) -> Option<NodeId> {
-        let mut serving = self.members.iter().filter(|(_, member)| member.is_serving()).map(|(node, _)| node);
-        serving.find(|node| self.is_core(*node))
-    }
-
     /// Returns the record of the node that reached a path's source after others had failed.
     pub fn source_find(&self, path: &PathName) -> Option<&SourceFind> {
         self.sites.finds.get(path)

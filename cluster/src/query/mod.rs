@@ -3,6 +3,7 @@
 //! Requests and responses are opaque to this module. It decides which nodes to query and how long to wait. It also
 //! names the nodes that did not respond, because a cluster-wide result is misleading without that list.
 
+use std::cmp::Reverse;
 use std::fmt;
 use std::future::pending;
 use std::sync::Arc;
@@ -16,6 +17,7 @@ use tokio::time::{Instant, sleep_until, timeout_at};
 use weft_proto::wire::FLEET_LEVEL;
 use weft_proto::wire::control::{ControlRequest, ControlResponse};
 
+use crate::fitness::Task;
 use crate::limits::{QUERIES_IN_FLIGHT_MAX, QUERY_BYTES_MAX};
 use crate::mesh::Transport;
 use crate::ownership::{MemberRecord, MemberState, NodeId, State};
@@ -117,9 +119,10 @@ impl<T: Transport> QueryClient<T> {
         };
         let mut cores: Vec<_> = state.members().iter().filter(is_able).collect();
         // Among nodes at about the same distance, each edge has its own order.
-        cores.sort_by_cached_key(|(node, member)| {
+        cores.sort_by_cached_key(|(node, _)| {
             let distance = map.round_trip(self.me, *node).as_millis() / SAME_DISTANCE_MILLIS;
-            (!map.is_linked(self.me, *node), member.facts.witness, !member.is_serving(), distance, self.me.0 ^ node.0)
+            let ability = (Task::StandIn.suits(&state, *node), Task::StandIn.is_open_to(&state, *node));
+            (!map.is_linked(self.me, *node), Reverse(ability), distance, self.me.0 ^ node.0)
         });
         cores.into_iter().map(|(node, _)| node).collect()
     }

@@ -12,6 +12,7 @@ use tokio::time::{Instant, interval, sleep};
 use weft_base::query::{self, Caller, Callers, PeerQuery, QueryRouter};
 use weft_base::state::StateFile;
 use weft_base::state::files::{CAMERA_EVENTS, CAMERA_STREAMS};
+use weft_cluster::fitness::Task;
 use weft_cluster::membership::Cluster;
 use weft_cluster::ownership::{NodeId, State};
 use weft_cluster::task::spawn_local;
@@ -206,6 +207,6 @@ fn recipients(cluster: &Cluster, path: &str) -> Vec<NodeId> {
     let state = cluster.state().read();
     let is_concerned =
         |node: &NodeId| state.is_core(cluster.id()) && state.is_core(*node) || rule.permits_path(&state, *node, &path);
-    let others = state.members().iter().filter(|(node, member)| *node != cluster.id() && member.is_serving());
-    others.map(|(node, _)| node).filter(is_concerned).collect()
+    let others = state.members().iter().map(|(node, _)| node).filter(|node| *node != cluster.id());
+    others.filter(|node| Task::Own.is_open_to(&state, *node) && is_concerned(node)).collect()
 }

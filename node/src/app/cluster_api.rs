@@ -445,7 +445,7 @@ pub(super) fn named<'a>(status: &'a MemberStatus, node: &str) -> Result<&'a Node
 
 /// Whether a majority of the remaining voters works. The only voter hands its vote to another core node.
 pub(super) fn can_spare(status: &MemberStatus, node: &NodeStatus) -> bool {
-    let others = status.nodes.iter().filter(|other| other.id != node.id && other.is_core());
+    let others = status.nodes.iter().filter(|other| other.id != node.id && other.suits(Task::Vote));
     let voters = others.clone().filter(|other| other.voter);
     match voters.clone().count() {
         0 => others.clone().any(is_working),

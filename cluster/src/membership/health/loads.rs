@@ -240,8 +240,8 @@ impl Cluster {
             self.fitness().check(&state, node, Task::TakeViewers).ok()?;
             let facts = &state.members().get(node)?.facts;
             let is_in_scope = match scope {
-                RouteScope::Others => node != self.id && !state.is_edge(node),
-                RouteScope::Core => !state.is_edge(node),
+                RouteScope::Others if node == self.id => false,
+                RouteScope::Others | RouteScope::Core => Task::ServeAnySite.suits(&state, node),
                 RouteScope::Zone(zone) => facts.zone == zone,
             };
             let is_usable = now < stored.expires && !facts.public_host.is_empty() && is_suitable(load);

@@ -119,8 +119,7 @@ impl SourcePlacer {
         now: Now,
     ) -> Option<Option<NodeId>> {
         let placed = self.placed.get(path)?;
-        let serves = state.members().get(placed.node).is_some_and(crate::ownership::MemberRecord::is_serving);
-        if serves && now.since(placed.at) < TRIAL_PERIOD {
+        if Task::Own.is_open_to(state, placed.node) && now.since(placed.at) < TRIAL_PERIOD {
             return None;
         }
         let is_untried = |node| node != placed.node && !placed.declined.contains(&node);

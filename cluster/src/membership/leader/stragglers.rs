@@ -75,7 +75,7 @@ impl Stragglers {
     /// Moves the paths that stragglers got in entries which they lack: to a standby, or a source back to the placer. What
     /// such a node already serves stays there.
     pub(super) fn withdrawals(&self, state: &State, status: &RaftStatus) -> Vec<Entry> {
-        let is_able = |node: NodeId| state.members().is_serving(node) && !self.nodes.contains(&node);
+        let is_able = |node: NodeId| Task::Own.is_open_to(state, node) && !self.nodes.contains(&node);
         let mut entries = Vec::new();
         for (node, replicated) in status.replicated.iter().filter(|(node, _)| self.nodes.contains(node)) {
             let known = state.epoch(replicated.unwrap_or(self.settled));

@@ -136,7 +136,7 @@ impl LeaderTasks {
         };
         replicated.retain(|node, _| !self.leaving.contains(node) && !self.is_straggler(*node));
         let planner = VoterPlanner {
-            members: state.members(),
+            state,
             voters: &raft_status.voters,
             changing_to: raft_status.changing_to.as_ref(),
             learners: &raft_status.learners,

@@ -8,7 +8,8 @@ use std::time::Duration;
 
 use weft_proto::time::Now;
 
-use crate::ownership::{MemberRecord, MemberState, Members, NodeId};
+use crate::fitness::Task;
+use crate::ownership::{MemberState, NodeId, State};
 
 /// The maximum number of voters. Each entry waits for a majority's disks, and five voters tolerate two failures.
 pub const VOTERS_MAX: usize = 5;
@@ -30,8 +31,8 @@ pub enum MembershipChange {
 /// The leader's inputs for planning a membership change.
 #[derive(Clone, Debug)]
 pub struct VoterPlanner<'a> {
-    /// The cluster members.
-    pub members: &'a Members,
+    /// The cluster's state.
+    pub state: &'a State,
     /// The current voters.
     pub voters: &'a BTreeSet<NodeId>,
     /// The target voters of an unfinished change.
@@ -61,16 +62,17 @@ impl VoterPlanner<'_> {
         }
         let is_missing =
             |node: &NodeId| !self.voters.contains(node) && !self.learners.contains(node) && follows_log(*node);
-        if let Some(node) = self.members.iter().map(|(node, _)| node).find(is_missing) {
+        if let Some(node) = self.state.members().iter().map(|(node, _)| node).find(is_missing) {
             return Some(MembershipChange::AddLearner(node));
         }
-        if let Some(gone) = self.learners.iter().find(|node| self.members.get(**node).is_none() || !follows_log(**node))
+        if let Some(gone) =
+            self.learners.iter().find(|node| self.state.members().get(**node).is_none() || !follows_log(**node))
         {
             return Some(MembershipChange::RemoveLearner(*gone));
         }
         let mut voters = self.voters.clone();
         // Keep initial voters that have not joined yet.
-        voters.retain(|node| !self.members.was_removed(*node));
+        voters.retain(|node| !self.state.members().was_removed(*node));
         let missing = self.wanted().saturating_sub(voters.len());
         let added = self.choose(&voters, missing);
         // Add voters in pairs to keep the count odd. A single extra voter adds no fault tolerance.
@@ -92,12 +94,12 @@ impl VoterPlanner<'_> {
 
     /// The target number of voters.
     fn wanted(&self) -> usize {
-        voters_wanted(self.members.iter().filter(|(node, _)| !node.is_pool()).count())
+        voters_wanted(self.state.members().iter().filter(|(node, _)| Task::Vote.suits(self.state, *node)).count())
     }
 
     /// Chooses learners that are ready to vote, preferring zones with few voters.
     fn choose(&self, voters: &BTreeSet<NodeId>, count: usize) -> Vec<NodeId> {
-        let zone = |node| self.members.get(node).map_or("", |member| member.facts.zone.as_str());
+        let zone = |node| self.state.members().get(node).map_or("", |member| member.facts.zone.as_str());
         let mut chosen: Vec<NodeId> = Vec::new();
         while chosen.len() < count {
             let ready = self.learners.iter().copied().filter(|node| self.is_ready(*node) && !chosen.contains(node));
@@ -112,21 +114,22 @@ impl VoterPlanner<'_> {
     }
 
     fn is_ready(&self, node: NodeId) -> bool {
-        let up = self.members.get(node).is_some_and(|member| member.state == MemberState::Up);
+        let up = self.state.members().get(node).is_some_and(|member| member.state == MemberState::Up);
         up && self.replicated.get(&node).is_some_and(|at| at.saturating_add(BEHIND_MAX) >= self.last)
     }
 
     /// Moves a vote without waiting: from a dead voter to a node that has its name, and from the only voter when it drains.
     fn handover(&self) -> Option<MembershipChange> {
         self.voters.iter().find_map(|voter| {
-            let member = self.members.get(*voter)?;
-            let is_heir = |heir: &MemberRecord| match member.state {
-                MemberState::Down => heir.facts.name == member.facts.name,
-                MemberState::Draining => self.voters.len() == 1 && !heir.facts.witness,
+            let member = self.state.members().get(*voter)?;
+            let is_namesake =
+                |node| self.state.members().get(node).is_some_and(|it| it.facts.name == member.facts.name);
+            let is_heir = |node: NodeId| match member.state {
+                MemberState::Down => is_namesake(node),
+                MemberState::Draining => self.voters.len() == 1 && Task::StandIn.suits(self.state, node),
                 MemberState::Joined | MemberState::Up => false,
             };
-            let mut ready = self.learners.iter().filter(|node| self.is_ready(**node));
-            let heir = ready.find(|node| self.members.get(**node).is_some_and(is_heir))?;
+            let heir = self.learners.iter().find(|node| self.is_ready(**node) && is_heir(**node))?;
             let others = self.voters.iter().filter(|other| *other != voter);
             Some(MembershipChange::SetVoters(others.chain([heir]).copied().collect()))
         })
@@ -157,7 +160,7 @@ const fn odd(number: usize) -> usize {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ownership::{Entry, MemberInfo, State};
+    use crate::ownership::{Entry, MemberInfo};
 
     /// Members 1 to `count`, all up, alternating between two zones.
     fn members(count: u64) -> State {
@@ -195,7 +198,7 @@ mod tests {
 
         fn next(&self, now: u64) -> Option<MembershipChange> {
             let planner = VoterPlanner {
-                members: self.state.members(),
+                state: &self.state,
                 voters: &self.voters,
                 changing_to: self.changing_to.as_ref(),
                 learners: &self.learners,

@@ -57,7 +57,7 @@ impl Backlog {
             length - seconds(open, live_micros) > 2.0 * length * pixel_rate / DECODING_RATE
         };
         let start = match *starts {
-            [oldest, ..] if is_small(oldest) => oldest,
+            [ref complete @ .., _] if let Some(oldest) = complete.iter().find(|start| is_small(**start)) => *oldest,
             [.., complete, open] if pays_off(complete, open) => complete,
             [.., open] => open,
             [] => live_micros,

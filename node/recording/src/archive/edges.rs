@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
+use weft_cluster::fitness::Task;
 use weft_cluster::ownership::{NodeId, State};
 use weft_cluster::task::spawn_local;
 use weft_config::PathSource;
@@ -66,7 +67,7 @@ impl Archive {
         let is_due = |edge: &NodeId| {
             let known = all.entry(*edge).or_default();
             known.add(state.paths().owned_by(*edge).map(|(path, _)| path));
-            let may_ask = records && state.members().is_serving(*edge);
+            let may_ask = records && Task::Ingest.is_open_to(&state, *edge);
             let is_due = may_ask && !known.is_complete && known.asked_at.is_none_or(|at| at.elapsed() >= known.pause);
             if is_due {
                 known.asked_at = Some(Instant::now());

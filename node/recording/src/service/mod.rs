@@ -12,6 +12,7 @@ use actix_rt::Arbiter;
 use arc_swap::ArcSwap;
 use prometheus::proto::MetricFamily;
 use weft_base::query::QueryRouter;
+use weft_cluster::fitness::Task;
 use weft_cluster::membership::Cluster;
 use weft_cluster::task::{spawn_blocking, spawn_local};
 use weft_config::{ChangeEffect, EffectiveConfig};
@@ -92,8 +93,7 @@ impl Recording {
         thread.spawn_fn(move || {
             spawn_local(archive.buckets.clone().keep_registry(cluster.clone()));
             spawn_local(archive.clone().observe_edges());
-            // A pool node only plays back. Any footage that it finds is another node's, and must not be deleted or uploaded.
-            if cluster.is_pool() {
+            if !cluster.suits(Task::ManageFootage) {
                 return;
             }
             if cluster.identity().is_some() {

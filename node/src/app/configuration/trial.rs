@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::{Semaphore, oneshot};
 use weft_admin::api::{ConfigError, SourceTrial};
 use weft_base::query::{self, Callers, PeerQuery};
+use weft_cluster::fitness::Task;
 use weft_cluster::ownership::{NodeId, SourceRule};
 use weft_config::{Config, Draft, Edit, LoadSource, Mode, Override, OverrideValue};
 use weft_proto::id::PathName;
@@ -70,9 +71,9 @@ impl ConfigManager {
     /// Another node that may pull a source, if this one may not.
     fn node_for(&self, rule: &SourceRule) -> Option<NodeId> {
         let state = self.cluster.state().read();
-        let permitted = state.members().iter().filter(|(node, _)| rule.permits(&state, *node));
-        let best = permitted.min_by_key(|(node, member)| (*node != self.cluster.id(), !member.is_serving()));
-        best.map(|(node, _)| node).filter(|node| *node != self.cluster.id())
+        let permitted = state.members().iter().map(|(node, _)| node).filter(|node| rule.permits(&state, *node));
+        let best = permitted.min_by_key(|node| (*node != self.cluster.id(), !Task::Own.is_open_to(&state, *node)));
+        best.filter(|node| *node != self.cluster.id())
     }
 }
 
