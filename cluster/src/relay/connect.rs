@@ -5,7 +5,6 @@
 
 use std::collections::HashMap;
 use std::net::SocketAddr;
-use std::rc::Rc;
 use std::time::Duration;
 
 use futures_util::future::select_ok;
@@ -13,7 +12,7 @@ use parking_lot::Mutex;
 use quinn::crypto::rustls::HandshakeData;
 use quinn::{Connection, VarInt};
 use tokio::sync::oneshot;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{sleep, timeout};
 use tracing::debug;
 use weft_proto::wire::control::{ControlRequest, ControlResponse};
 use weft_proto::wire::entry::NodeId;
@@ -33,15 +32,10 @@ const NEXT_ADDRESS_AFTER: Duration = Duration::from_millis(250);
 const DIAL_BACK_AFTER: Duration = Duration::from_millis(250);
 
 /// The time limit for both attempts, in addition to some round trips. It leaves a waiting reader time for a detour.
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
+pub(super) const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// How often nodes that could not be connected are tried again.
-const PROBE_INTERVAL: Duration = Duration::from_secs(1);
-
-/// How often one of the working links is checked again, because a firewall may close a port that no stream uses yet.
-const RECHECK_INTERVAL: Duration = Duration::from_secs(5);
-
-const UNUSED: u32 = 6;
+/// The code with which a connection is closed that was never used.
+pub(super) const UNUSED: u32 = 6;
 
 /// Which end of a relay dials.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -162,72 +156,4 @@ pub(super) async fn dial(shard: &Shard, node: NodeId, dialer: Dialer) -> Option<
     let mut attempts = relays.names.find(node, &address).await.into_iter().zip(0..).map(attempt).peekable();
     attempts.peek()?;
     select_ok(attempts).await.ok().map(|(connection, _)| connection)
-}
-
-/// Finds out whether links work for media before a reader needs them: each new link once, so that a blocked port is
-/// reported, and those that have failed, so that detours end. When one fails, the others are checked again, which shows
-/// whose fault it is. A link with an edge is checked by the edge.
-pub(super) async fn probe(shard: Rc<Shard>) {
-    let relays = &shard.relays.0;
-    let mut checked = HashMap::new();
-    let mut was_blocked = Vec::new();
-    let mut recheck_at = Instant::now() + RECHECK_INTERVAL;
-    let mut turn = 0;
-    loop {
-        sleep(PROBE_INTERVAL).await;
-        let (failed, linked): (Vec<NodeId>, Vec<NodeId>) = {
-            let map = relays.topology.read();
-            let links = map.report(relays.me).into_iter().flat_map(|report| &report.links);
-            let linked = links.map(|link| link.node).filter(|node| map.is_linked(relays.me, *node)).collect();
-            (map.no_media().iter().copied().collect(), linked)
-        };
-        for node in failed.iter().filter(|node| !linked.contains(node)) {
-            relays.unreachable_nodes.forget(*node);
-            relays.topology.write().set_media(*node, true);
-        }
-        let blocked: Vec<NodeId> =
-            linked.iter().copied().filter(|node| relays.topology.read().is_blocked(relays.me, *node)).collect();
-        if blocked.iter().any(|node| !was_blocked.contains(node)) {
-            checked.clear();
-        }
-        was_blocked = blocked;
-        checked.retain(|node, incarnation| linked.contains(node) && *incarnation == shard.relays.incarnation(*node));
-        if Instant::now() >= recheck_at {
-            recheck_at = Instant::now() + RECHECK_INTERVAL;
-            turn += 1;
-            if let Some(node) = recheck(&shard, &linked, turn).await {
-                checked.remove(&node);
-            }
-        }
-        let is_new = |node: &NodeId| !checked.contains_key(node) && !relays.topology.read().is_edge(*node);
-        let is_due = |node: &NodeId| failed.contains(node) || is_new(node);
-        let due: Vec<NodeId> = linked.into_iter().filter(is_due).collect();
-        checked.extend(due.iter().map(|node| (*node, shard.relays.incarnation(*node))));
-        for connection in
-            futures_util::future::join_all(due.iter().map(|node| to_parent(&shard, *node))).await.into_iter().flatten()
-        {
-            connection.close(VarInt::from_u32(UNUSED), b"probe");
-        }
-    }
-}
-
-/// Dials the node whose turn it is, and returns it if that fails. Only a second failure counts, so that a short stall does
-/// not reroute running streams. Edges do not take part, because their uplink may be metered.
-async fn recheck(shard: &Shard, linked: &[NodeId], turn: usize) -> Option<NodeId> {
-    let relays = &shard.relays.0;
-    let node = {
-        let map = relays.topology.read();
-        if map.is_edge(relays.me) {
-            return None;
-        }
-        // No edge is dialable.
-        let is_working = |node: &NodeId| map.is_dialable(*node) != Some(false) && map.carries_media(relays.me, *node);
-        let nodes: Vec<NodeId> = linked.iter().copied().filter(is_working).collect();
-        nodes[turn.checked_rem(nodes.len())?]
-    };
-    let Ok(Some(connection)) = timeout(CONNECT_TIMEOUT, dial(shard, node, Dialer::Child)).await else {
-        return Some(node);
-    };
-    connection.close(VarInt::from_u32(UNUSED), b"probe");
-    None
 }

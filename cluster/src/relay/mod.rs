@@ -9,6 +9,7 @@
 mod connect;
 mod dns_cache;
 mod framing;
+mod link_probe;
 mod links;
 mod parent;
 mod payloads;

@@ -48,7 +48,7 @@ impl Relays {
     /// Returns the node that passes requests on to `node`, if there is no direct link.
     pub(super) fn detour(&self, node: NodeId) -> Option<NodeId> {
         let state = self.0.state.read();
-        let serving = state.members().iter().filter(|(_, member)| member.is_serving()).map(|(node, _)| node);
+        let serving = state.members().iter().map(|(node, _)| node).filter(|node| Task::Own.is_open_to(&state, *node));
         tree::detour("", (self.0.me, node), serving, &self.0.topology.read())
     }
 

@@ -120,7 +120,7 @@ impl Shard {
         spawn_local(shard.clone().follow());
         spawn_local(links::measure(shard.clone()));
         if number == 0 && shard.relays.0.mesh.is_some() {
-            spawn_local(connect::probe(shard.clone()));
+            spawn_local(super::link_probe::run(shard.clone()));
         }
         let this = shard.clone();
         spawn_local(async move {
