@@ -8,9 +8,13 @@ from functools import cache
 
 from web import Refused
 
-SRTO_TLPKTDROP = 31
 SRTO_CONNTIMEO = 36
+SRTO_RCVLATENCY = 43
 SRTO_STREAMID = 46
+
+# A busy machine delays packets, which must not count as loss. Switching off their dropping is no way out: libsrt 1.5.1
+# then spins at a missing packet, and may never receive again.
+LATENCY_MILLIS = 2000
 
 
 @cache
@@ -26,8 +30,11 @@ def chunks(port, stream_id):
     srt.srt_setloglevel(0)
     caller = srt.srt_create_socket()
     try:
-        # A busy machine delays packets, which must not count as loss.
-        options = {SRTO_STREAMID: stream_id.encode(), SRTO_CONNTIMEO: struct.pack("i", 20_000), SRTO_TLPKTDROP: b"\0"}
+        options = {
+            SRTO_STREAMID: stream_id.encode(),
+            SRTO_CONNTIMEO: struct.pack("i", 20_000),
+            SRTO_RCVLATENCY: struct.pack("i", LATENCY_MILLIS),
+        }
         for option, value in options.items():
             srt.srt_setsockflag(caller, option, value, len(value))
         address = struct.pack("HH4s8x", socket.AF_INET, socket.htons(port), socket.inet_aton("127.0.0.1"))
