@@ -79,6 +79,12 @@ impl Dated {
         encoder.signal(Signal::Continue);
     }
 
+    /// Makes the timestamps run ahead from the next [`Self::resume`] on. The server then corrects its dates for minutes, as
+    /// it does for a clock that drifts.
+    pub fn advance_clock(&mut self, by: Duration) {
+        self.begun -= by;
+    }
+
     /// Resumes at the current time with this resolution.
     pub fn resume(&mut self, (width, height): Size) {
         self.pause();

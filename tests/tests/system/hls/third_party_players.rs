@@ -32,6 +32,7 @@ fn survive_pauses_resizes_and_reconnects() {
     players.begin("late viewer", size);
     publisher.pause();
     sleep(Duration::from_secs(1));
+    publisher.advance_clock(Duration::from_millis(600));
     publisher.resume(size);
     players.play_on("pause of 1 s", size);
 
