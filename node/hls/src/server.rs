@@ -9,7 +9,9 @@ use arc_swap::ArcSwap;
 use axum::body::Body;
 use futures_util::FutureExt as _;
 use futures_util::future::LocalBoxFuture;
+use hyper::HeaderMap;
 use hyper::body::Incoming;
+use hyper::header::AUTHORIZATION;
 use hyper::{Request, Response};
 use tokio_rustls::TlsAcceptor;
 use tracing::debug;
@@ -18,6 +20,7 @@ use weft_cluster::membership::Cluster;
 use weft_cluster::ownership::NodeId;
 use weft_cluster::task::spawn_local;
 use weft_config::Config;
+use weft_config::network::UNKNOWN_CLIENT;
 use weft_config::protocols::hls::SECTION;
 use weft_config::section::ProtocolSection;
 use weft_media::egress::ts::TsEgresses;
@@ -168,11 +171,22 @@ impl HttpHandler for LocalServer {
             return request::answer(self, request, peer, secure).map(|it| it.map(ResponseBody::Live)).right_future();
         };
         let rules = self.server.settings.load().rules.clone();
+        let peer = self.server.without_cdn_address(peer, request.headers());
         self.web.clone().answer(rules, route, request.map(Body::new), (peer, secure)).boxed_local().left_future()
     }
 }
 
 impl HlsServer {
+    /// A CDN forwards the requests of anybody, so its address grants nothing. A trusted proxy names its client instead.
+    fn without_cdn_address(&self, peer: SocketAddr, headers: &HeaderMap) -> SocketAddr {
+        let settings = self.settings.load();
+        let is_cdn = settings.is_cdn(headers.get(AUTHORIZATION).and_then(|value| value.to_str().ok()));
+        if !is_cdn || settings.rules.trust(&self.services.config.load()).trusts(peer.ip()) {
+            return peer;
+        }
+        SocketAddr::new(UNKNOWN_CLIENT, peer.port())
+    }
+
     /// Whether the page has a timeline, and its requests are passed on.
     pub(super) fn has_timeline(&self) -> bool {
         self.settings.load().passes_playback && self.services.config.load().playback.enabled

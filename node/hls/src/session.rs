@@ -132,11 +132,6 @@ impl Session {
         Some(self.next_part.load(Ordering::Relaxed)).filter(|next| *next > 0)
     }
 
-    /// The key that identifies a CDN session.
-    fn network(&self) -> Option<(IpAddr, PathName)> {
-        self.record.details.is_cdn.then(|| (self.record.peer.ip(), self.path().clone()))
-    }
-
     fn is_idle(&self, now: Now) -> bool {
         now.since(Now::from_micros(self.seen_micros.load(Ordering::Relaxed))) > HLS_SESSION_IDLE
     }
@@ -176,8 +171,8 @@ pub(super) struct Sessions {
 #[derive(Debug, Default)]
 struct ViewerTable {
     by_id: HashMap<Uuid, Arc<Session>>,
-    /// CDNs have no token, so they are identified by address and path.
-    networks: HashMap<(IpAddr, PathName), Uuid>,
+    /// CDNs have no token, and share one session for each path.
+    networks: HashMap<PathName, Uuid>,
     kicked: HashSet<Uuid>,
     kicked_order: VecDeque<Uuid>,
 }
@@ -240,9 +235,9 @@ impl Sessions {
         }
     }
 
-    /// Returns the id of the CDN session for this address and path.
-    pub(super) fn network(&self, address: IpAddr, path: &PathName) -> Option<Uuid> {
-        self.inner.lock().networks.get(&(address, path.clone())).copied()
+    /// Returns the id of a path's CDN session.
+    pub(super) fn network(&self, path: &PathName) -> Option<Uuid> {
+        self.inner.lock().networks.get(path).copied()
     }
 
     /// Whether another viewer from this address can be admitted.
@@ -272,7 +267,9 @@ impl Sessions {
             new_viewer,
         });
         let mut inner = self.inner.lock();
-        inner.networks.extend(session.network().map(|key| (key, id)));
+        if session.record.details.is_cdn {
+            inner.networks.insert(session.path().clone(), id);
+        }
         inner.by_id.insert(id, session.clone());
         session
     }
@@ -324,9 +321,9 @@ impl Drop for Session {
 
 impl ViewerTable {
     fn forget(&mut self, id: &Uuid) {
-        let Some(key) = self.by_id.remove(id).and_then(|session| session.network()) else { return };
-        if self.networks.get(&key) == Some(id) {
-            self.networks.remove(&key);
+        let Some(session) = self.by_id.remove(id) else { return };
+        if self.networks.get(session.path()) == Some(id) {
+            self.networks.remove(session.path());
         }
     }
 

@@ -10,7 +10,7 @@ use weft_cluster::trace::viewer_authenticated;
 use weft_proto::hls::{PlaylistTemplate, Rendition};
 use weft_proto::id::PathName;
 use weft_proto::query::parameter;
-use weft_serve::auth::{Action, AuthError, Grant, constant_time_eq};
+use weft_serve::auth::{Action, AuthError, Grant};
 use weft_serve::http::{Body, ErrorCode};
 use weft_serve::session::attending::Attending;
 use weft_serve::session::permit::Permit;
@@ -161,7 +161,7 @@ impl RequestHead {
     async fn network(&self, server: &HlsServer, path: &PathName) -> Result<HlsViewer, HttpError> {
         let permit = || server.services.unchecked_permit(path.clone(), &self.query, "");
         let target = self.target(server, path)?;
-        let known = server.sessions.network(self.peer.ip(), target.path()).map(|id| server.sessions.find(&id));
+        let known = server.sessions.network(target.path()).map(|id| server.sessions.find(&id));
         let session = match known {
             Some(SessionLookup::Here(session)) => session,
             Some(SessionLookup::Left(session)) => {
@@ -250,9 +250,7 @@ impl RequestHead {
     }
 
     fn is_cdn(&self, server: &HlsServer) -> bool {
-        let secret = &server.settings.load().cdn_secret;
-        let shown = self.authorization.as_deref().and_then(|value| value.strip_prefix("Bearer "));
-        !secret.is_empty() && shown.is_some_and(|shown| constant_time_eq(shown.as_bytes(), secret.as_bytes()))
+        server.settings.load().is_cdn(self.authorization.as_deref())
     }
 
     /// Returns the request's token and whether it came from a cookie.

@@ -78,6 +78,44 @@ fn cache_keeps_origins_and_encodings_apart() {
     }
 }
 
+#[test]
+fn cache_forwards_only_the_live_stream_of_its_path() {
+    let _limit = Deadline::seconds(60);
+    let server = Server::with(CDN_SECRET);
+    let _publishers = ["cam", "cam/backstage"].map(|path| publish(&server, path, 1));
+    let (_nginx, cache) = start_cache(&server);
+    get(cache, "index.m3u8");
+    for uri in ["backstage/index.m3u8", "backstage/main_stream.m3u8", "~playback/list", "snapshot.jpg", "stream.mp4"] {
+        assert_eq!(fetch(cache, "HEAD", &format!("/cam/{uri}"), "", 20).expect("a response").status, 404, "{uri}");
+    }
+}
+
+#[test]
+fn address_of_a_cdn_grants_nothing() {
+    let _limit = Deadline::seconds(60);
+    let users = "authInternalUsers:
+  - {user: any, permissions: [{action: publish}, {action: api}]}
+  - {user: any, ips: [127.0.0.1], permissions: [{action: read}]}";
+    let server = Server::with(&format!("{CDN_SECRET}\n{users}"));
+    let _publisher = publish(&server, "cam", 1);
+    let status =
+        |headers| fetch(server.hls_address(), "HEAD", "/cam/stream.mp4", headers, 20).expect("a response").status;
+    assert_eq!(["", "Authorization: Bearer change-me\r\n"].map(status), [200, 401]);
+}
+
+#[test]
+fn viewers_of_a_trusted_cdn_are_one_reader() {
+    let _limit = Deadline::seconds(60);
+    let server =
+        Server::with(&format!("{CDN_SECRET}\nhlsTrustedProxies: [127.0.0.1]\npathDefaults: {{maxReaders: 1}}"));
+    let _publisher = publish(&server, "cam", 1);
+    for viewer in 1..=3 {
+        let headers = format!("Authorization: Bearer change-me\r\nX-Forwarded-For: 192.0.2.{viewer}\r\n");
+        let response = fetch(server.hls_address(), "GET", "/cam/index.m3u8", &headers, 20).expect("a response");
+        assert_eq!(response.status, 200, "viewer {viewer}: {}", response.text());
+    }
+}
+
 /// Follows the playlist as a player does, and loads each new part or segment.
 fn watch(cache: SocketAddr) {
     let uri = get(cache, "index.m3u8").lines().last().expect("a URI").to_owned();
