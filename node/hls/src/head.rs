@@ -36,7 +36,7 @@ impl RequestHead {
             accepts_gzip: headers
                 .get(ACCEPT_ENCODING)
                 .and_then(|codings| codings.to_str().ok())
-                .is_some_and(|codings| codings.split(',').any(|coding| coding.trim() == "gzip")),
+                .is_some_and(|codings| codings.split(',').any(is_gzip)),
         }
     }
 
@@ -51,6 +51,13 @@ impl Deref for RequestHead {
     fn deref(&self) -> &WebRequest {
         &self.common
     }
+}
+
+/// Whether an element of `Accept-Encoding` names gzip, with a weight above zero.
+fn is_gzip(coding: &str) -> bool {
+    let (name, weight) = coding.split_once(';').unwrap_or((coding, ""));
+    let is_refused = weight.split_once('=').is_some_and(|(_, value)| value.trim().parse() == Ok(0.0));
+    name.trim().eq_ignore_ascii_case("gzip") && !is_refused
 }
 
 /// Browsers send `Sec-Fetch-Dest` only to secure origins. Otherwise a script is recognized by `Origin` or `Referer`
@@ -75,4 +82,15 @@ fn cookie<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
         .iter()
         .filter_map(|value| value.to_str().ok())
         .find_map(|cookies| cookies.split(';').find_map(|pair| pair.trim().strip_prefix(name)?.strip_prefix('=')))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn gzip_may_have_a_weight() {
+        let codings = ["gzip", " GZIP", "gzip;q=1.0", "gzip; q=0.5", "gzip;q=0", "gzip;q=0.000", "identity"];
+        assert_eq!(codings.map(is_gzip), [true, true, true, true, false, false, false]);
+    }
 }
