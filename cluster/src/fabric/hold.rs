@@ -38,11 +38,9 @@ impl Fabric {
         if !slot.relayed {
             return true;
         }
-        let left_at = *shared.left_at.borrow();
-        let has_left = left_at.is_some_and(|end| shared.stream.newest() <= Some(end.newest));
         // An owner that was declared down may still be sending.
         let has_owner = self.inner.directory.is_elsewhere(shared.stream.path());
-        !has_left && (has_owner || !slot.stall_detector.has_stalled(self.clock().now()))
+        !shared.has_left_elsewhere() && (has_owner || !slot.stall_detector.has_stalled(self.clock().now()))
     }
 
     fn wait_max(&self, shared: &PathShared) -> Duration {

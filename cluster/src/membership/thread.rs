@@ -480,6 +480,12 @@ impl OwnershipClient for Cluster {
         self.state.read().paths().get(path).map(|ownership| WallClock::from_unix_micros(ownership.born_micros))
     }
 
+    fn restarts(&self) -> u64 {
+        let state = self.state.read();
+        let voters = state.members().iter().filter(|(node, _)| Task::Vote.suits(&state, *node));
+        voters.map(|(_, member)| member.incarnation.saturating_sub(1)).max().unwrap_or(0)
+    }
+
     fn applied_index(&self) -> Option<u64> {
         self.state.applied()
     }

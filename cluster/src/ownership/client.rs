@@ -169,6 +169,11 @@ pub trait OwnershipClient: Send + Sync + 'static {
         None
     }
 
+    /// Returns a number that grows when all nodes restart.
+    fn restarts(&self) -> u64 {
+        0
+    }
+
     /// Returns the index of the last Raft entry applied on this node. Ownership cannot change while it stays the same.
     fn applied_index(&self) -> Option<u64> {
         None

@@ -411,7 +411,14 @@ impl Handler<SessionGone> for PathActor {
             SessionGone::Publisher(id) => {
                 self.report_ready(ctx);
                 let was_active = self.core.publisher() == Some(id) && !self.core.relayed;
+                let was_relay = self.core.publisher() == Some(id) && self.core.relayed;
                 self.feed(Event::PublisherGone { id }, ctx);
+                if was_relay
+                    && self.shared.has_left_elsewhere()
+                    && let Some(held) = self.shared.stream.since_relayed(self.clock.now())
+                {
+                    self.feed(Event::HeldElsewhere(held), ctx);
+                }
                 if was_active && self.core.publisher().is_none() {
                     self.shared.left_at.send_replace(self.shared.stream.live(self.clock.now()));
                 }

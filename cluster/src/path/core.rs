@@ -141,6 +141,8 @@ pub enum Event {
         /// The publisher's id.
         id: SessionId,
     },
+    /// The publisher of a relay that has just ended had left its owner, which has held the readers since.
+    HeldElsewhere(Duration),
     /// A client wants to read.
     Subscribe {
         /// The reader's id, if it is accepted.
@@ -315,6 +317,10 @@ impl Core {
             Event::Recovered { id } => self.recovered(id, &mut commands),
             Event::Stalled { .. } => {}
             Event::PublisherGone { id } => self.publisher_gone(id, now, &mut commands),
+            Event::HeldElsewhere(held) if self.held_until().is_some() => {
+                self.shorten_hold(now.after(self.settings.reader_hold.saturating_sub(held)), &mut commands);
+            }
+            Event::HeldElsewhere(_) => {}
             Event::Relay { id } => self.relay(id, now, &mut commands),
             Event::Elsewhere if self.publisher.is_none() && !self.is_unwatched() => {
                 // The previous relay may have found no owner and ended silently.
@@ -479,7 +485,10 @@ impl Core {
 
     /// Shortens the hold: only internal readers remain, so no publisher will be requested.
     fn hold_unwatched(&mut self, now: Now, commands: &mut Vec<Command>) {
-        let until = now.after(UNWATCHED_HOLD);
+        self.shorten_hold(now.after(UNWATCHED_HOLD), commands);
+    }
+
+    fn shorten_hold(&mut self, until: Now, commands: &mut Vec<Command>) {
         if self.held_until().is_none_or(|held_until| until < held_until) {
             self.arm(until, TimerKind::Hold, commands);
         }

@@ -159,6 +159,7 @@ impl Registry {
         let origin = self.origin(path).unwrap_or_else(|| TimeOrigin::new(clock.now(), clock.wall()));
         let stream =
             Stream::new(path.clone(), epoch.unwrap_or_default(), origin, &policy.stream, &self.directory.budget);
+        stream.set_restarts(self.directory.ownership.restarts());
         self.configure(&stream);
         let shared = Arc::new(PathShared::new(stream, policy, self.directory.video_demands.of(path)));
         paths.insert(path.clone(), shared.clone());
@@ -507,17 +508,16 @@ impl Handler<PathClosed> for Registry {
     type Result = ();
 
     fn handle(&mut self, closed: PathClosed, _: &mut Self::Context) {
-        if let Some(shared) = self.directory.find(&closed.path) {
-            self.directory.report_publisher(&shared);
+        let Some(shared) = self.directory.find(&closed.path) else { return };
+        self.directory.report_publisher(&shared);
+        if shared.stream.key() != closed.key || !shared.is_over() {
+            return;
         }
-        let mut paths = self.directory.paths.write();
-        let forget =
-            paths.get(&closed.path).is_some_and(|shared| shared.stream.key() == closed.key && shared.is_unused());
-        if forget {
-            paths.remove(&closed.path);
-            if self.claim_tracker.should_release_closed(&closed.path) {
-                self.directory.ownership.let_go(&closed.path);
-            }
+        if self.claim_tracker.should_release_closed(&closed.path) {
+            self.directory.ownership.let_go(&closed.path);
+        }
+        if shared.is_unused() {
+            self.directory.paths.write().remove(&closed.path);
             self.actors.remove(&closed.path);
         }
     }

@@ -252,10 +252,21 @@ impl PathShared {
 
     /// Whether the path has no sessions, pending messages or source.
     pub(crate) fn is_unused(&self) -> bool {
+        self.is_over() && self.readers.lock().is_empty()
+    }
+
+    /// Like [`Self::is_unused`], but ignores readers that have been ended. HLS viewers stay for as long as they poll.
+    pub(super) fn is_over(&self) -> bool {
         let is_kept = self.pending.load(Ordering::Acquire) > 0
             || self.pulled.load(Ordering::Acquire)
             || Arc::strong_count(&self.waiting_readers) > 1;
-        !is_kept && self.publisher.lock().is_none() && self.standbys.lock().is_empty() && self.readers.lock().is_empty()
+        let has_publishers = self.publisher.lock().is_some() || !self.standbys.lock().is_empty();
+        !is_kept && !has_publishers && self.readers.lock().values().all(|slot| slot.ended.get().is_some())
+    }
+
+    /// Whether the relayed publisher has left its owner, and nothing has come since.
+    pub(crate) fn has_left_elsewhere(&self) -> bool {
+        self.left_at.borrow().is_some_and(|end| self.stream.newest() <= Some(end.newest))
     }
 
     /// Notifies publishers and readers that the node is draining, or cancels the pending notices to readers.

@@ -288,6 +288,11 @@ impl Stream {
         self.writer.lock().lead_changes = may_change;
     }
 
+    /// Sets how often the cluster has restarted. Call it before the first unit.
+    pub(crate) fn set_restarts(&self, restarts: u64) {
+        self.writer.lock().restarts = restarts;
+    }
+
     /// Sets whether a node of an earlier release may read the log.
     pub(crate) fn set_older_peers(&self, has_older_peers: bool) {
         self.writer.lock().has_older_peers = has_older_peers;

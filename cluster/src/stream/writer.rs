@@ -62,6 +62,8 @@ pub struct Writer {
     pub(super) lead_changes: bool,
     /// A node of a release before 0.5.0 may read the log, and must make the same segments of it.
     pub(super) has_older_peers: bool,
+    /// How often the cluster has restarted.
+    pub(super) restarts: u64,
 }
 
 /// The state of the current publisher.
@@ -102,6 +104,7 @@ impl Writer {
             session: None,
             lead_changes: false,
             has_older_peers: false,
+            restarts: 0,
         }
     }
 

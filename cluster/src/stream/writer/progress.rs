@@ -12,6 +12,12 @@ use super::{FIRST_NUMBERS, Writer};
 /// The shortest duration of a part, unless the configuration asks for less.
 const PART_MIN: Duration = Duration::from_millis(100);
 
+/// Players that outlive a restart go on only if the count of discontinuities has grown, so each restart skips this many.
+const DISCONTINUITIES_PER_RESTART: u64 = 100;
+
+/// The count wraps after this many restarts, because hls.js 1.7.0 to 1.7.4 walk an array of its length at each reload.
+const RESTARTS_MAX: u64 = 100;
+
 impl Writer {
     /// Adopts another node's progress if it is further along.
     pub fn reached_elsewhere(&mut self, reached: &PathProgress) {
@@ -45,9 +51,8 @@ impl Writer {
         // The path's age is the fallback if the wall clock is unset.
         let longest = u128::try_from(longest).unwrap_or(0).max(self.origin.age(now).as_micros());
         let highest = u64::try_from(longest / shortest.as_micros()).unwrap_or(0);
-        // Discontinuities restart, because hls.js 1.7.0 to 1.7.4 walk an array of that length at each reload. A window
-        // that survives continues its own count.
-        Numbers { segment: highest, part: highest, ..FIRST_NUMBERS }
+        let discontinuities = self.restarts % RESTARTS_MAX * DISCONTINUITIES_PER_RESTART;
+        Numbers { segment: highest, part: highest, discontinuities, ..FIRST_NUMBERS }
     }
 
     /// The progress from which another node can continue, or `None` before the first unit.

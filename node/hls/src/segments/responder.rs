@@ -127,7 +127,7 @@ async fn window(muxers: &Arc<Muxers>, key: &MuxerKey, request: &WindowRequest) -
 }
 
 async fn segment(muxers: &Arc<Muxers>, key: &MuxerKey, request: &SegmentRequest) -> Option<Vec<Bytes>> {
-    let muxer = muxer_of(muxers, key).await;
+    let muxer = muxer_of(muxers, key).await.or_else(|| muxers.rest(key));
     let muxer = muxer.filter(|muxer| muxer.peers.has_variant(request.variant))?;
     let _ = timeout(SEGMENT_WAIT, muxer.complete(request.number)).await;
     muxer.with_segment(request.number, encode_segment)
@@ -135,7 +135,8 @@ async fn segment(muxers: &Arc<Muxers>, key: &MuxerKey, request: &SegmentRequest)
 
 fn file(muxers: &Muxers, request: &FileRequest) -> Option<Vec<Bytes>> {
     let file = MediaFile::parse(&request.name)?;
-    muxers.find(&MuxerKey::of(&request.path, file.rendition))?.file_here(&file)
+    let key = MuxerKey::of(&request.path, file.rendition);
+    muxers.find(&key).or_else(|| muxers.rest(&key))?.file_here(&file)
 }
 
 async fn audio(muxers: &Muxers, request: &AudioRequest) -> Option<Vec<Bytes>> {

@@ -311,7 +311,7 @@ impl Window {
             return found.map_or(FileLookup::Unknown, |init| FileLookup::Here(vec![init]));
         }
         if !self.segments.iter().any(|segment| segment.id == file.id || segment.tail == Some(file.id)) {
-            return FileLookup::Unknown;
+            return if self.is_before_start(file.kind) { FileLookup::Gone } else { FileLookup::Unknown };
         }
         let whole = |number| {
             self.segments.iter().find(|segment| segment.mark.number == number && segment.whole_id() == file.id)
@@ -321,6 +321,16 @@ impl Window {
             FileKind::Segment(number) => whole(number).map_or(FileLookup::Gone, |segment| segment.body(index)),
             FileKind::TsSegment(number) => whole(number).map_or(FileLookup::Gone, |segment| segment.stream(index)),
             FileKind::Init => FileLookup::Unknown,
+        }
+    }
+
+    /// Whether a file is older than all that the window has, as after a restart.
+    fn is_before_start(&self, kind: FileKind) -> bool {
+        let Some(first) = self.segments.front() else { return false };
+        match kind {
+            FileKind::Part(number) => first.parts.first().is_some_and(|part| number < part.mark.number),
+            FileKind::Segment(number) | FileKind::TsSegment(number) => number < first.mark.number,
+            FileKind::Init => false,
         }
     }
 

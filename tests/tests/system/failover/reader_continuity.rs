@@ -370,7 +370,7 @@ fn all_nodes_killed_and_restarted() {
         let next = playlist(&experiment.cluster, run % 3);
         let end = told.sequence + told.segments.len() as u64;
         assert!(next.sequence >= end, "{next:?} after {told:?}");
-        assert!(next.discontinuities < 10, "no window has survived, so the count restarts: {next:?}");
+        assert!((told.open.timeline + 1..10_000).contains(&next.open.timeline), "{next:?} after {told:?}");
     }
     experiment.report.finish(MEDIAN_MAX);
 }

@@ -4,14 +4,18 @@ use std::net::SocketAddr;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
+use weft_tests::cluster::{Cluster, Setup, Timers};
 use weft_tests::deadline::Deadline;
 use weft_tests::ffmpeg::publish_tiny;
 use weft_tests::figures::print_figure;
 use weft_tests::hls::Playlist;
-use weft_tests::http::fetch;
+use weft_tests::http::{BinaryAnswer, fetch};
 use weft_tests::process::Process;
 use weft_tests::server::Server;
-use weft_tests::{tools, wait};
+use weft_tests::urls::Urls as _;
+use weft_tests::{assert_timing, tools, wait};
+
+use super::caches::CDN_SECRET;
 
 const SUB_STREAM: &str = "  cam: {renditions: [sub]}\n  sub:\n";
 
@@ -66,6 +70,49 @@ fn discontinuities_count_up_from_zero() {
         });
         assert!(new.open.timeline > last.timeline, "{} after {}", new.text, old.text);
     }
+}
+
+/// hls.js freezes if the count is one that it has seen, and Shaka Player retries a 503 for a quarter of a minute.
+#[test]
+fn restart_is_a_discontinuity_for_a_viewer_who_stays() {
+    let _limit = Deadline::seconds(90);
+    let mut server = Server::start();
+    let publisher = publish(&server, "cam", 1);
+    let uri = join(&server);
+    let old = Playlist::parse(&get(server.hls_address(), &uri));
+    drop(publisher);
+    server.kill_and_start();
+    let _publisher = publish(&server, "cam", 1);
+    let new = Playlist::parse(&get(server.hls_address(), &uri));
+    assert!((old.open.timeline + 1..1_000).contains(&new.discontinuities), "{} after {}", new.text, old.text);
+    let response = fetch(server.hls_address(), "GET", &format!("/cam/{}", old.segments[0].uri), "", 20);
+    assert_eq!(response.expect("a response").status, 404);
+}
+
+#[test]
+fn show_ends_on_all_nodes_after_one_hold() {
+    let _limit = Deadline::seconds(90);
+    let settings = format!("{CDN_SECRET}\npathDefaults: {{readerHold: 4s}}");
+    let setups = ["a", "b"].map(|name| Setup::new(name).with_all_protocols().with(&settings));
+    let cluster = Cluster::timed(Timers::Patient, &setups);
+    let publisher = publish_tiny(&cluster.nodes[0].rtsp("cam"), 10);
+    cluster.wait_owned("cam");
+    let request = |node: usize, uri: &str| {
+        let secret = "Authorization: Bearer change-me\r\n";
+        fetch(cluster.nodes[node].hls_address(), "GET", &format!("/cam/{uri}"), secret, 20).expect("a response")
+    };
+    let reload = || [0, 1].map(|node| request(node, "main_stream.m3u8"));
+    let has_ended = |response: &BinaryAnswer| response.header("weft-publisher") == Some("gone");
+    wait::until("both playlists", 30, || reload().iter().all(|response| response.status == 200).then_some(()));
+    drop(publisher);
+
+    let on_owner = wait::until("the end on the owner", 30, || reload().into_iter().take(1).find(has_ended));
+    let since = Instant::now();
+    let last = Playlist::parse(&on_owner.text()).segments.pop().expect("a segment");
+    assert_eq!(request(1, &last.uri).status, 200, "the other node serves the last segment");
+    let on_other = wait::until("the end on the other node", 30, || reload().into_iter().skip(1).find(has_ended));
+    assert_timing!(since.elapsed().as_secs() < 3, "it took {:?} longer", since.elapsed());
+    assert!(on_other.text().contains(&last.uri), "{} beside {}", on_other.text(), on_owner.text());
 }
 
 #[test]
