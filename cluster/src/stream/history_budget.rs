@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use weft_proto::time::Now;
 
-use super::Stream;
+use super::{Bookmark, Stream};
 
 /// The size of all logs with optional history. It covers 16 streams of 2 Mbit/s.
 const BUDGET_BYTES: usize = 18_000_000;
@@ -19,6 +19,7 @@ const HOLD_LINGER: Duration = Duration::from_secs(10);
 #[must_use]
 pub struct HistoryHold {
     _counted: Arc<()>,
+    _extension: Option<Bookmark>,
 }
 
 /// The demand for one stream's history.
@@ -53,7 +54,12 @@ impl Stream {
         let mut demand = self.history_demand.lock();
         demand.has_new_hold = true;
         self.log.write().shorten_history(None);
-        HistoryHold { _counted: demand.holds.clone() }
+        HistoryHold { _counted: demand.holds.clone(), _extension: None }
+    }
+
+    /// Like [`Self::hold_history`], and keeps at least this much, even if the log's own time limit is shorter.
+    pub fn extend_history(&self, length: Duration) -> HistoryHold {
+        HistoryHold { _extension: Some(self.holding_bookmark(length)), ..self.hold_history() }
     }
 
     /// Sets how much history remains without a share of the budget. With `None`, all of it does.

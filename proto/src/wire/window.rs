@@ -37,6 +37,8 @@ messages! {
         8 => Group(PathName),
         /// Gets the offset of another path's video in a segment.
         9 => Alignment(AlignmentRequest),
+        /// Tells a path's owner that its group has viewers. The response is empty.
+        10 => Watched(PathName),
     }
 }
 

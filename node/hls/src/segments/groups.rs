@@ -10,7 +10,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
-use weft_cluster::stream::Stream;
+use weft_cluster::stream::{HistoryHold, Stream};
 use weft_config::audio::AudioTarget;
 use weft_config::renditions::VideoRendition;
 use weft_media::convert;
@@ -44,6 +44,13 @@ const ALIGNMENT_TIMEOUT: Duration = Duration::from_secs(1);
 /// A group is forgotten when nobody has asked about it for this long.
 const REMEMBERED_FOR: Duration = Duration::from_secs(3_600);
 
+/// The history from which a member starts while its group has viewers. A player is up to three segments behind the open
+/// one, and hls.js counts a switch to a playlist's first segment as an error.
+const SWITCH_HISTORY: Duration = Duration::from_secs(12);
+
+/// How often a running member asks for that history. It is kept for three times as long.
+pub(super) const WATCHED_INTERVAL: Duration = Duration::from_secs(3);
+
 const RESPONSE_BYTES_MAX: usize = 1 << 20;
 
 /// Converted audio stays below these rates.
@@ -53,6 +60,8 @@ const CONVERTED_RATES: BitRates = BitRates { peak: 144_000, average: 136_000, un
 pub(crate) struct Groups {
     services: Arc<Services>,
     known: Mutex<HashMap<(PathName, GroupMember), (KnownMember, Instant)>>,
+    /// The groups with viewers on any node, and when that was last reported.
+    watched: Mutex<HashMap<PathName, (HistoryHold, Instant)>>,
 }
 
 #[derive(Default)]
@@ -63,7 +72,7 @@ struct KnownMember {
 
 impl Groups {
     pub(super) fn new(services: Arc<Services>) -> Self {
-        Self { services, known: Mutex::default() }
+        Self { services, known: Mutex::default(), watched: Mutex::default() }
     }
 
     /// The members that a path's group may have.
@@ -90,6 +99,26 @@ impl Groups {
             return self.align_here(&request).await;
         }
         from_bytes(&self.ask_owner(&request.path.clone(), HlsRequest::Alignment(request), ALIGNMENT_TIMEOUT).await?)?
+    }
+
+    /// Has the path's owner keep enough history for a viewer who switches. All nodes start a member from its window.
+    pub(super) async fn keep_history(&self, path: &PathName) {
+        if self.services.fabric.is_published_here(path) {
+            return self.keep_history_here(path);
+        }
+        self.ask_owner(path, HlsRequest::Watched(path.clone()), WATCHED_INTERVAL).await;
+    }
+
+    /// [`Self::keep_history`] for a path that is published here.
+    pub(super) fn keep_history_here(&self, path: &PathName) {
+        if let Some(stream) = self.own_stream(path) {
+            self.watched.lock().insert(path.clone(), (stream.extend_history(SWITCH_HISTORY), Instant::now()));
+        }
+    }
+
+    /// Frees the history of groups without viewers.
+    pub(super) fn sweep(&self) {
+        self.watched.lock().retain(|_, (_, reported)| reported.elapsed() < WATCHED_INTERVAL * 3);
     }
 
     async fn ask_owner(&self, path: &PathName, request: HlsRequest, within: Duration) -> Option<bytes::Bytes> {

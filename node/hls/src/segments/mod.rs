@@ -164,6 +164,7 @@ impl Muxers {
     pub(crate) fn sweep(&self) {
         self.rests.lock().retain(|_, (_, since)| since.elapsed() < ENDED_RETENTION);
         self.idle_members.lock().retain(|(_, since)| since.elapsed() < IDLE_MEMBER_RETENTION);
+        self.groups.sweep();
     }
 
     /// All running muxers.

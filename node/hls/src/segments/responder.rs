@@ -45,7 +45,8 @@ impl WindowResponder {
             HlsRequest::Window(WindowRequest { path, .. })
             | HlsRequest::Segment(SegmentRequest { path, .. })
             | HlsRequest::Audio(AudioRequest { path, .. })
-            | HlsRequest::Group(path) => (path, None),
+            | HlsRequest::Group(path)
+            | HlsRequest::Watched(path) => (path, None),
             HlsRequest::MemberWindow((WindowRequest { path, .. }, name))
             | HlsRequest::MemberSegment((SegmentRequest { path, .. }, name)) => (path, name.parse().ok()),
             HlsRequest::File(FileRequest { path, name }) => (path, MediaFile::parse(name).map(|file| file.rendition)),
@@ -91,6 +92,10 @@ impl RequestHandler for WindowResponder {
                 HlsRequest::Group(path) => Some(vec![encode_facts(&muxers.groups.describe_here(&path).await?).into()]),
                 HlsRequest::Alignment(request) => {
                     Some(vec![to_bytes(&muxers.groups.align_here(&request).await).into()])
+                }
+                HlsRequest::Watched(path) => {
+                    muxers.groups.keep_history_here(&path);
+                    Some(Vec::new())
                 }
                 HlsRequest::File(request) => file(&muxers, &request),
                 HlsRequest::Audio(request) => audio(&muxers, &request).await,

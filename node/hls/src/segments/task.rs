@@ -19,6 +19,7 @@ use weft_serve::io::worker::{ReaderWaker, Worker};
 
 use super::aligned::AlignedVideo;
 use super::converted::AudioMerger;
+use super::groups::WATCHED_INTERVAL;
 use super::{Muxer, MuxerConfig, Muxers};
 
 /// How often a muxer checks whether it is idle or the stream has ended.
@@ -59,6 +60,9 @@ pub(super) async fn run(
     let merger = muxer.is_converted().then(|| AudioMerger::new(muxers.services.clone(), muxer.stream().clone()));
     let (mut pipeline, clock) = (Pipeline { merger, segmenter, aligned }, muxers.services.fabric.clock());
     let is_member = muxer.key().member().is_some();
+    if is_member {
+        spawn_local(keep_group_history(muxers.clone(), muxer.clone()));
+    }
     let waker = ReaderWaker::new();
     let _waker_registration = worker.listen(subscription.key(), &waker);
     let (agreeing, fetching) = (Rc::new(Cell::new(false)), Rc::new(Cell::new(false)));
@@ -108,6 +112,12 @@ pub(super) async fn run(
     info!(path = %muxer.path(), why, "HLS muxer stopped");
 }
 
+async fn keep_group_history(muxers: Arc<Muxers>, member: Arc<Muxer>) {
+    while !member.has_ended() {
+        tokio::join!(muxers.groups.keep_history(member.path()), tokio::time::sleep(WATCHED_INTERVAL));
+    }
+}
+
 /// Spawns `work` in the background unless it is already running.
 fn once<F: Future<Output = ()> + 'static>(
     running: &Rc<Cell<bool>>,
@@ -131,6 +141,7 @@ async fn feed(
     uses_capture_time: bool,
 ) {
     let (mut batch, mut cuts) = (Vec::new(), Vec::new());
+    let mut ready = Vec::new();
     loop {
         let state = subscription.read(&mut batch);
         let skipped = subscription.take_skipped();
@@ -156,7 +167,11 @@ async fn feed(
         if let Some(aligned) = aligned {
             Box::pin(aligned.fill(&mut cuts)).await;
         }
-        muxer.take(std::mem::take(&mut cuts), segmenter.held() + aligned.as_ref().map_or(0, AlignedVideo::held));
+        ready.append(&mut cuts);
+        // The first playlist has the whole backlog, or a player would take its end for the live edge.
+        if !state.more || muxer.has_playlists() {
+            muxer.take(std::mem::take(&mut ready), segmenter.held() + aligned.as_ref().map_or(0, AlignedVideo::held));
+        }
         if !state.more {
             return;
         }

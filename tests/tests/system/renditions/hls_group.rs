@@ -115,3 +115,28 @@ fn track_is_a_variant() {
     cluster.wait_owned(PATH);
     assert_low_variant_is_served_alone(&cluster);
 }
+
+/// hls.js counts a switch to a playlist's first segment as an error, and may then never choose that variant again.
+#[test]
+fn variant_without_viewers_starts_before_a_switching_player() {
+    let _limit = Deadline::seconds(120);
+    let setups = ["a", "b"].map(|name| Setup::new(name).with_all_protocols().with_path(PATH, SUB_STREAM));
+    let cluster = Cluster::timed(Timers::Patient, &setups);
+    let _publishers = publish_two_paths(&cluster, [0, 0]);
+    let numbers = |node: &Node, variant: &ListedVariant| -> Vec<u64> {
+        let number = |(uri, _): (String, f64)| uri.split_once("_seg")?.1.split('.').next()?.parse().ok();
+        segments(node, &variant.uri).into_iter().filter_map(number).collect()
+    };
+    // The relay comes first, because it would adopt the window of the owner's muxer.
+    for node in cluster.nodes.iter().rev() {
+        let listed = wait::until("both variants", 30, || Some(variants(node)).filter(|it| it.len() == 2));
+        let [high, low] = &listed[..] else { unreachable!() };
+        let complete = || numbers(node, low).pop();
+        let first = wait::until("the low variant", 30, complete);
+        // By then, the other node's muxer of the high variant has stopped.
+        let open = 1 + wait::until("five more segments", 40, || complete().filter(|last| *last >= first + 5));
+        let listed = numbers(node, high);
+        let has_all = (open - 4..open).all(|number| listed.contains(&number));
+        assert!(has_all, "{} lists {listed:?} during segment {open}", node.name);
+    }
+}
