@@ -64,7 +64,7 @@ def assert_coverage(cells):
 
 def gate():
     scenes = ["jitter/plain", "audio-absent/plain", "reconnect/on-demand", "h265/sub-stream", "pause/transcoded"]
-    return select(long(), [*scenes, "audio-held/plain/rtsp,recorder,hls,flv"])
+    return select(long(), [*scenes, "audio-held/plain/rtsp,recorder,hls,flv", "audio-behind/plain/rtmp"])
 
 
 def players():

@@ -144,10 +144,15 @@ impl Player {
         let Some(track) = entry.tracks.get(entry.unit.track) else { return 0 };
         let rate = track.clock_rate;
         let dts_millis = millis(rate, delivery.dts(rate));
+        let mut sent = 0;
+        if self.zero_millis.is_none() {
+            // ffmpeg ignores a track that it has not seen while probing, and audio may begin seconds after the video.
+            sent = entry.tracks.iter().map(|(id, track)| self.send_config(id, track, 0, write_queue)).sum();
+        }
         let zero = *self.zero_millis.get_or_insert(dts_millis);
         // Wraps after 49 days, as RTMP does.
         let timestamp = (dts_millis - zero).max(0) as u32;
-        let mut sent = self.send_config(entry.unit.track, track, timestamp, write_queue);
+        sent += self.send_config(entry.unit.track, track, timestamp, write_queue);
         if track.kind() == Kind::Video {
             sent += self.send_colors(&entry.tracks, timestamp, write_queue);
         }
