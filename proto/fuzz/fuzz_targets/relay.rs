@@ -5,12 +5,13 @@ use bytes::Bytes;
 use libfuzzer_sys::fuzz_target;
 use weft_proto::limits::{UNIT_BYTES_MAX, UNIT_FRAMES_MAX};
 use weft_proto::wire::relay::{
-    GroupError, GroupReader, ReceivedUnit, UnitMeta, UnitWriter, decode_payloads, decode_tracks, encode_tracks,
+    GroupError, GroupReader, ReceivedUnit, UnitMeta, UnitWriter, decode_payloads, decode_tail, decode_tracks, encode_tracks,
 };
 
 fuzz_target!(|input: (u8, Vec<u8>)| {
     let (step, bytes) = input;
     assert!(decode_payloads(&bytes).iter().flatten().all(|(_, payload)| payload.frames().len() <= UNIT_FRAMES_MAX));
+    assert!(decode_tail(&bytes, None).iter().flatten().all(|(head, it)| head.track == it.unit.track.0));
     let whole = read(&bytes, bytes.len().max(1));
     let cut = read(&bytes, usize::from(step).max(1));
     match (&whole, &cut) {

@@ -8,6 +8,7 @@ pub(crate) mod aac_program;
 pub mod ac3;
 pub mod av1;
 mod captions;
+mod coded_data;
 pub mod continuous_audio;
 mod display;
 mod dts;
@@ -33,6 +34,7 @@ pub mod vp8;
 pub mod vp9;
 
 pub use captions::Captions;
+pub use coded_data::has_same_coded_data;
 pub use display::{DynamicRange, PixelFormat};
 pub use dts::DtsEstimator;
 pub use elementary::{ElementaryStream, ElementaryUnit};

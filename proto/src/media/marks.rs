@@ -24,6 +24,8 @@
 //! then have the same duration; at a variable rate only their frame count is constant. A part is cut early if late
 //! frames would make it 50 % longer than usual.
 
+use core::fmt;
+use core::num::{NonZeroI64, NonZeroU64};
 use core::time::Duration;
 
 use bincode::de::Decoder;
@@ -60,7 +62,14 @@ pub struct SegmentMark {
     pub zero: Zero,
     /// How the segment's audio is divided into parts.
     pub spreads_audio: SpreadsAudio,
+    /// The publisher whose stream this is.
+    pub publisher: PublisherTag,
 }
+
+/// A random number for a publisher's stream, which a standby with the same frames inherits. Empty if an older node may read
+/// the mark. Like [`Zero`], it encodes to nothing, and the enclosing message carries it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct PublisherTag(pub Option<NonZeroU64>);
 
 /// Whether each part of an audio playlist waits for its frames. That changes a segment's bytes, so the owner sets it only
 /// when all nodes know it. Like [`Zero`], it encodes to nothing, and the enclosing message carries it.
@@ -72,8 +81,10 @@ pub struct SpreadsAudio(pub bool);
 ///
 /// The wire format of marks predates this field, so it encodes to nothing. It is appended to the enclosing message
 /// instead, where older nodes ignore it.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Zero(Option<WallClock>);
+///
+/// Every log entry has room for one, so it takes only eight bytes: the microseconds with their sign bit flipped.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+pub struct Zero(Option<NonZeroI64>);
 
 /// Well below `i64::MAX`, so that adding a path time cannot overflow.
 const ZERO_MICROS_MAX: u64 = 1 << 61;
@@ -81,12 +92,19 @@ const ZERO_MICROS_MAX: u64 = 1 << 61;
 impl Zero {
     /// Wraps a measured or received time. The result is empty if the time is out of range.
     pub fn new(at: WallClock) -> Self {
-        Self(Some(at).filter(|at| at.unix_micros().unsigned_abs() <= ZERO_MICROS_MAX))
+        let micros = at.unix_micros();
+        Self(NonZeroI64::new(micros ^ i64::MIN).filter(|_| micros.unsigned_abs() <= ZERO_MICROS_MAX))
     }
 
     /// Returns the wall clock at path time zero, if known.
-    pub const fn wall(self) -> Option<WallClock> {
-        self.0
+    pub fn wall(self) -> Option<WallClock> {
+        self.0.map(|flipped| WallClock::from_unix_micros(flipped.get() ^ i64::MIN))
+    }
+}
+
+impl fmt::Debug for Zero {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("Zero").field(&self.wall()).finish()
     }
 }
 
@@ -110,11 +128,12 @@ macro_rules! encodes_to_nothing {
 
 encodes_to_nothing!(Zero);
 encodes_to_nothing!(SpreadsAudio);
+encodes_to_nothing!(PublisherTag);
 
 impl SegmentMark {
     /// Whether both marks describe the same segment. Ignores the extensions, which one of them may lack.
     pub fn is_same(&self, other: &Self) -> bool {
-        *self == Self { zero: self.zero, spreads_audio: self.spreads_audio, ..*other }
+        *self == Self { zero: self.zero, spreads_audio: self.spreads_audio, publisher: self.publisher, ..*other }
     }
 }
 

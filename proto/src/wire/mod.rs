@@ -91,7 +91,7 @@ fn from_bytes_with_rest<T: bincode::Decode<()>>(bytes: &[u8]) -> Option<(T, &[u8
 /// - Level 4: configuration changes by path, and more than 64 members.
 /// - Level 5: scopes, tokens for many edges, metered lines, and 1,000 edges.
 /// - Level 6: pool nodes.
-/// - Level 7: late audio beside filled silence, and `none` for audio.
+/// - Level 7: late audio beside filled silence, `none` for audio, and takeovers within a group.
 pub fn levels() -> (u32, u32) {
     let highest = AUDIO_LEVEL;
     #[cfg(debug_assertions)]
@@ -119,6 +119,9 @@ pub const POOL_LEVEL: u32 = 6;
 
 /// The first level at which all nodes know covered audio, spread audio over parts, and enforce `none` for audio.
 pub const AUDIO_LEVEL: u32 = 7;
+
+/// The first level at which a standby may continue a stream within a group, and a source may have a standby.
+pub const SEAM_LEVEL: u32 = AUDIO_LEVEL;
 
 /// Defines an enum of messages with stable kind numbers.
 macro_rules! messages {

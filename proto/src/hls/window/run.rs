@@ -70,6 +70,7 @@ impl Window {
                 target_seconds: before.target_seconds,
                 zero: before.zero,
                 spreads_audio: before.spreads_audio,
+                publisher: before.publisher,
             };
             let missing = Segment::empty(id, mark, from_micros);
             self.segments.push_back(Segment { broken: true, guessed: true, duration_micros: Some(0), ..missing });

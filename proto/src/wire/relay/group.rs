@@ -1,6 +1,7 @@
 //! The encoding of one track of one group on a relay stream.
 
 use std::collections::VecDeque;
+use std::num::NonZeroU64;
 
 use bincode::{Decode, Encode};
 use bytes::{Buf, Bytes};
@@ -8,7 +9,7 @@ use bytes::{Buf, Bytes};
 use super::tracks::{decode_tracks, encode_tracks};
 use crate::id::Epoch;
 use crate::limits::{RELAY_HEAD_BYTES_MAX, TRACKS_MAX, UNIT_BYTES_MAX, UNIT_FRAMES_MAX, UNIT_SLICES_MAX};
-use crate::media::marks::{SpreadsAudio, Zero};
+use crate::media::marks::{PublisherTag, SpreadsAudio, Zero};
 use crate::media::{Marks, PayloadBuilder, TrackId, Tracks, Unit};
 use crate::time::WallClock;
 use crate::wire::{from_bytes, from_bytes_with_rest, to_bytes};
@@ -54,6 +55,12 @@ pub struct UnitHead {
 struct DateExtension {
     /// The wall clock at path time zero.
     zero_micros: i64,
+}
+
+/// Follows a [`DateExtension`].
+#[derive(Encode, Decode)]
+struct PublisherExtension {
+    publisher: NonZeroU64,
 }
 
 const RANDOM_ACCESS: u8 = 1;
@@ -192,6 +199,9 @@ impl UnitWriter {
         let mut bytes = to_bytes(&head);
         if let Some(zero) = marks.and_then(|marks| marks.segment?.zero.wall()) {
             bytes.extend(to_bytes(&DateExtension { zero_micros: zero.unix_micros() }));
+            if let Some(publisher) = marks.and_then(|marks| marks.segment?.publisher.0) {
+                bytes.extend(to_bytes(&PublisherExtension { publisher }));
+            }
         }
         with_length(&bytes)
     }
@@ -266,8 +276,9 @@ impl GroupReader {
             let (mut head, rest): (UnitHead, _) = from_bytes_with_rest(&bytes).ok_or(GroupError::Head)?;
             if let Some(segment) = head.marks.as_mut().and_then(|marks| marks.segment.as_mut()) {
                 segment.spreads_audio = SpreadsAudio(head.flags & SPREADS_AUDIO != 0);
-                if let Some(DateExtension { zero_micros }) = from_bytes(rest) {
+                if let Some((DateExtension { zero_micros }, rest)) = from_bytes_with_rest(rest) {
                     segment.zero = Zero::new(WallClock::from_unix_micros(zero_micros));
+                    segment.publisher = PublisherTag(from_bytes(rest).map(|it: PublisherExtension| it.publisher));
                 }
             }
             self.open = Some(self.begin(head)?);

@@ -15,12 +15,14 @@
 
 mod group;
 mod payloads;
+mod tail;
 mod tracks;
 
 use bincode::{Decode, Encode};
 
 pub use group::{GroupError, GroupHead, GroupReader, ReceivedUnit, UnitHead, UnitMeta, UnitWriter};
 pub use payloads::{OmittedPayloads, PayloadRequest, decode_payloads, encode_payloads};
+pub use tail::{LogTail, TailRequest, TailWriter, decode_tail};
 pub use tracks::{decode_tracks, encode_tracks};
 
 use super::entry::NodeId;
