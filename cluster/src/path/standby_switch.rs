@@ -72,7 +72,7 @@ impl PathActor {
     /// Creates the private stream that buffers a standby's units.
     pub(super) fn target_of_standby(&self, tracks: Tracks) -> PublishTarget {
         let (path, policy) = (self.shared.stream.path(), self.shared.policy());
-        let stream = Stream::of_standby(path.clone(), tracks, &policy.stream, self.shared.stream.budget());
+        let stream = Stream::of_standby(path.clone(), tracks, false, &policy.stream, self.shared.stream.budget());
         PublishTarget { generation: stream.generation(), stream }
     }
 

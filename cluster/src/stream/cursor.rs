@@ -292,8 +292,10 @@ impl Cursor {
     }
 
     fn start_group(&mut self, log: &Log, now: Now) {
+        // A standby may have continued the group of a publisher that has left.
+        let is_live = |point: EntryPoint| Some(point.dts_micros).max(log.newest_frame_micros()) > self.left_micros;
         match log.entry_point() {
-            Some(point) if Some(point.dts_micros) > self.left_micros && self.fits(log, point, now) => {
+            Some(point) if is_live(point) && self.fits(log, point, now) => {
                 self.start_at(log, point.index, now);
             }
             _ => self.start_live(log, now),

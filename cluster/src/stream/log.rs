@@ -319,6 +319,11 @@ impl Log {
         Some(FrameForecast { index, distance: next_due.since(now).max(now.since(next_due)) })
     }
 
+    /// The decode time of the newest video frame, in microseconds.
+    pub(super) fn newest_frame_micros(&self) -> Option<i64> {
+        self.newest_frame.map(|frame| frame.dts_micros)
+    }
+
     /// Whether the newest group outgrew its bounds, so that new readers start live.
     pub fn is_overgrown(&self) -> bool {
         self.newest_group.is_some_and(|group| group.overgrown)

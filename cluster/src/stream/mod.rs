@@ -15,6 +15,7 @@ mod log;
 mod omitted;
 mod relayed;
 mod retained;
+mod seam;
 mod splice;
 mod stalled_video;
 mod start;
@@ -58,6 +59,7 @@ pub(crate) use arrival::ArrivalEstimator;
 pub(crate) use history::Bookmark;
 pub(crate) use history_budget::share_history_budget;
 pub(crate) use relayed::RelayedUnit;
+pub(crate) use splice::StandbyMatch;
 pub(crate) use wake::StreamWakers;
 
 /// The history of a path before this node became its owner.

@@ -88,6 +88,29 @@ impl Stream {
         Ok(())
     }
 
+    /// Appends units that another node had beyond this node's relay.
+    pub(crate) fn append_tail(&self, mut units: Vec<RelayedUnit>, now: Now) {
+        let last = self.log.read().from(0).last().cloned();
+        let Some(last) = last.filter(|last| last.is_relayed) else { return };
+        let mut publisher = Some((last.position.epoch, last.publication));
+        // It fails if a local publisher has begun meanwhile.
+        let _ = self.relay(&mut { last.generation }, &mut publisher, &mut units, now);
+    }
+
+    /// Stops a local publisher of an earlier epoch, so that the log ends where the owner of `epoch` continues.
+    pub(crate) fn hand_over(&self, epoch: Epoch, now: Now) {
+        if self.epoch() < epoch {
+            self.writer.lock().hand_over(now);
+        }
+    }
+
+    /// The whole entries after a position, or none if that was trimmed.
+    pub(crate) fn tail(&self, after: Position) -> Vec<Arc<Entry>> {
+        let log = self.log.read();
+        let entries = log.from(log.after(after).unwrap_or_else(|| log.head()));
+        entries.take_while(|entry| !entry.is_omitted()).cloned().collect()
+    }
+
     /// The epoch of the last relayed unit, or zero before the first.
     pub(crate) fn relayed_epoch(&self) -> Epoch {
         Epoch(self.relayed_epoch.load(Ordering::Relaxed))

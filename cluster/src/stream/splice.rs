@@ -1,24 +1,45 @@
-//! Standby takeover: a standby's own log, and splicing its newest group onto the path.
+//! Standby takeover: a standby's own log, and appending it to the path's.
+//!
+//! A standby with the very same frames continues the path at a [seam](super::seam). Any other is spliced in with its newest
+//! group, after a gap.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use parking_lot::MutexGuard;
 use weft_proto::id::{Epoch, PathName};
 use weft_proto::media::{Tracks, Unit};
 use weft_proto::time::{Now, WallClock};
 
-use super::{Budget, LogLimits, Stream, StreamSettings, TimeOrigin};
+use super::seam::Seam;
+use super::{Budget, Entry, HistoryHold, LogLimits, Stream, StreamSettings, TimeOrigin, Writer};
+
+/// The history in which a standby and its path are compared, besides their two newest groups. It outlasts a failover.
+const COMPARED_HISTORY: Duration = Duration::from_secs(4);
+
+/// How a standby's frames relate to those of its path.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum StandbyMatch {
+    /// They differ, or have no keyframe in common yet.
+    Differs,
+    /// They are the same, but this node has yet to learn how the path numbers its segments.
+    LacksNumbers,
+    /// The standby can continue with the next frame.
+    Continues,
+}
 
 impl Stream {
-    /// Creates a standby's private stream, which keeps only its newest group with the original timestamps.
+    /// Creates a standby's private stream, which has the original timestamps. Unless it `is_compared` with the path, it
+    /// keeps only its newest group.
     pub(crate) fn of_standby(
         path: PathName,
         tracks: Tracks,
+        is_compared: bool,
         settings: &StreamSettings,
         budget: &Arc<Budget>,
     ) -> Arc<Self> {
-        let log = LogLimits { keep: Duration::ZERO, ..settings.log };
+        let log = LogLimits { keep: if is_compared { COMPARED_HISTORY } else { Duration::ZERO }, ..settings.log };
         let settings = StreamSettings { log, ..settings.clone() };
         let never = TimeOrigin::new(Now::from_micros(0), WallClock::default());
         let stream = Self::new(path, Epoch::default(), never, &settings, budget);
@@ -44,19 +65,66 @@ impl Stream {
         log.from(point.index).map(|entry| (entry.unit.clone(), entry.arrived)).collect()
     }
 
+    /// Keeps as much of the path as a comparison with a standby needs.
+    pub(crate) fn hold_for_comparison(&self) -> HistoryHold {
+        self.extend_history(COMPARED_HISTORY)
+    }
+
+    /// Identifies the stream of the last publisher. A standby that continues it inherits that.
+    pub(crate) fn publisher_tag(&self) -> u64 {
+        self.writer.lock().publisher
+    }
+
+    /// Compares the path with a standby's stream.
+    pub(crate) fn compare(&self, standby: &Self) -> StandbyMatch {
+        let own = self.entries();
+        match Seam::find(&own, &standby.entries()) {
+            None => StandbyMatch::Differs,
+            Some(_) if can_continue(&own, &self.writer.lock()) => StandbyMatch::Continues,
+            Some(_) => StandbyMatch::LacksNumbers,
+        }
+    }
+
+    /// Makes a standby with the same frames the publisher, from the path's next frame on. Returns the generation that its
+    /// pushes must carry, and the path time of the last keyframe before the seam.
+    pub(crate) fn join(&self, standby: &Self, now: Now) -> Option<(u32, i64)> {
+        let mut stored = standby.entries();
+        let tracks = stored.last()?.tracks.clone();
+        if standby.tracks()? != tracks {
+            return None;
+        }
+        let mut writer = self.writer.lock();
+        let own = self.entries();
+        if !can_continue(&own, &writer) {
+            return None;
+        }
+        let seam = Seam::find(&own, &stored)?;
+        let keyframe = own.iter().rfind(|entry| entry.group_start)?;
+        stored.retain(|entry| seam.is_new(entry) && entry.tracks == tracks);
+        let generation = writer.begin_at_seam(tracks.clone(), seam);
+        let units = stored.iter().map(|entry| (entry.unit.clone(), entry.arrived)).collect();
+        self.append_stored(writer, tracks, units, now);
+        Some((generation, keyframe.dts_micros))
+    }
+
     /// Starts a publisher with the group that it sent as a standby. Path time continues as if that group had been
     /// pushed on arrival. Returns the generation that its pushes must carry.
     pub(crate) fn splice(&self, tracks: Tracks, group: Vec<(Unit, Now)>, now: Now) -> u32 {
-        let inbound: usize = group.iter().map(|(unit, _)| unit.payload.len()).sum();
-        self.counters.inbound_bytes.fetch_add(inbound as u64, Ordering::Relaxed);
-        self.counters.takeovers.fetch_add(1, Ordering::Relaxed);
         let mut writer = self.writer.lock();
         let generation = writer.begin(tracks.clone());
+        self.append_stored(writer, tracks, group, now);
+        generation
+    }
+
+    fn append_stored(&self, mut writer: MutexGuard<'_, Writer>, tracks: Tracks, units: Vec<(Unit, Now)>, now: Now) {
+        let inbound: usize = units.iter().map(|(unit, _)| unit.payload.len()).sum();
+        self.counters.inbound_bytes.fetch_add(inbound as u64, Ordering::Relaxed);
+        self.counters.takeovers.fetch_add(1, Ordering::Relaxed);
         let overdrawn = {
             let mut log = self.log.write();
             let before = log.bytes();
             writer.set_skew(self.skew_micros.load(Ordering::Relaxed));
-            for (unit, came) in group {
+            for (unit, came) in units {
                 writer.write(unit, came, |mut entry| {
                     self.note_zero(&entry);
                     // Readers could not see these units earlier, so they must not count as late.
@@ -72,8 +140,19 @@ impl Stream {
         if overdrawn {
             self.budget.enforce();
         }
-        generation
     }
+
+    fn entries(&self) -> Vec<Arc<Entry>> {
+        self.log.read().from(0).cloned().collect()
+    }
+}
+
+/// Whether the log reaches as far as that of any node, and a segment mark in it has told the writer how to go on.
+fn can_continue(log: &[Arc<Entry>], writer: &Writer) -> bool {
+    let Some(progress) = writer.reached() else { return false };
+    let is_furthest = log.iter().any(|entry| entry.dts_micros >= progress.path_micros);
+    let has_mark = log.iter().any(|entry| entry.marks.is_some_and(|marks| marks.segment.is_some()));
+    is_furthest && has_mark && progress.numbers.settled && !writer.has_older_peers
 }
 
 #[cfg(test)]
@@ -93,7 +172,7 @@ mod tests {
 
     /// Returns a standby that has sent `frames` frames, with timestamps that start at ten hours.
     fn standby(budget: &Arc<Budget>, frames: u64, gop: u64) -> Arc<Stream> {
-        let stream = Stream::of_standby(path(), tracks(), &settings(), budget);
+        let stream = Stream::of_standby(path(), tracks(), false, &settings(), budget);
         for n in 0..frames {
             let ticks = 36_000 * 90_000 + n as i64 * 3600;
             stream.push(stream.generation(), &mut vec![unit(0, ticks, n % gop == 0, 100)], at(n)).unwrap();

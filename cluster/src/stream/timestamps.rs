@@ -5,8 +5,10 @@
 //! placed at its arrival time.
 
 use smallvec::SmallVec;
-use weft_proto::media::{TrackId, Unit};
+use weft_proto::media::{TrackId, Tracks, Unit};
 use weft_proto::time::{ClockRate, Now};
+
+use super::seam::Seam;
 
 /// A timestamp has jumped if both its step and its difference from the elapsed time exceed this. Both are needed
 /// because a publisher sends its backlog at once after an outage, with small steps however much time has passed.
@@ -89,6 +91,17 @@ impl TimestampMapper {
         }
     }
 
+    /// Creates a mapper for a standby that continues each track of the path exactly.
+    pub(super) fn continuing(seam: &Seam, tracks: &Tracks) -> Self {
+        let offsets = seam.tracks.iter().zip(tracks).map(|(seam, (_, track))| TrackOffset {
+            offset_micros: track.clock_rate.to_micros(seam.offset),
+            offset_ticks: seam.offset,
+            last_dts: Some(seam.last_dts),
+            ..TrackOffset::default()
+        });
+        Self { offset_micros: Some(seam.offset_micros), tracks: offsets.collect(), ..Self::new(0) }
+    }
+
     /// Whether a unit has fixed the offset.
     pub(super) const fn is_tied(&self) -> bool {
         self.offset_micros.is_some()
@@ -133,7 +146,7 @@ impl TimestampMapper {
         let offset = *self.offset_micros.get_or_insert_with(|| first().saturating_sub(micros));
         let last = self.last;
         let Some(track) = self.tracks.get_mut(usize::from(unit.track.0)) else { return };
-        if track.last.is_none() && track.leapt.is_none() {
+        if track.last_dts.is_none() {
             track.set(offset, rate);
         }
         let shift = unit.pts.saturating_sub(unit.dts);

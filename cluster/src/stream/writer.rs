@@ -1,20 +1,25 @@
 //! The owner's side of a log. Assigns each unit its path time, position, group and marks. Pure.
 
+mod crossing;
 mod progress;
 
+use std::hash::{BuildHasher as _, RandomState};
+use std::num::NonZeroU64;
 use std::time::Duration;
 
 use smallvec::SmallVec;
 use weft_proto::id::{Epoch, Position};
-use weft_proto::media::marks::{Cadence, Lead, Numbers, SpreadsAudio, Stamper, Zero};
+use weft_proto::media::marks::{Cadence, Lead, Numbers, PublisherTag, SpreadsAudio, Stamper, Zero};
 use weft_proto::media::{Kind, Marks, Track, Tracks, Unit};
 use weft_proto::time::Now;
 
+use self::crossing::SeamCrossing;
 use super::audio_filler::AudioFiller;
 use super::entry::Entry;
 use super::lead::LeadingTrack;
 use super::log::Log;
 use super::relayed::RelayedUnit;
+use super::seam::Seam;
 use super::stalled_video::{MarkRole, StalledVideo};
 use super::time_origin::TimeOrigin;
 use super::timestamps::TimestampMapper;
@@ -36,6 +41,9 @@ const WITHHELD_MAX: Duration = Duration::from_secs(2);
 /// A publisher that keeps its timestamps waits until they have passed the path's, if they are at most this far behind.
 const KEPT_OVERLAP_MICROS_MAX: i64 = 5_000_000;
 
+/// A publisher that another node has replaced is stopped for this long. By then its node knows, unless it is cut off.
+const HANDOVER_PAUSE: Duration = Duration::from_secs(2);
+
 /// Turns the units of a path's publishers into entries of its log.
 #[derive(Debug)]
 pub struct Writer {
@@ -49,6 +57,8 @@ pub struct Writer {
     group: u64,
     origin: TimeOrigin,
     generation: u32,
+    /// Identifies the stream of the last publisher, here or on another node.
+    pub(super) publisher: u64,
     stamper: Stamper,
     /// The numbers that the path started with.
     first: Numbers,
@@ -82,6 +92,12 @@ struct PublisherState {
     keeps_time: bool,
     /// The publisher's decode time of a keyframe that starts no segment.
     extra_keyframe: Option<i64>,
+    /// Set while a standby that continues the stream has tracks without a new unit.
+    crossing: Option<Box<SeamCrossing>>,
+    /// The next leading unit starts a segment, also within a group.
+    starts_segment: bool,
+    /// Its units are dropped until then.
+    paused_until: Now,
 }
 
 impl Writer {
@@ -95,6 +111,7 @@ impl Writer {
             group: 0,
             origin,
             generation: 0,
+            publisher: 0,
             stamper: Stamper::new(cadence, FIRST_NUMBERS, false),
             first: FIRST_NUMBERS,
             wall_estimator: WallClockEstimator::new(origin.skew_micros()),
@@ -129,13 +146,40 @@ impl Writer {
             waits: false,
             keeps_time: false,
             extra_keyframe: None,
+            crossing: None,
+            starts_segment: false,
+            paused_until: Now::default(),
         });
+        self.publisher = RandomState::new().hash_one(self.generation);
         let follows = self.latest_micros.is_some() || self.stamper.numbers() != self.first;
         self.stamper = Stamper::new(self.cadence, self.stamper.numbers(), follows);
         self.wall_estimator.begin();
         self.last_group_micros = None;
         self.group = self.next_seq;
         self.generation
+    }
+
+    /// Starts a publisher that continues the last one's stream with its next frame, and returns its generation.
+    pub(super) fn begin_at_seam(&mut self, tracks: Tracks, seam: Seam) -> u32 {
+        let publisher = self.publisher;
+        let generation = self.begin(tracks);
+        self.publisher = publisher;
+        self.stamper = Stamper::new(self.cadence, self.stamper.numbers(), false);
+        if let Some(session) = &mut self.session {
+            session.started.fill(true);
+            session.starts_segment = true;
+            session.timestamps = TimestampMapper::continuing(&seam, &session.tracks);
+            session.crossing = Some(Box::new(SeamCrossing::new(seam, &session.tracks)));
+        }
+        generation
+    }
+
+    /// Stops the present publisher, because another node continues after its last unit.
+    pub(super) fn hand_over(&mut self, now: Now) {
+        if let Some(session) = &mut self.session {
+            session.paused_until = now.after(HANDOVER_PAUSE);
+            session.started.fill(false);
+        }
     }
 
     /// Starts a standby in its private log and returns its generation.
@@ -177,6 +221,7 @@ impl Writer {
         self.latest_micros = Some(self.latest_micros.map_or(entry.dts_micros, |latest| latest.max(entry.dts_micros)));
         if let Some(marks) = entry.marks {
             self.stamper.follow(marks);
+            self.publisher = marks.segment.and_then(|segment| segment.publisher.0).map_or(self.publisher, u64::from);
             if let Some(zero) = marks.segment.and_then(|segment| segment.zero.wall()) {
                 self.wall_estimator.follow(zero, entry.dts_micros);
             }
@@ -187,7 +232,10 @@ impl Writer {
     /// kept its publisher during a partition. Readers resume at the first group after everything they have received.
     pub(super) fn withholds(&mut self, unit: &RelayedUnit, log: &Log, now: Now) -> bool {
         let (epoch, relayed) = (unit.position.epoch, &unit.relayed);
-        if epoch == self.epoch {
+        // With B-frames, the next frame of the same stream may be shown before the last one.
+        let continues = unit.position.seq == self.next_seq
+            && relayed.marks.and_then(|marks| marks.segment).is_some_and(|segment| !segment.discontinuity);
+        if epoch == self.epoch || continues && self.withheld.is_none() {
             return false;
         }
         let track = relayed.unit.track;
@@ -239,6 +287,7 @@ impl Writer {
         let Some(session) = &mut self.session else { return };
         if session.tracks.iter().ne(&tracks) {
             self.stamper.parameters_changed();
+            session.crossing = None;
         }
         let continued = tracks.predecessors_if(&session.tracks, Track::continues);
         session.started =
@@ -276,7 +325,17 @@ impl Writer {
 
     /// Turns a unit into an entry, and passes that on after any silence that is due. A track's units are dropped until its
     /// first random access point.
-    pub fn write(&mut self, mut unit: Unit, now: Now, mut push: impl FnMut(Entry)) {
+    pub fn write(&mut self, unit: Unit, now: Now, mut push: impl FnMut(Entry)) {
+        let Some(session) = self.session.as_mut().filter(|session| now >= session.paused_until) else { return };
+        let Some(crossing) = &mut session.crossing else { return self.write_now(unit, now, &mut push) };
+        let units = crossing.pass(unit, now);
+        session.crossing.take_if(|crossing| crossing.is_over());
+        for (unit, arrived) in units {
+            self.write_now(unit, arrived, &mut push);
+        }
+    }
+
+    fn write_now(&mut self, mut unit: Unit, now: Now, push: &mut impl FnMut(Entry)) {
         let is_extra_keyframe = self.session.as_ref().is_some_and(|session| session.extra_keyframe == Some(unit.dts));
         let Some(silence) = self.place(&mut unit, now) else { return };
         for unit in silence.into_iter().chain([unit]) {
@@ -343,12 +402,15 @@ impl Writer {
         }
         let leads = !is_covered && session.leading.is(unit.track);
         let first_audio = || tracks.iter().find(|(_, track)| track.kind() == Kind::Audio).map(|(id, _)| id);
-        let role = match leads {
+        let mut role = match leads {
             true if dependent => session.stalled_video.video(dts_micros, now),
             true => MarkRole::Leads,
             false if !is_covered && first_audio() == Some(unit.track) => session.stalled_video.audio(dts_micros, now),
             false => MarkRole::Follows,
         };
+        if role == MarkRole::Leads && std::mem::take(&mut session.starts_segment) {
+            role = MarkRole::TakesLead;
+        }
         if role != MarkRole::Follows
             && let Some(epoch) = self.next_epoch
         {
@@ -391,6 +453,7 @@ impl Writer {
             if role == MarkRole::TakesLead { self.stamper.change_lead(lead) } else { self.stamper.stamp(lead)? };
         if let Some(segment) = &mut marks.segment {
             segment.spreads_audio = SpreadsAudio(!self.has_older_peers);
+            segment.publisher = PublisherTag(NonZeroU64::new(self.publisher).filter(|_| !self.has_older_peers));
             segment.zero = Zero::new(self.wall_estimator.stamp(lead.dts_micros));
         }
         Some(marks)

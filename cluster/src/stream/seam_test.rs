@@ -1,0 +1,155 @@
+use std::ops::Range;
+
+use bytes::Bytes;
+use proptest::prelude::*;
+use weft_proto::id::{Epoch, PathName};
+use weft_proto::media::Payload;
+use weft_proto::media::marks::Cadence;
+use weft_proto::time::{Now, WallClock};
+
+use super::super::testing::{at, tracks, unit};
+use super::super::{Budget, LogLimits, Stream, StreamSettings, TimeOrigin};
+use super::*;
+
+const GROUP_FRAMES: u64 = 50;
+
+/// The frames that each test sends.
+const FRAMES: u64 = 200;
+
+/// One connection to a camera, with a video frame and an audio frame every 40 ms.
+#[derive(Clone, Copy, Debug, Default)]
+struct Connection {
+    /// Connections to the same encoder get the same slices.
+    encoder: u8,
+    /// Its timestamps start at so many seconds. It is also written into an SEI.
+    start_seconds: u8,
+    /// The frames after each keyframe are equal, and so is all audio.
+    is_still: bool,
+    has_b_frames: bool,
+    /// How many frames late its units arrive.
+    delay: u64,
+}
+
+impl Connection {
+    fn units(self, n: u64) -> Vec<Unit> {
+        let start = i64::from(self.start_seconds);
+        let is_key = n.is_multiple_of(GROUP_FRAMES);
+        let content = if self.is_still { 0 } else { n as u8 };
+        let sei = Bytes::from(vec![0x06, self.start_seconds]);
+        let slice = Bytes::from(vec![if is_key { 0x65 } else { 0x41 }, self.encoder, content]);
+
+        let mut video = unit(0, start * 90_000 + n as i64 * 3600, is_key, 0);
+        video.payload = Payload::from_frames([sei, slice]);
+        if self.has_b_frames {
+            // Within a group, the frames are shown in the order 0, 2, 1, 4, 3 and so on.
+            let index = n % GROUP_FRAMES;
+            let is_alone = index == 0 || index == GROUP_FRAMES - 1;
+            video.pts += if is_alone { 3600 } else { index as i64 % 2 * 7200 };
+        }
+        let mut audio = unit(1, start * 48_000 + n as i64 * 1920, true, 0);
+        // This first byte stands for one Opus frame of 40 ms.
+        audio.payload = Payload::single(Bytes::from(vec![0x10, self.encoder, content]));
+        vec![video, audio]
+    }
+
+    fn arrival(self, n: u64) -> Now {
+        at(n + self.delay)
+    }
+
+    fn send(self, stream: &Stream, generation: u32, frames: Range<u64>) {
+        for n in frames {
+            stream.push(generation, &mut self.units(n), self.arrival(n)).unwrap();
+        }
+    }
+}
+
+fn settings() -> StreamSettings {
+    let log = LogLimits { keep: std::time::Duration::from_secs(20), ..LogLimits::default() };
+    StreamSettings { log, cadence: Cadence::default() }
+}
+
+/// A path that has got `frames` frames from its publisher.
+fn path(publisher: Connection, frames: u64) -> Arc<Stream> {
+    let origin = TimeOrigin::new(at(0), WallClock::default());
+    let stream = Stream::new(PathName::new("cam").unwrap(), Epoch(1), origin, &settings(), &Budget::new(64 << 20));
+    publisher.send(&stream, stream.begin(tracks()), 0..frames);
+    stream
+}
+
+fn standby(connection: Connection, frames: u64) -> Arc<Stream> {
+    let stream = Stream::of_standby(PathName::new("cam").unwrap(), tracks(), true, &settings(), &Budget::new(64 << 20));
+    connection.send(&stream, stream.generation(), 0..frames);
+    stream
+}
+
+/// What a reader gets of one track: each unit's presentation time and coded data.
+fn received(stream: &Stream, track: u8) -> Vec<(i64, Bytes)> {
+    let coded = |unit: &Unit| unit.payload.frames().last().unwrap().to_bytes();
+    let log = stream.log.read();
+    let units = log.from(0).map(|entry| &entry.unit).filter(|unit| unit.track == TrackId(track));
+    units.map(|unit| (unit.pts, coded(unit))).collect()
+}
+
+fn discontinuities(stream: &Stream) -> usize {
+    stream.log.read().from(0).filter_map(|entry| entry.marks?.segment).filter(|it| it.discontinuity).count()
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { rng_seed: prop::test_runner::RngSeed::Fixed(1), ..ProptestConfig::default() })]
+
+    #[test]
+    fn readers_get_the_same_as_without_a_takeover(
+        path_frames in 60..140_u64,
+        lead in -9..20_i64,
+        is_still: bool,
+        has_b_frames: bool,
+    ) {
+        let first = Connection { is_still, has_b_frames, ..Connection::default() };
+        // Equal frames are told apart by their arrival, so there the standby must not be delayed.
+        let delay = if is_still { 0 } else { lead.min(0).unsigned_abs() };
+        let second = Connection { start_seconds: 77, delay, ..first };
+        let standby_frames = path_frames.strict_add_signed(lead);
+        let taken_over = path(first, path_frames);
+
+        let joined = taken_over.join(&standby(second, standby_frames), second.arrival(standby_frames));
+        second.send(&taken_over, joined.unwrap().0, standby_frames..FRAMES);
+
+        let undisturbed = path(first, FRAMES);
+        for track in [0, 1] {
+            prop_assert_eq!(received(&taken_over, track), received(&undisturbed, track));
+        }
+        prop_assert_eq!(discontinuities(&taken_over), discontinuities(&undisturbed));
+    }
+}
+
+#[test]
+fn another_encoder_is_not_joined() {
+    let other = Connection { encoder: 1, ..Connection::default() };
+    assert_eq!(path(Connection::default(), 70).join(&standby(other, 75), at(75)), None);
+}
+
+#[test]
+fn frames_that_are_equal_only_since_the_keyframe_are_not_joined() {
+    let same = Connection::default();
+    let waiting = standby(same, GROUP_FRAMES);
+    Connection { encoder: 1, ..same }.send(&waiting, waiting.generation(), GROUP_FRAMES..GROUP_FRAMES + 1);
+    same.send(&waiting, waiting.generation(), GROUP_FRAMES + 1..75);
+    assert_eq!(path(same, 70).join(&waiting, at(75)), None);
+}
+
+#[test]
+fn standby_that_lags_by_more_than_two_seconds_is_not_joined() {
+    let same = Connection::default();
+    assert!(path(same, 120).join(&standby(same, 75), at(120)).is_some());
+    assert_eq!(path(same, 130).join(&standby(same, 75), at(130)), None);
+}
+
+#[test]
+fn lagging_standby_that_turns_out_to_differ_waits_for_its_keyframe() {
+    let same = Connection::default();
+    let taken_over = path(same, 70);
+    let (generation, _) = taken_over.join(&standby(same, 65), at(70)).unwrap();
+    Connection { encoder: 1, ..same }.send(&taken_over, generation, 65..110);
+    let video = received(&taken_over, 0);
+    assert_eq!((video.len(), &video[70].1[..]), (80, &[0x65, 1, 100][..]));
+}
