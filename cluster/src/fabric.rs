@@ -12,6 +12,7 @@ mod renditions;
 mod samples;
 #[cfg(test)]
 mod shutdown_test;
+mod source_standbys;
 mod traffic;
 
 use std::num::NonZeroU8;
@@ -90,6 +91,7 @@ impl Fabric {
             policy: config.policy,
             paths: RwLock::default(),
             assignments: Assignments::default(),
+            standby_sources: watch::Sender::default(),
             observers: RwLock::default(),
         });
         let inner = Arc::new(Inner {
@@ -201,7 +203,14 @@ impl Fabric {
     /// Describes the path's publisher or filler, if it is on this node.
     pub fn local_feed(&self, path: &PathName) -> Option<LocalFeed> {
         let slot = self.inner.directory.find(path)?.local_feed()?;
-        Some(LocalFeed { generation: slot.target.lock().generation, is_filler: slot.is_filler })
+        let target = slot.target.lock();
+        let tag = target.stream.publisher_tag();
+        Some(LocalFeed {
+            generation: target.generation,
+            is_filler: slot.is_filler,
+            tag,
+            continues_from: target.continues_from,
+        })
     }
 
     /// Resolves when the owner of some path may have changed since this call.

@@ -81,6 +81,14 @@ impl ReaderHandle {
         self.shared.left_at.subscribe()
     }
 
+    /// Resolves when the path's publisher next leaves without a successor, here or at the owner.
+    pub async fn publisher_leaves(&self) {
+        let mut departures = self.departures();
+        let before = *departures.borrow_and_update();
+        // The path outlives this handle.
+        let _ = departures.wait_for(|left_at| *left_at != before).await;
+    }
+
     /// The video tracks that the reader needs, besides those of its subscriptions.
     pub(crate) fn videos(&self) -> VideoSet {
         self.need.lock().videos()

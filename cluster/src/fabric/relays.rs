@@ -8,13 +8,14 @@ use weft_proto::id::PathName;
 
 use super::Fabric;
 use crate::ownership::NodeId;
-use crate::relay::{PayloadResponder, Relays, RequestHandler};
+use crate::relay::{PayloadResponder, Relays, RequestHandler, TailResponder};
 
 impl Fabric {
     /// Enables relaying paths from other nodes.
     pub fn set_relays(&self, relays: &Relays) {
         relays.set_registry(&self.inner.registry);
         relays.add_answers(Arc::new(PayloadResponder(Arc::downgrade(&self.inner.registry))));
+        relays.add_answers(Arc::new(TailResponder(Arc::downgrade(&self.inner.registry))));
         // Only set once, at startup.
         let _ = self.inner.relays.set(relays.clone());
         let _ = self.inner.directory.relays.set(Box::new(relays.clone()));

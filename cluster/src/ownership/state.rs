@@ -7,6 +7,7 @@ use bincode::enc::Encoder;
 use bincode::error::{DecodeError, EncodeError};
 use bincode::{Decode, Encode};
 use weft_proto::id::{Epoch, PathName};
+use weft_proto::wire::SEAM_LEVEL;
 use weft_proto::wire::entry::{
     Amendment, ClaimId, Entry, EntryRefusal, EntryResponse, MemberInfo, NodeId, PathMove, PresentedToken,
     PublisherKind, TokenSigningKey,
@@ -344,8 +345,11 @@ impl State {
             return Err(EntryRefusal::OtherEpoch);
         }
         let born_micros = ownership.born_micros;
+        // The standby of a source pulls it too.
+        let kept = ownership.owner.filter(|_| self.level >= SEAM_LEVEL);
+        let kind = kept.map_or(PublisherKind::Pushed, |owner| owner.kind);
         let next = self.epoch(index);
-        self.paths.own(path, Owner { claim: id, kind: PublisherKind::Pushed }, next, born_micros)?;
+        self.paths.own(path, Owner { claim: id, kind }, next, born_micros)?;
         Ok(next)
     }
 

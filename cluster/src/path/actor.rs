@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use actix::prelude::*;
 use parking_lot::Mutex;
@@ -16,7 +16,7 @@ use super::directory::Directory;
 use super::failover::HandOver;
 use super::pulling::{SourceDemand, SourceDemandGone};
 use super::refusal::{PublishError, SubscribeError};
-use super::registry::{PathClosed, Registry, Unpublished};
+use super::registry::{PathClosed, Registry, STANDBY_RANK, Unpublished};
 use super::shared::{EndReason, PathShared, PublishTarget, PublisherEvent, PublisherSlot, ReaderSlot, SessionInfo};
 use super::stall_detector::StallDetector;
 use super::standbys::LocalStandby;
@@ -31,7 +31,7 @@ pub(crate) struct PathActor {
     pub(super) shared: Arc<PathShared>,
     registry: Addr<Registry>,
     pub(super) clock: Clock,
-    directory: Arc<Directory>,
+    pub(super) directory: Arc<Directory>,
     timer: Option<SpawnHandle>,
     publishing: HashMap<SessionId, PendingPublisher>,
     joining: HashMap<SessionId, PendingReader>,
@@ -76,6 +76,8 @@ pub(crate) enum PublisherRole {
     Active,
     /// A standby. It becomes active immediately if this node owns the path and has no publisher.
     Standby { rank: u8, owned: bool },
+    /// A source that another node still pulls. It waits until this node owns the path.
+    SourceStandby,
     /// A relay of another node's publisher.
     Relayed,
     /// A filler, which plays while there is no other publisher.
@@ -222,8 +224,8 @@ impl PathActor {
         let waits = self.core.publisher() != Some(id);
         let target = match role {
             _ if waits => self.target_of_standby(tracks),
-            PublisherRole::Relayed => PublishTarget { generation: stream.begin_relay(tracks), stream: stream.clone() },
-            _ => PublishTarget { generation: stream.begin(tracks), stream: stream.clone() },
+            PublisherRole::Relayed => PublishTarget::new(stream.clone(), stream.begin_relay(tracks)),
+            _ => PublishTarget::new(stream.clone(), stream.begin(tracks)),
         };
         let slot = Arc::new(PublisherSlot {
             id,
@@ -236,6 +238,8 @@ impl PathActor {
             video_detector: StallDetector::for_video(self.clock.now()),
             relayed: role == PublisherRole::Relayed,
             is_filler: role == PublisherRole::Filler,
+            is_source: role == PublisherRole::SourceStandby,
+            is_due: AtomicBool::new(false),
             rank: role.rank(),
             target: Mutex::new(target),
         });
@@ -298,6 +302,7 @@ impl PublisherRole {
     const fn rank(self) -> u8 {
         match self {
             Self::Standby { rank, .. } => rank,
+            Self::SourceStandby => STANDBY_RANK.get(),
             Self::Active | Self::Relayed | Self::Filler => 0,
         }
     }
@@ -334,7 +339,7 @@ impl Handler<Publish> for PathActor {
             PublisherRole::Filler if self.core.publisher().is_some() && !self.core.relayed => {
                 return Box::pin(std::future::ready(Err(PublishError::AlreadyPublished)));
             }
-            PublisherRole::Filler | PublisherRole::Standby { owned: false, .. } => {}
+            PublisherRole::Filler | PublisherRole::Standby { owned: false, .. } | PublisherRole::SourceStandby => {}
             _ => self.end_filler(ctx),
         }
         let identity = info.identity.clone();
@@ -344,9 +349,11 @@ impl Handler<Publish> for PathActor {
         let event = match role {
             PublisherRole::Active | PublisherRole::Filler => Event::Publish { id, identity, silent_for },
             PublisherRole::Standby { rank, owned } => Event::StandBy { id, identity, rank, owned },
+            PublisherRole::SourceStandby => Event::StandBy { id, identity, rank: role.rank(), owned: false },
             PublisherRole::Relayed => Event::Relay { id },
         };
         self.feed(event, ctx);
+        self.follow_owner(ctx);
         Box::pin(async { answer.await.unwrap_or(Err(PublishError::Unavailable)) })
     }
 }

@@ -113,6 +113,8 @@ pub enum Event {
     },
     /// These standbys can take over now: they are sending and have buffered a random access point.
     Ready(Vec<SessionId>),
+    /// A standby is compared with the stream of another node, which must therefore be relayed.
+    Follow,
     /// This node has acquired the path for one of its standbys.
     Turn,
     /// A standby on another node has taken the path over.
@@ -311,6 +313,7 @@ impl Core {
                 self.stand_by(LocalStandby { id, identity, rank }, owned, &mut commands);
             }
             Event::Ready(ready) => self.standbys.set_ready(ready),
+            Event::Follow => self.follow(now, &mut commands),
             Event::Turn => self.turn(&mut commands),
             Event::Passed => self.passed(now, &mut commands),
             Event::Stalled { id } if self.publisher() == Some(id) && !self.relayed => self.fail_over(&mut commands),
@@ -322,7 +325,7 @@ impl Core {
             }
             Event::HeldElsewhere(_) => {}
             Event::Relay { id } => self.relay(id, now, &mut commands),
-            Event::Elsewhere if self.publisher.is_none() && !self.is_unwatched() => {
+            Event::Elsewhere if self.publisher.is_none() && (!self.is_unwatched() || self.is_following()) => {
                 // The previous relay may have found no owner and ended silently.
                 self.demanded = false;
                 self.demand(&mut commands);
@@ -389,6 +392,20 @@ impl Core {
             return self.activate(next, take_over, commands);
         }
         self.without_publisher(now, commands);
+    }
+
+    /// Starts a relay, or keeps it for another while.
+    fn follow(&mut self, now: Now, commands: &mut Vec<Command>) {
+        if self.publisher.is_none() {
+            self.demand(commands);
+        } else if let Some((until, TimerKind::Idle)) = &mut self.timer {
+            // The timer that is armed finds this when it expires.
+            *until = now.after(RELAY_GRACE);
+        }
+    }
+
+    const fn is_following(&self) -> bool {
+        self.demanded && !self.standbys.is_empty()
     }
 
     /// This node may have inherited the source from a dead node even though it has no readers.

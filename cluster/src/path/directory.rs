@@ -1,11 +1,14 @@
 //! The live paths of a node, and the interfaces for their configuration and observers.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use futures_util::future::LocalBoxFuture;
 use parking_lot::RwLock;
-use weft_proto::id::PathName;
+use tokio::sync::watch;
+use weft_proto::id::{Epoch, PathName};
+use weft_proto::wire::SEAM_LEVEL;
 
 use super::assignments::Assignments;
 use super::core::PathSettings;
@@ -132,6 +135,9 @@ pub(crate) trait RelayControl: Send + Sync {
 
     /// Whether the path's owner is up, but known to be out of reach for relays.
     fn is_owner_blocked(&self, path: &PathName) -> bool;
+
+    /// Completes the log of a path that this node was granted, with the units that only other nodes have.
+    fn fetch_tail(&self, path: &PathShared, epoch: Epoch) -> LocalBoxFuture<'static, ()>;
 }
 
 /// The live paths by name. Only the registry writes to it.
@@ -148,6 +154,8 @@ pub(crate) struct Directory {
     pub(crate) paths: RwLock<BTreeMap<PathName, Arc<PathShared>>>,
     /// The sources that this node pulls.
     pub(crate) assignments: Assignments,
+    /// The sources of other nodes that this node pulls as their standby.
+    pub(crate) standby_sources: watch::Sender<BTreeSet<PathName>>,
     pub(crate) observers: RwLock<Vec<Arc<dyn PublisherObserver>>>,
 }
 
@@ -193,6 +201,20 @@ impl Directory {
         let is_permitted =
             !self.is_clustered() || self.policy.source_rule(path).is_none_or(|rule| self.ownership.may_pull(&rule));
         is_permitted.then_some(source)
+    }
+
+    /// Whether a standby with the same frames may continue a path within a group.
+    pub(super) fn has_seams(&self, path: &PathName, policy: &PathPolicy) -> bool {
+        let has_plain_source = policy.source.as_ref().is_none_or(|source| !source.exclusive && !source.is_hosted());
+        has_plain_source
+            && policy.life.on_demand.is_none()
+            && !path.is_transcoded()
+            && self.relays.get().is_none_or(|relays| relays.all_support(SEAM_LEVEL))
+    }
+
+    /// Whether this node pulls another node's source as its standby.
+    pub(crate) fn is_source_standby(&self, path: &PathName) -> bool {
+        self.standby_sources.borrow().contains(path)
     }
 
     /// Whether there can be other nodes. A standalone node has no relays.

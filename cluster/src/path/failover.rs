@@ -10,14 +10,17 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use actix::prelude::*;
+use futures_util::future::LocalBoxFuture;
 use tracing::{debug, info};
 use weft_proto::id::{Epoch, PathName};
 use weft_proto::time::Now;
 
 use super::registry::Registry;
-use super::shared::PathShared;
+use super::shared::{PathShared, PublisherSlot};
 use super::standby_switch::{ActivateStandby, Demoted, FailoverTick, RETURN_AFTER};
 use super::takeover::{TakeoverAction, TakeoverState};
+use crate::ownership::OwnedBy;
+use crate::stream::StandbyMatch;
 
 /// How often paths with standbys are checked. This bounds the added delay in detecting a stall.
 const CHECK_INTERVAL: Duration = Duration::from_millis(50);
@@ -107,6 +110,9 @@ impl Registry {
     /// Executes [`TakeoverState::action`] for a path, which may no longer be live on this node.
     fn check_path(&mut self, path: &PathName, ctx: &mut Context<Self>) {
         let (shared, now) = (self.directory.find(path), self.directory.clock.now());
+        if let Some(shared) = &shared {
+            self.advance_move(shared, ctx);
+        }
         let state = self.takeover_state(path, shared.as_deref(), now);
         if let Some(shared) = &shared {
             self.tell(shared, FailoverTick, ctx);
@@ -135,10 +141,17 @@ impl Registry {
             return TakeoverState { agreed, is_busy: self.claim_tracker.is_claiming(path), ..TakeoverState::default() };
         };
         let has_standbys = !shared.standbys.lock().is_empty();
+        // A source that is only moving claims by itself, and the leader places those without an owner.
+        let counts = |slot: &&Arc<PublisherSlot>| match agreed.owner {
+            _ if !slot.is_source => true,
+            OwnedBy::This => true,
+            OwnedBy::Other => self.directory.is_source_standby(path),
+            OwnedBy::Nobody => false,
+        };
         TakeoverState {
             agreed,
             active_rank: shared.active().map(|slot| slot.rank),
-            ready_rank: shared.ready(now).first().map(|slot| slot.rank),
+            ready_rank: shared.ready(now).iter().find(counts).map(|slot| slot.rank),
             has_standbys,
             is_busy: self.has_pending_requests(shared),
             fails_back: shared.policy().life.standby_return,
@@ -249,19 +262,45 @@ impl Registry {
     }
 
     /// Activates a standby for a path that this node now owns.
-    fn assigned(&mut self, shared: Arc<PathShared>, epoch: Epoch, ctx: &mut Context<Self>) {
-        if shared.is_outdated(epoch) || !self.standby_paths.pending_requests.insert(shared.stream.path().clone()) {
+    pub(super) fn assigned(&mut self, shared: Arc<PathShared>, epoch: Epoch, ctx: &mut Context<Self>) {
+        if shared.is_outdated(epoch) {
             return;
         }
-        shared.stream.set_epoch(epoch);
-        self.host_if_owned(shared.stream.path(), ctx);
-        let reaching = self.reach(&shared);
-        let reached = reaching.into_actor(self).map(move |before, this, ctx| {
-            shared.stream.resume_after(&before, this.directory.clock.now());
-            this.standby_paths.pending_requests.remove(shared.stream.path());
-            this.tell(&shared, ActivateStandby { epoch }, ctx);
+        let path = shared.stream.path().clone();
+        let source = shared.source_standby();
+        if let Some(source) = &source {
+            source.is_due.store(true, Ordering::Release);
+            shared.pulled.store(true, Ordering::Release);
+            self.taking_over.remove(&path);
+        }
+        if !self.standby_paths.pending_requests.insert(path.clone()) {
+            return;
+        }
+        // The new epoch fences the old one off, so the old one's last units come first.
+        let completed = self.complete_log(&shared, epoch).into_actor(self);
+        let reached = completed.then(move |(), this, ctx| {
+            shared.stream.set_epoch(epoch);
+            this.host_if_owned(&path, ctx);
+            this.reach(&shared).into_actor(this).map(move |before, this, ctx| {
+                shared.stream.resume_after(&before, this.directory.clock.now());
+                this.standby_paths.pending_requests.remove(&path);
+                this.tell(&shared, ActivateStandby { epoch }, ctx);
+                if source.is_some() {
+                    this.assign_claimed(path, epoch, ctx);
+                }
+            })
         });
         ctx.spawn(reached);
+    }
+
+    /// Fetches the units that only other nodes have, if the next standby has the same stream.
+    fn complete_log(&self, shared: &PathShared, epoch: Epoch) -> LocalBoxFuture<'static, ()> {
+        let next = shared.ready(self.directory.clock.now()).into_iter().next();
+        let is_same = next.is_some_and(|next| next.compare(shared) != StandbyMatch::Differs);
+        match self.directory.relays.get() {
+            Some(relays) if is_same => relays.fetch_tail(shared, epoch),
+            _ => Box::pin(std::future::ready(())),
+        }
     }
 }
 

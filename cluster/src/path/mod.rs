@@ -13,6 +13,7 @@ mod registry;
 mod registry_handle;
 mod seats;
 mod shared;
+mod source_move;
 mod stall_detector;
 mod standby_switch;
 mod standbys;

@@ -1,6 +1,7 @@
 //! The registry's handling of sources. It claims a path before the source is pulled, keeps it during the pull, and
 //! releases it when the demand ends.
 
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
@@ -10,6 +11,8 @@ use weft_proto::id::{Epoch, PathName};
 
 use super::actor::PullStarted;
 use super::registry::Registry;
+use super::shared::PathShared;
+use super::source_move::{MoveAttempt, MoveProgress, OwnerStream};
 use crate::ownership::{ClaimError, ClaimFuture};
 
 /// The cluster has made this node the owner of a path whose source it must pull.
@@ -121,6 +124,36 @@ impl Registry {
         }
     }
 
+    /// Claims a source that this node is taking over, once its standby can take the place of the owner's connection.
+    pub(super) fn advance_move(&mut self, shared: &Arc<PathShared>, ctx: &mut Context<Self>) {
+        let path = shared.stream.path().clone();
+        let now = self.directory.clock.now();
+        let Some((attempt, standby)) = self.taking_over.get_mut(&path).zip(shared.source_standby()) else { return };
+        let relay = shared.publisher.lock().clone();
+        let owner = match relay {
+            _ if shared.has_left_elsewhere() => OwnerStream::Left,
+            Some(relay) if !relay.stall_detector.has_stalled(now) => OwnerStream::Flowing,
+            _ => OwnerStream::Silent,
+        };
+        let group = standby.target.lock().stream.newest_group().map(|(index, _)| index);
+        let segment_seconds = shared.stream.reached().map_or(0, |progress| progress.numbers.target_seconds);
+        if !attempt.is_due(MoveProgress { owner, comparison: standby.compare(shared), group, segment_seconds }, now) {
+            return;
+        }
+        self.taking_over.remove(&path);
+        self.claim_tracker.begin_claim(&path, &shared.policy().life);
+        let ownership = &self.directory.ownership;
+        let claim = with_takeover_timeout(ownership.claim_source(&path, true), ownership.allowance());
+        let shared = shared.clone();
+        ctx.spawn(claim.into_actor(self).map(move |claimed, this, ctx| {
+            this.claim_tracker.end_claim(&path);
+            match claimed {
+                Ok(epoch) if shared.source_standby().is_some() => this.assigned(shared, epoch, ctx),
+                _ => this.taken(&path, claimed, ctx),
+            }
+        }));
+    }
+
     /// Handles the result of the claim for a source that this node is taking over.
     pub(super) fn taken(&mut self, path: &PathName, claimed: Result<Epoch, ClaimError>, ctx: &Context<Self>) {
         match claimed {
@@ -188,10 +221,10 @@ impl Handler<TakeSource> for Registry {
         }
         self.takeovers += 1;
         let number = self.takeovers;
-        self.taking_over.insert(path.clone(), number);
+        self.taking_over.insert(path.clone(), MoveAttempt::new(number, self.directory.clock.now()));
         self.directory.assignments.assign(&path, &source);
         ctx.run_later(TAKEOVER_TIMEOUT, move |this, _| {
-            if this.taking_over.get(&path) == Some(&number) {
+            if this.taking_over.get(&path).is_some_and(|attempt| attempt.number == number) {
                 this.taking_over.remove(&path);
                 warn!(%path, "taking over the source timed out: it stays on its current node");
                 this.directory.assignments.unassign(&path);

@@ -23,11 +23,12 @@ use super::actor::{
 };
 use super::claim_tracker::ClaimTracker;
 use super::core::{ReaderRole, SessionId};
-use super::directory::Directory;
+use super::directory::{Directory, PathPolicy};
 use super::failover::StandbyPaths;
 use super::pulling::with_takeover_timeout;
 use super::refusal::{PublishError, SubscribeError};
 use super::shared::{EndReason, PathShared, ReaderSlot, SessionInfo};
+use super::source_move::MoveAttempt;
 use crate::limits::PATHS_MAX;
 use crate::ownership::ClaimError;
 use crate::stream::{PriorProgress, Stream, StreamKey, TimeOrigin, share_history_budget};
@@ -50,8 +51,8 @@ pub(crate) struct Registry {
     pub(super) claim_tracker: ClaimTracker,
     /// The paths that have standbys.
     pub(super) standby_paths: StandbyPaths,
-    /// Paths of other nodes whose sources this one is about to take over, each with the number of its attempt.
-    pub(super) taking_over: HashMap<PathName, u64>,
+    /// Paths of other nodes whose sources this one is about to take over, each with its attempt.
+    pub(super) taking_over: HashMap<PathName, MoveAttempt>,
     /// The number of the last attempt.
     pub(super) takeovers: u64,
 }
@@ -224,6 +225,30 @@ impl Registry {
         }))
     }
 
+    /// Whether a source waits as a standby, because another node goes on pulling it for now.
+    fn stands_by_for_owner(&self, path: &PathName, policy: &PathPolicy) -> bool {
+        let is_second = self.taking_over.contains_key(path) || self.directory.is_source_standby(path);
+        is_second && self.directory.is_elsewhere(path) && self.directory.has_seams(path, policy)
+    }
+
+    /// Forwards such a source to the path's actor, without a claim.
+    fn accept_source_standby(
+        &mut self,
+        PublishRequest { path, info, tracks, .. }: PublishRequest,
+        ctx: &mut Context<Self>,
+    ) -> ResponseActFuture<Self, Result<(Arc<PathShared>, AcceptedPublisher), PublishError>> {
+        let Some(shared) = self.find_or_create(&path, None) else {
+            return Box::pin(fut::err(PublishError::NotConfigured));
+        };
+        self.standby_paths.add(&path);
+        self.watch_standbys(ctx);
+        let id = self.session();
+        let role = PublisherRole::SourceStandby;
+        let make = move || Publish { id, info: info.clone(), tracks: tracks.clone(), role, epoch: None };
+        let answer = self.forward(shared.clone(), make, ctx);
+        Box::pin(answer.map(|answer, _, _| Ok((shared, answer.unwrap_or(Err(PublishError::Unavailable))?))))
+    }
+
     /// Whether a claim or a message to the actor is pending, so a session may be about to start.
     pub(super) fn has_pending_requests(&self, shared: &PathShared) -> bool {
         self.claim_tracker.is_claiming(shared.stream.path()) || shared.pending.load(Ordering::Acquire) > 0
@@ -370,10 +395,17 @@ impl Actor for Registry {
 impl Handler<PublishRequest> for Registry {
     type Result = ResponseActFuture<Self, Result<(Arc<PathShared>, AcceptedPublisher), PublishError>>;
 
-    fn handle(&mut self, request: PublishRequest, _: &mut Self::Context) -> Self::Result {
+    fn handle(&mut self, request: PublishRequest, ctx: &mut Self::Context) -> Self::Result {
         let Some(policy) = self.directory.policy.path(&request.path) else {
             return Box::pin(fut::err(PublishError::NotConfigured));
         };
+        if request.origin == PublisherOrigin::Source && self.stands_by_for_owner(&request.path, &policy) {
+            match unspliceable(&request.tracks) {
+                None => return self.accept_source_standby(request, ctx),
+                Some(_) if self.taking_over.contains_key(&request.path) => {}
+                Some(track) => return Box::pin(fut::err(PublishError::NoRandomAccess(track))),
+            }
+        }
         let PublishRequest { path, info, tracks, standby, origin } = request;
         let pulled = origin != PublisherOrigin::Client;
         // Only the owner of a hosted path knows whether it has a publisher to keep. If not, it hands the path to a

@@ -15,9 +15,9 @@ use weft_proto::wire::relay::LiveEdge;
 use super::core::{Identity, ReaderRole, SessionId};
 use super::directory::PathPolicy;
 use super::stall_detector::StallDetector;
-use super::video_demand::VideoDemand;
+use super::video_demand::{VideoDemand, VideoNeed};
 use crate::ownership::{LOCAL_EPOCH, NodeId};
-use crate::stream::Stream;
+use crate::stream::{HistoryHold, Stream};
 
 /// How a protocol server describes one of its sessions. The fabric only passes it on.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -37,6 +37,10 @@ pub struct LocalFeed {
     pub generation: u32,
     /// Whether it is a filler.
     pub is_filler: bool,
+    /// A random number that identifies its stream. A standby that continues the stream has the same.
+    pub tag: u64,
+    /// If it has continued the stream of an earlier generation: the path time of the keyframe before that, in microseconds.
+    pub continues_from: Option<i64>,
 }
 
 /// Why a publication or subscription ended.
@@ -103,6 +107,10 @@ pub(crate) struct PublisherSlot {
     pub(crate) relayed: bool,
     /// Whether this is a filler, which yields to any other publisher.
     pub(crate) is_filler: bool,
+    /// Whether this is a source that began as a standby.
+    pub(super) is_source: bool,
+    /// Set if this standby must take over even without a keyframe, because its node has got the source.
+    pub(super) is_due: AtomicBool,
     /// Lower ranks take over first.
     pub(crate) rank: u8,
     /// The path's stream, or a private stream while the publisher is a standby.
@@ -115,6 +123,16 @@ pub(crate) struct PublishTarget {
     pub(crate) stream: Arc<Stream>,
     /// The generation that each push must carry.
     pub(crate) generation: u32,
+    /// See [`LocalFeed::continues_from`].
+    pub(crate) continues_from: Option<i64>,
+    /// Keeps the path's own frames for a standby that is compared with them.
+    pub(super) comparison: Option<(HistoryHold, VideoNeed)>,
+}
+
+impl PublishTarget {
+    pub(super) const fn new(stream: Arc<Stream>, generation: u32) -> Self {
+        Self { stream, generation, continues_from: None, comparison: None }
+    }
 }
 
 impl PublisherSlot {

@@ -1,19 +1,20 @@
 //! Switches a path between its active publisher and its standbys, as directed by the core or the registry.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use actix::prelude::*;
 use tracing::{info, warn};
 use weft_proto::id::Epoch;
-use weft_proto::media::Tracks;
+use weft_proto::media::{Tracks, VideoSet};
 use weft_proto::time::Now;
 
 use super::actor::PathActor;
 use super::core::{Event, SessionId};
 use super::shared::{PathShared, PublishTarget, PublisherSlot};
 use crate::metrics::METRICS;
-use crate::stream::Stream;
+use crate::stream::{StandbyMatch, Stream};
 use crate::trace::{Trace, failover};
 
 /// How long a better publisher must be healthy to get its path back. This prevents flapping.
@@ -45,7 +46,16 @@ impl PublisherSlot {
     /// Whether this standby could take over now: it is sending and has buffered a random access point.
     pub(crate) fn is_ready(&self, now: Now) -> bool {
         let has_stalled = self.stall_detector.has_stalled(now) || self.video_detector.has_stalled(now);
-        self.ended.get().is_none() && !has_stalled && self.target.lock().stream.has_group()
+        let can_start = self.is_due.load(Ordering::Acquire) || !has_stalled && self.target.lock().stream.has_group();
+        self.ended.get().is_none() && can_start
+    }
+
+    /// Compares this standby with its path.
+    pub(super) fn compare(&self, shared: &PathShared) -> StandbyMatch {
+        let target = self.target.lock();
+        let own = target.comparison.is_some().then(|| target.stream.clone());
+        drop(target);
+        own.map_or(StandbyMatch::Differs, |own| shared.stream.compare(&own))
     }
 
     /// How long it has been sending all its tracks.
@@ -62,6 +72,11 @@ impl PathShared {
         ready
     }
 
+    /// The source that waits as a standby, if there is one.
+    pub(super) fn source_standby(&self) -> Option<Arc<PublisherSlot>> {
+        self.standbys.lock().iter().find(|slot| slot.is_source).cloned()
+    }
+
     /// The active publisher on this node. Relays and fillers do not count.
     pub(crate) fn active(&self) -> Option<Arc<PublisherSlot>> {
         self.publisher.lock().clone().filter(|slot| !slot.relayed && !slot.is_filler)
@@ -72,8 +87,19 @@ impl PathActor {
     /// Creates the private stream that buffers a standby's units.
     pub(super) fn target_of_standby(&self, tracks: Tracks) -> PublishTarget {
         let (path, policy) = (self.shared.stream.path(), self.shared.policy());
-        let stream = Stream::of_standby(path.clone(), tracks, false, &policy.stream, self.shared.stream.budget());
-        PublishTarget { generation: stream.generation(), stream }
+        let is_compared = self.directory.has_seams(path, &policy);
+        let stream = Stream::of_standby(path.clone(), tracks, is_compared, &policy.stream, self.shared.stream.budget());
+        let comparison = || (self.shared.stream.hold_for_comparison(), self.shared.video_demand.add(VideoSet::ALL));
+        let generation = stream.generation();
+        PublishTarget { comparison: is_compared.then(comparison), ..PublishTarget::new(stream, generation) }
+    }
+
+    /// Relays the path from its owner while a standby is compared with it.
+    pub(super) fn follow_owner(&mut self, ctx: &mut Context<Self>) {
+        let standbys = self.shared.standbys.lock().clone();
+        if standbys.iter().any(|slot| slot.target.lock().comparison.is_some()) && self.is_elsewhere() {
+            self.feed(Event::Follow, ctx);
+        }
     }
 
     /// Reports to the core which standbys are ready.
@@ -84,21 +110,28 @@ impl PathActor {
         }
     }
 
-    /// Makes a standby the active publisher, starting from its newest group.
+    /// Makes a standby the active publisher, from the path's next frame on or else from its own newest group.
     pub(super) fn take_over(&self, id: SessionId) {
         let Some(slot) = self.shared.standbys.lock().iter().find(|slot| slot.id == id).cloned() else { return };
         let (stream, now) = (&self.shared.stream, self.clock.now());
         let mut target = slot.target.lock();
-        let group = target.stream.group();
-        let units = group.len();
         let Some(tracks) = target.stream.tracks() else { return };
-        let generation = stream.splice(tracks, group, now);
-        *target = PublishTarget { stream: stream.clone(), generation };
-        drop(target);
-        let (path, epoch) = (stream.path(), stream.epoch().0);
-        info!(%path, epoch, kind = slot.info.kind, session = slot.info.id, units, "a standby has taken over");
+        let seam = target.comparison.as_ref().and_then(|_| stream.join(&target.stream, now));
+        let (generation, continues_from) = match seam {
+            Some((generation, keyframe_micros)) => (generation, Some(keyframe_micros)),
+            None => (stream.splice(tracks, target.stream.group(), now), None),
+        };
+        let waiting = std::mem::replace(&mut *target, PublishTarget::new(stream.clone(), generation));
+        target.continues_from = continues_from;
+        drop((target, waiting));
+        slot.is_due.store(false, Ordering::Release);
+        let path = stream.path();
+        let seamless = seam.is_some();
+        let epoch = stream.epoch().0;
+        info!(%path, epoch, kind = slot.info.kind, session = slot.info.id, seamless, "a standby has taken over");
         METRICS.takeovers.inc();
-        Trace::Path(path).span("takeover").session(slot.info.kind, &slot.info.id).epoch(stream.epoch());
+        let span = Trace::Path(path).span("takeover").session(slot.info.kind, &slot.info.id).epoch(stream.epoch());
+        drop(span.set("weft.result", if seamless { "seamless" } else { "spliced" }));
         failover::path_resumed(path, stream.since_relayed(now));
         // In this order, another thread always finds the publisher in at least one of the two places.
         *self.shared.publisher.lock() = Some(slot);
@@ -123,6 +156,7 @@ impl Handler<FailoverTick> for PathActor {
     fn handle(&mut self, _: FailoverTick, ctx: &mut Self::Context) {
         self.arrived();
         self.report_ready(ctx);
+        self.follow_owner(ctx);
         let now = self.clock.now();
         let Some(active) = self.shared.active() else { return };
         let is_silent = active.stall_detector.has_stalled(now);

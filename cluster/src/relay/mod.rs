@@ -24,6 +24,7 @@ mod scheduler;
 mod sender;
 mod shard;
 mod shard_assignment;
+mod tail;
 #[cfg(test)]
 mod tests;
 mod track_sender;
@@ -39,6 +40,7 @@ use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::future::LocalBoxFuture;
 use parking_lot::Mutex;
 use tokio::sync::mpsc::{self, UnboundedReceiver, UnboundedSender};
 use tokio::sync::oneshot;
@@ -67,6 +69,7 @@ pub use self::links::{LinkDirection, RelayLink};
 pub(crate) use self::payloads::PayloadResponder;
 pub use self::port::RelaySocket;
 pub use self::request::{CallingEdge, RequestHandler};
+pub(crate) use self::tail::TailResponder;
 pub use self::upstream::RELAY_KIND;
 
 /// Configuration for [`Relays::new`].
@@ -380,6 +383,10 @@ impl RelayControl for Relays {
 
     fn is_owner_blocked(&self, path: &PathName) -> bool {
         Self::is_owner_blocked(self, path)
+    }
+
+    fn fetch_tail(&self, path: &PathShared, epoch: Epoch) -> LocalBoxFuture<'static, ()> {
+        Box::pin(tail::fetch(self.clone(), path.stream.clone(), epoch))
     }
 }
 

@@ -102,13 +102,18 @@ struct SourceTask {
 impl SourceTasks {
     async fn run(mut self, mut config: watch::Receiver<Arc<Config>>, mut stop: oneshot::Receiver<oneshot::Sender<()>>) {
         let mut assignments = self.fabric.assignments();
+        let mut standbys = self.fabric.standby_sources();
         let mut quorum = self.fabric.quorum();
         let mut suspended = self.registry.suspended.subscribe();
         loop {
             self.reap();
+            // A standby that takes over is assigned before it leaves this list.
+            let standing_by = standbys.borrow_and_update().clone();
             let mut now = assignments.borrow_and_update().clone();
             let settings = config.borrow_and_update().clone();
             self.fillers.follow(&now, &settings);
+            let standby = |path| Some(Assignment { source: self.fabric.permitted_source(&path)?, path });
+            now.extend(standing_by.into_iter().filter_map(standby));
             let has_quorum = *quorum.borrow_and_update();
             now.retain(|assignment| has_quorum || !assignment.source.exclusive);
             let stopped = suspended.borrow_and_update().clone();
@@ -118,6 +123,7 @@ impl SourceTasks {
                 biased;
                 asked = &mut stop => return self.end(asked.ok()).await,
                 changed = assignments.changed() => if changed.is_err() { return },
+                changed = standbys.changed() => if changed.is_err() { return },
                 changed = config.changed() => if changed.is_err() { return },
                 changed = quorum.changed() => if changed.is_err() { return },
                 changed = suspended.changed() => if changed.is_err() { return },
@@ -234,6 +240,6 @@ fn spec(assignment: &Assignment, config: &Config) -> Option<SourceSpec> {
     let (_, found) = config.path(&assignment.path).filter(|_| !assignment.source.is_hosted())?;
     let PathSource::Pulled(source) = &found.source else { return None };
     // These settings only decide when the source is pulled, so changing them must not restart the task.
-    let settings = SourceConfig { on_demand: None, exclusive: false, ..source.as_ref().clone() };
+    let settings = SourceConfig { on_demand: None, exclusive: false, has_standby: false, ..source.as_ref().clone() };
     Some(SourceSpec { url: assignment.source.url.clone(), config: settings, read_timeout: config.read_timeout })
 }

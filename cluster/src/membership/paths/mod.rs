@@ -13,4 +13,5 @@ pub(super) mod owned;
 mod progress;
 mod reconcile;
 pub(super) mod source_rules;
+mod source_standbys;
 mod transcoders;

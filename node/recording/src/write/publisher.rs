@@ -6,7 +6,7 @@ use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use uuid::Uuid;
-use weft_cluster::path::{Identity, SessionInfo, SubscribeError};
+use weft_cluster::path::{Identity, LocalFeed, SessionInfo, SubscribeError};
 use weft_cluster::stream::{Entry, Join, Start, Times, WorkerWaker};
 use weft_cluster::{Fabric, Subscription};
 use weft_proto::id::{Epoch, PathName};
@@ -28,16 +28,20 @@ pub(super) struct RecordedPublisher {
 /// Identifies a publisher's units in the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum RecorderFeed {
-    /// The publisher is here, and the recording is the original.
-    Local { generation: u32 },
+    /// The publisher is here, and the recording is the original. If it continues another one within a group, the
+    /// recording starts with that group, at this path time.
+    Local { generation: u32, continues_from: Option<i64> },
     /// The recording is a copy.
     Relayed { epoch: Epoch, publication: u32 },
 }
 
 impl RecordedPublisher {
-    pub(super) fn local(generation: u32) -> Self {
-        let id = Uuid::new_v4().as_u64_pair().0.to_be_bytes();
-        Self { id, feed: RecorderFeed::Local { generation }, is_failing: Arc::default() }
+    pub(super) fn local(LocalFeed { generation, tag, continues_from, .. }: LocalFeed) -> Self {
+        Self {
+            id: tag.to_be_bytes(),
+            feed: RecorderFeed::Local { generation, continues_from },
+            is_failing: Arc::default(),
+        }
     }
 
     pub(super) const fn is_copy(&self) -> bool {
@@ -47,7 +51,10 @@ impl RecordedPublisher {
     /// Whether a unit is of an earlier publisher, of this one, or of a later one.
     pub(super) fn order(&self, entry: &Entry) -> Ordering {
         match self.feed {
-            RecorderFeed::Local { generation } => entry.generation.cmp(&generation),
+            RecorderFeed::Local { generation, continues_from } => match entry.generation.cmp(&generation) {
+                Ordering::Less if continues_from.is_some_and(|micros| entry.dts_micros >= micros) => Ordering::Equal,
+                order => order,
+            },
             RecorderFeed::Relayed { epoch, publication } => {
                 (entry.position.epoch, entry.publication).cmp(&(epoch, publication))
             }
@@ -57,7 +64,7 @@ impl RecordedPublisher {
     /// Whether a publisher of this node has left, so that its backlog is finite however slow the disk is.
     pub(super) fn has_left(&self, fabric: &Fabric, path: &PathName) -> bool {
         let current = fabric.local_feed(path).map(|feed| feed.generation);
-        matches!(self.feed, RecorderFeed::Local { generation } if current != Some(generation))
+        matches!(self.feed, RecorderFeed::Local { generation, .. } if current != Some(generation))
     }
 
     /// Subscribes without being listed as a reader. A copy keeps the path's relay running.

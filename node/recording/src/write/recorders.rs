@@ -127,7 +127,7 @@ impl Recorders {
         let mut publishers = self.publishers.lock();
         remove_first(&mut publishers, path, |publisher| !publisher.recorded.is_copy());
         if let Some(feed) = self.fabric.local_feed(path).filter(|feed| !feed.is_filler || self.records_filler(path)) {
-            let mut publisher = self.new_publisher(path, RecordedPublisher::local(feed.generation));
+            let mut publisher = self.new_publisher(path, RecordedPublisher::local(feed));
             self.apply(path, &mut publisher, from);
             publishers.entry(path.clone()).or_default().push(publisher);
         }
@@ -224,7 +224,7 @@ impl Recorders {
         let (config, mut wanted) = (self.config.load(), Vec::new());
         for (path, publishers) in self.publishers.lock().iter() {
             for Publisher { recorded, .. } in publishers.iter().filter(|publisher| publisher.recorder.is_some()) {
-                if let RecorderFeed::Local { generation } = recorded.feed
+                if let RecorderFeed::Local { generation, .. } = recorded.feed
                     && has_copy(&config, path)
                 {
                     wanted.push((path.clone(), generation, recorded.id));

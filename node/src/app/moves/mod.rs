@@ -169,7 +169,13 @@ impl SourceMoves {
         let (rule, state, me) = (self.cluster.source_rule(path), self.cluster.state().read(), self.cluster.id());
         let fitness = |node| self.cluster.fitness().for_source(&state, node, &rule);
         let others = rule.candidates_for(&state, path).filter(|node| *node != me && self.can_ingest(&state, *node));
-        others.filter(|node| fitness(*node) >= fitness(me)).collect()
+        let mut targets: Vec<NodeId> = others.filter(|node| fitness(*node) >= fitness(me)).collect();
+        // A standby is connected already, and the camera may not allow a third connection.
+        let standby = state.paths().get(path).and_then(|record| record.standbys.first()).map(|it| it.claim.node);
+        if let Some(standby) = standby.filter(|standby| targets.contains(standby)) {
+            targets = vec![standby];
+        }
+        targets
     }
 
     fn can_ingest(&self, state: &State, node: NodeId) -> bool {

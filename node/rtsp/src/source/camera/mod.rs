@@ -71,6 +71,12 @@ async fn control(
     mut inbox: CameraInbox,
     camera: Option<Box<DeviceChannel>>,
 ) {
+    // A standby leaves the camera's events and controls to the path's owner.
+    let mut assignments = pull.fabric.assignments();
+    let assigned = assignments.wait_for(|all| all.binary_search_by(|it| it.path.cmp(&pull.path)).is_ok());
+    if pull.stop.run_until_cancelled(assigned).await.is_none() {
+        return;
+    }
     let camera = camera.as_deref();
     if let Some(camera) = camera.filter(|camera| camera.lacks_service()) {
         // Talk and the fallback recording work meanwhile. PTZ and events then start without interrupting the stream.

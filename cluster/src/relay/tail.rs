@@ -1,0 +1,86 @@
+//! Completes the log of a path's new owner, so that it continues after the last unit that any reader has had.
+
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::FutureExt as _;
+use futures_util::future::{LocalBoxFuture, join_all};
+use weft_proto::id::{Epoch, Position};
+use weft_proto::wire::WireFrame;
+use weft_proto::wire::relay::{GroupHead, LogTail, ReceivedUnit, TailRequest, TailWriter, UnitMeta, decode_tail};
+
+use super::{Relays, RequestHandler};
+use crate::limits::RELAY_MESSAGE_BYTES_MAX;
+use crate::path::RegistryHandle;
+use crate::stream::{RelayedUnit, Stream};
+
+/// Readers wait for this long if a node is silent, but not suspected yet.
+const TAIL_TIMEOUT: Duration = Duration::from_millis(250);
+
+/// A second of the fastest stream. A node that is further behind starts at a keyframe.
+const RESPONSE_BYTES_MAX: usize = 16 << 20;
+
+/// Stops the previous owner if it is still running, and appends the longest tail of the other nodes' logs.
+pub(super) async fn fetch(relays: Relays, stream: Arc<Stream>, epoch: Epoch) {
+    let Some(after) = stream.newest() else { return };
+    let path = stream.path();
+    let request = TailRequest::Tail(LogTail { path: path.clone(), epoch, after }).encode();
+    let mut nodes = relays.others(path);
+    // The previous owner may be an edge.
+    let previous = relays.0.above.lock().get(path).and_then(|above| above.first().copied());
+    nodes.extend(previous.filter(|previous| !nodes.contains(previous)));
+    nodes.retain(|node| !relays.0.unseen.lock().0.contains(node));
+
+    let ask = |node| relays.ask(node, request.clone(), TAIL_TIMEOUT, RESPONSE_BYTES_MAX);
+    let responses = join_all(nodes.into_iter().map(ask)).await;
+    let tracks = stream.tracks();
+    let tails = responses.into_iter().flatten().filter_map(|response| decode_tail(&response, tracks.as_ref()));
+    let Some(longest) = tails.max_by_key(Vec::len) else { return };
+    let units = longest.into_iter().filter(|(head, _)| head.epoch < epoch).map(relayed_unit);
+    stream.append_tail(units.collect(), relays.0.clock.now());
+}
+
+fn relayed_unit((head, relayed): (GroupHead, ReceivedUnit)) -> RelayedUnit {
+    let position = Position { epoch: head.epoch, seq: relayed.seq };
+    RelayedUnit { position, publication: head.publication, group: head.group, missed: relayed.missed, relayed }
+}
+
+/// Serves the tails of this node's logs. Edges get none, because a request stops the path's publisher.
+pub(crate) struct TailResponder(pub(crate) Weak<RegistryHandle>);
+
+impl TailResponder {
+    fn respond(&self, question: Bytes) -> Option<Vec<Bytes>> {
+        let frame = WireFrame::read(question, RELAY_MESSAGE_BYTES_MAX).ok()?;
+        let TailRequest::Tail(LogTail { path, epoch, after }) = TailRequest::decode(&frame).ok()??;
+        let registry = self.0.upgrade()?;
+        let stream = registry.stream(&path)?;
+        stream.hand_over(epoch, registry.now());
+        let mut tail = TailWriter::default();
+        for entry in stream.tail(after) {
+            let Position { epoch, seq } = entry.position;
+            let head = GroupHead {
+                subscription: 0,
+                epoch,
+                publication: entry.publication,
+                group: entry.group,
+                track: entry.unit.track.0,
+            };
+            let meta = UnitMeta {
+                seq,
+                marks: entry.marks,
+                group_start: entry.group_start,
+                missed: entry.missed,
+                omitted_bytes: 0,
+            };
+            tail.push(&head, meta, &entry.unit, &entry.tracks);
+        }
+        Some(vec![tail.finish().into()])
+    }
+}
+
+impl RequestHandler for TailResponder {
+    fn answer(&self, question: Bytes) -> LocalBoxFuture<'static, Option<Vec<Bytes>>> {
+        std::future::ready(self.respond(question)).boxed_local()
+    }
+}
