@@ -521,6 +521,8 @@ pathDefaults:
   sourceNodes: []
   # Pull the source only while the node is part of a quorum, so that two nodes never pull it at once.
   sourceExclusive: no
+  # A second node pulls the source too, so that no frame is lost when the first one fails.
+  sourceStandby: no
   # Stop forwarding while the node is cut off from its cluster, so that two nodes never forward at once.
   forwardExclusive: yes
   # How long readers wait for the publisher to come back.

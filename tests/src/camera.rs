@@ -34,6 +34,9 @@ pub const UDP_ONLY: &str = "udp-only";
 /// The path of a camera whose packets have another payload type than its SDP.
 pub const WRONG_TYPE: &str = "wrong-type";
 
+/// The path of a camera that drops its client when another one begins to play.
+pub const ONE_CLIENT: &str = "one-client";
+
 /// Paths with this prefix redirect to the path without it.
 pub const MOVED: &str = "moved/";
 
@@ -135,7 +138,7 @@ impl CameraSession {
     fn serve(mut self) -> io::Result<()> {
         self.stream.set_nodelay(true)?;
         let mut chunk = [0; 4096];
-        while self.access_log.is_on() {
+        while self.access_log.is_on() && !self.is_displaced() {
             if self.access.is_some() && Instant::now() >= self.send_at {
                 self.send_audio()?;
             }
@@ -158,6 +161,10 @@ impl CameraSession {
             }
         }
         Ok(())
+    }
+
+    fn is_displaced(&self) -> bool {
+        self.machine.path() == ONE_CLIENT && self.access.as_ref().is_some_and(AccessGuard::has_successor)
     }
 
     fn is_odd(&self) -> bool {

@@ -137,6 +137,14 @@ impl AccessLog {
     }
 }
 
+impl AccessGuard {
+    /// Whether a later access of the same path has begun.
+    pub fn has_successor(&self) -> bool {
+        let accesses = self.access_log.accesses.lock().expect("no thread panics");
+        accesses[self.place + 1..].iter().any(|later| later.path == accesses[self.place].path)
+    }
+}
+
 impl Drop for AccessGuard {
     fn drop(&mut self) {
         if let Ok(mut accesses) = self.access_log.accesses.lock() {

@@ -115,6 +115,7 @@ codes! {
     SourceFailing = "sourceFailing", Warning, Local, 3, "Source failing";
     SourceNotStarted = "sourceNotStarted", Error, Local, 3, "Source not started";
     SourceUnassigned = "sourceUnassigned", Error, Shared, 7, "Source without a node";
+    StandbyMissing = "standbyMissing", Warning, Local, 20, "Source without a standby";
     PublisherMissing = "publisherMissing", Warning, Local, 15, "No publisher to record";
     VideoStalled = "videoStalled", Warning, Local, 2, "Video has stalled";
     CameraEventsFailing = "cameraEventsFailing", Warning, Local, 2, "No camera events";

@@ -33,6 +33,7 @@ mod servers;
 mod service_drain;
 mod sites;
 mod sources;
+mod standby_sources;
 mod start;
 mod startup_log;
 mod storage;

@@ -33,6 +33,21 @@ fn refused(before: &EffectiveConfig, what: &Edit) -> String {
 }
 
 #[test]
+fn source_standby_needs_a_source_that_allows_two_connections() {
+    let before = effective("paths: {cam: {source: 'rtsp://a/b', sourceStandby: yes}}\n");
+    for (mut keys, cause) in [
+        (json!({"source": "rtsp://a/b", "sourceExclusive": true}), "`sourceExclusive`"),
+        (json!({"source": "rtsp://a/b", "sourceOnDemand": true}), "`sourceOnDemand`"),
+        (json!({"source": "udp+mpegts://:5000"}), "listens"),
+        (json!({"source": "srt://:5000?mode=listener"}), "listens"),
+    ] {
+        keys["sourceStandby"] = true.into();
+        let refusal = refused(&before, &Edit::AddPath("x".into(), fields(keys)));
+        assert!(refusal.contains("cannot have `sourceStandby`") && refusal.contains(cause), "{refusal}");
+    }
+}
+
+#[test]
 fn edits_are_validated_like_files() {
     let before = effective("paths: {cam: {}}\n");
     let add = |name: &str, value: Json| refused(&before, &Edit::AddPath(name.into(), fields(value)));

@@ -239,7 +239,7 @@ fn path(defaults: &Values, own: &Values, default_record: &Arc<RecordConfig>) -> 
     if let PathSource::Pulled(source) = &config.source
         && config.renditions.iter().any(|entry| entry.camera_profile().is_some())
     {
-        let source = SourceConfig { on_demand: Some(on_demand(&view)), ..source.as_ref().clone() };
+        let source = SourceConfig { on_demand: Some(on_demand(&view)), has_standby: false, ..source.as_ref().clone() };
         let (source_zone, source_nodes) = (config.source_zone.clone(), config.source_nodes.clone());
         config.camera_profiles = Some(Box::new(PathConfig { source_zone, source_nodes, ..companion(&config, source) }));
     }
@@ -290,6 +290,7 @@ fn source(view: &KeySet, url: String, kind: &'static SourceKind, protocol_keys: 
         fingerprint: sources::fingerprint(&view.text("sourceFingerprint")),
         on_demand: view.bool("sourceOnDemand").then(|| on_demand(view)),
         exclusive: view.bool("sourceExclusive"),
+        has_standby: view.bool("sourceStandby"),
         protocol_keys,
     }
 }

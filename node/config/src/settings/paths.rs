@@ -302,7 +302,7 @@ impl Paths {
     }
 
     /// The named paths that always have an owner.
-    pub(crate) const fn always_placed(&self) -> &PathSet {
+    pub const fn always_placed(&self) -> &PathSet {
         &self.always_placed
     }
 

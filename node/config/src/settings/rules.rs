@@ -159,6 +159,11 @@ fn sources(layers: &mut Layers, config: &Config) {
             PathSource::Publisher | PathSource::Redirect => continue,
             PathSource::Pulled(pulled) => {
                 pulled_source(layers, name, pulled);
+                if let Some((why, setting)) = pulled.standby_conflict().zip(path_setting(layers, name, "sourceStandby"))
+                {
+                    let problem = Problem::new(&setting.origin, format!("`{name}` cannot have `sourceStandby`: {why}"));
+                    layers.problems.push(problem);
+                }
                 (&pulled.url, sources::mistake(pulled))
             }
             PathSource::NotServed(source) => (source, None),

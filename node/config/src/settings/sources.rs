@@ -6,7 +6,7 @@ use url::Url;
 
 use crate::keys::Key;
 use crate::keys::key_set::KeySet;
-use crate::keys::protocols::sections;
+use crate::keys::protocols::{is_listening_source, sections};
 use crate::keys::section::SourceKind;
 use crate::syntax::source_url;
 
@@ -23,6 +23,8 @@ pub struct SourceConfig {
     pub on_demand: Option<OnDemandConfig>,
     /// `sourceExclusive`: only while the node is part of a quorum.
     pub exclusive: bool,
+    /// `sourceStandby`: a second node pulls it too.
+    pub has_standby: bool,
     /// The path keys of the protocol that pulls it.
     pub protocol_keys: KeySet,
 }
@@ -63,6 +65,16 @@ impl SourceConfig {
     /// Whether its server may take audio from a client.
     pub fn may_take_talk(&self) -> bool {
         self.kind.schemes.contains(&"onvif")
+    }
+
+    /// Explains why the source cannot have the standby that it asks for.
+    pub(crate) fn standby_conflict(&self) -> Option<&'static str> {
+        match self {
+            Self { has_standby: false, .. } => None,
+            Self { exclusive: true, .. } => Some("`sourceExclusive` allows only one connection"),
+            Self { on_demand: Some(_), .. } => Some("it would keep a source with `sourceOnDemand` running"),
+            _ => is_listening_source(&self.url).then_some("a source that listens has only one sender"),
+        }
     }
 
     /// Whether the URL contains `$MTX_QUERY`.
@@ -143,6 +155,7 @@ mod tests {
             fingerprint: None,
             on_demand: None,
             exclusive: false,
+            has_standby: false,
             protocol_keys: KeySet::of(&crate::keys::PATH, &[]),
         }
     }

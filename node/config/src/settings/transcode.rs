@@ -166,7 +166,15 @@ fn amount(text: &str) -> Option<u32> {
 /// The source of an output's path.
 pub(crate) fn source(keys: KeySet) -> SourceConfig {
     let (url, on_demand) = (String::new(), Some(ON_DEMAND));
-    SourceConfig { url, kind: &TRANSCODER, fingerprint: None, on_demand, exclusive: false, protocol_keys: keys }
+    SourceConfig {
+        url,
+        kind: &TRANSCODER,
+        fingerprint: None,
+        on_demand,
+        exclusive: false,
+        has_standby: false,
+        protocol_keys: keys,
+    }
 }
 
 #[cfg(test)]

@@ -99,6 +99,8 @@ pub(super) struct CheckedParts {
     pub(super) bootstrap: BootstrapProgress,
     /// Set by each reload.
     pub(super) reload: SharedFindings,
+    /// The sources that lack their standby.
+    pub(super) standbys: SharedFindings,
 }
 
 struct Checker {
@@ -188,6 +190,7 @@ impl Checker {
         findings.extend(self.peers.get());
         findings.extend(self.parts.bootstrap.notice().map(|notice| peers::describe_notice(node, notice)));
         findings.extend(self.parts.reload.get());
+        findings.extend(self.parts.standbys.get());
         findings.extend(members.clock());
         findings.extend(links::check(&members));
         findings.extend(sources::check(&self.parts, status.quorum));

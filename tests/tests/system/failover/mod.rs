@@ -5,4 +5,5 @@ mod isolated_nodes;
 mod joins_during_failover;
 mod owner_loss;
 mod reader_continuity;
+mod seamless;
 mod standbys;

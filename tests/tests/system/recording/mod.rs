@@ -92,7 +92,7 @@ fn wait_files(folder: &Path, count: usize) -> Vec<PathBuf> {
 }
 
 /// Waits until `/list` has `count` spans and the last is at least `seconds` long.
-fn wait_spans(playback: SocketAddr, path: &str, count: usize, seconds: f64) -> Vec<Value> {
+pub(crate) fn wait_spans(playback: SocketAddr, path: &str, count: usize, seconds: f64) -> Vec<Value> {
     wait::until(format_args!("{count} spans of {path}"), 40, || {
         let answer = http::get(playback, &format!("/list?path={path}")).ok().filter(|answer| answer.status == 200)?;
         let spans = answer.json().as_array()?.clone();

@@ -11,4 +11,5 @@ mod pull;
 mod rebalancing;
 mod socket_sources;
 mod source_failover;
+mod source_standby;
 mod whep_pull;

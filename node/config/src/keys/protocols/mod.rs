@@ -11,6 +11,8 @@ pub mod socket_source;
 pub mod srt;
 pub mod webrtc;
 
+use weft_proto::srt::SrtUrlOptions;
+
 use super::section::ProtocolSection;
 
 /// All sections, in the order in which the documentation lists their keys.
@@ -27,4 +29,13 @@ static SECTIONS: [&ProtocolSection; 7] = [
 /// The sections of all protocols.
 pub fn sections() -> impl Iterator<Item = &'static ProtocolSection> {
     SECTIONS.into_iter()
+}
+
+/// Whether a source with this URL waits for its sender, instead of connecting to it.
+pub(crate) fn is_listening_source(url: &str) -> bool {
+    match url.split(['+', ':']).next().unwrap_or_default().to_ascii_lowercase().as_str() {
+        "udp" | "unix" => true,
+        "srt" => SrtUrlOptions::parse(url).is_ok_and(|url| url.is_listener),
+        _ => false,
+    }
 }

@@ -117,6 +117,14 @@ key("addedInRevision", Int(0, i64::MAX), "0", "Maintained by the API: tells a re
     .shared()
     .served(),
     key(
+        "sourceStandby",
+        Bool,
+        "no",
+        "A second node pulls the source too, so that no frame is lost when the first one fails.",
+    )
+    .shared()
+    .since("0.5.0"),
+    key(
         "forwardExclusive",
         Bool,
         "yes",

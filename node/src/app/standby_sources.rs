@@ -1,0 +1,226 @@
+//! Chooses the node that pulls a source with `sourceStandby` a second time.
+//!
+//! Every node applies the same rule to the replicated state. A registered standby stays. While there is none, the
+//! candidates take turns, so that one that cannot reach the camera does not hold up the others.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep, timeout};
+use tokio_util::sync::{CancellationToken, DropGuard};
+use tracing::warn;
+use weft_admin::problems::{ProblemCode, ProblemFinding, SubjectKind};
+use weft_cluster::Fabric;
+use weft_cluster::membership::Cluster;
+use weft_cluster::ownership::NodeId;
+use weft_cluster::path::{Identity, SessionInfo};
+use weft_cluster::task::spawn_local;
+use weft_config::Config;
+use weft_config::policy::ConfigPolicy;
+use weft_proto::id::PathName;
+use weft_proto::wire::SEAM_LEVEL;
+
+use super::problems::SharedFindings;
+
+const CHECK_INTERVAL: Duration = Duration::from_millis(250);
+
+/// How long a candidate has to connect and to get a keyframe.
+const TURN: Duration = Duration::from_secs(25);
+
+/// If the owner's connection ends this soon after the standby has started, the camera has dropped it for the standby's.
+const DISPLACEMENT_WINDOW: Duration = Duration::from_secs(5);
+
+/// The pause after that. It doubles each time, because every attempt interrupts the stream.
+const PAUSE_FIRST: Duration = Duration::from_secs(120);
+const PAUSE_MAX: Duration = Duration::from_secs(4 * 3600);
+
+/// This node's part in the standbys of all sources.
+struct StandbySources {
+    cluster: Cluster,
+    fabric: Fabric,
+    /// The configuration from which `sources` was listed.
+    config: Option<Arc<Config>>,
+    sources: BTreeMap<PathName, StandbySource>,
+}
+
+#[derive(Default)]
+struct StandbySource {
+    missing_since: Option<Instant>,
+    /// Set while this node is the standby.
+    attempt: Option<StandbyAttempt>,
+    /// When this node's connection last displaced the owner's, and the pause after that.
+    displaced: Option<(Instant, Duration)>,
+}
+
+/// Dropping it disconnects from the source.
+struct StandbyAttempt {
+    has_displaced: CancellationToken,
+    _stopper: DropGuard,
+}
+
+/// Starts the task on this thread, and returns the problems that it finds.
+pub(super) fn start(cluster: Cluster, fabric: Fabric, policy: Arc<ConfigPolicy>) -> SharedFindings {
+    let findings = SharedFindings::default();
+    if cluster.identity().is_some() {
+        let findings = findings.clone();
+        let mut sources = StandbySources { cluster, fabric, config: None, sources: BTreeMap::new() };
+        spawn_local(async move {
+            loop {
+                sleep(CHECK_INTERVAL).await;
+                sources.configure(policy.config.load_full());
+                findings.set(sources.check(Instant::now()));
+            }
+        });
+    }
+    findings
+}
+
+impl StandbySources {
+    fn configure(&mut self, config: Arc<Config>) {
+        if self.config.as_ref().is_some_and(|known| Arc::ptr_eq(known, &config)) {
+            return;
+        }
+        let has_standby = |path: &&PathName| {
+            config.path(path).and_then(|(_, found)| found.pulled()).is_some_and(|source| source.has_standby)
+        };
+        let mut known = std::mem::take(&mut self.sources);
+        for path in config.paths.always_placed().iter().filter(has_standby) {
+            self.sources.insert(path.clone(), known.remove(path).unwrap_or_default());
+        }
+        self.config = Some(config);
+    }
+
+    fn check(&mut self, now: Instant) -> Vec<ProblemFinding> {
+        let Self { cluster, fabric, sources, .. } = self;
+        let is_supported = sources.is_empty() || fabric.all_support(SEAM_LEVEL);
+        let mut findings = Vec::new();
+        for (path, source) in sources {
+            let state = cluster.state().read();
+            let Some(record) = state.paths().get(path) else { continue };
+            let Some(owner) = record.owner_node() else { continue };
+            let registered = record.standbys.first().map(|standby| standby.claim.node);
+            let candidates = if is_supported { cluster.standby_candidates(&state, path, owner) } else { Vec::new() };
+            drop(state);
+
+            source.note_displacement(path, now);
+            let chosen = source.choose(registered, &candidates, now);
+            // A standby that takes over keeps its connection until the source is assigned to this node.
+            let is_taking_over = owner == cluster.id() && !fabric.is_assigned(path);
+            if chosen == Some(cluster.id()) && !source.is_paused(now) {
+                source.attempt.get_or_insert_with(|| StandbyAttempt::start(fabric.clone(), cluster.id(), path.clone()));
+            } else if !is_taking_over {
+                source.attempt = None;
+            }
+
+            if registered.is_none() && source.is_paused(now) {
+                findings.push(displaces(path));
+            } else if registered.is_none() && fabric.is_online_here(path) {
+                findings.push(missing(path, is_supported, candidates.is_empty()));
+            }
+        }
+        findings
+    }
+}
+
+impl StandbySource {
+    /// Returns the node that should be the standby now.
+    fn choose(&mut self, registered: Option<NodeId>, candidates: &[NodeId], now: Instant) -> Option<NodeId> {
+        if registered.is_some_and(|node| candidates.contains(&node)) {
+            self.missing_since = None;
+            return registered;
+        }
+        let turn = (now - *self.missing_since.get_or_insert(now)).as_secs() / TURN.as_secs();
+        Some(candidates[(turn as usize).checked_rem(candidates.len())?])
+    }
+
+    fn note_displacement(&mut self, path: &PathName, now: Instant) {
+        if self.attempt.take_if(|attempt| attempt.has_displaced.is_cancelled()).is_some() {
+            let pause = self.displaced.map_or(PAUSE_FIRST, |(_, pause)| PAUSE_MAX.min(pause * 2));
+            warn!(%path, ?pause, "the source dropped the owner's connection for that of the standby, which backs off");
+            self.displaced = Some((now, pause));
+        }
+    }
+
+    fn is_paused(&self, now: Instant) -> bool {
+        self.displaced.is_some_and(|(at, pause)| now - at < pause)
+    }
+}
+
+impl StandbyAttempt {
+    fn start(fabric: Fabric, me: NodeId, path: PathName) -> Self {
+        let stop = CancellationToken::new();
+        let has_displaced = CancellationToken::new();
+        let attempt = Self { has_displaced: has_displaced.clone(), _stopper: stop.clone().drop_guard() };
+        spawn_local(async move {
+            if stop.run_until_cancelled(stand_by(&fabric, me, &path)).await.is_some() {
+                has_displaced.cancel();
+            }
+            fabric.set_standby_source(&path, false);
+        });
+        attempt
+    }
+}
+
+/// Pulls a source as its standby. Returns only if that displaces the owner's connection.
+async fn stand_by(fabric: &Fabric, me: NodeId, path: &PathName) {
+    let identity = Identity { user: String::new(), address: None };
+    let info = SessionInfo { kind: "hidden", id: String::new(), identity };
+    // While the owner gets nothing, a second connection would only use up the camera's login attempts.
+    let relay = loop {
+        let relay = fabric.demand(path.clone(), info.clone()).await;
+        sleep(CHECK_INTERVAL).await;
+        if let Ok(relay) = relay
+            && fabric.await_publisher(path).await.is_ok()
+        {
+            break relay;
+        }
+    };
+    let first_owner = fabric.owner(path);
+    fabric.set_standby_source(path, true);
+    let has_left = timeout(DISPLACEMENT_WINDOW, relay.publisher_leaves()).await.is_ok();
+    drop(relay);
+    // A move to a third node also ends the owner's connection, and this node may learn of it a little later.
+    sleep(CHECK_INTERVAL).await;
+    let has_moved = fabric.owner(path).is_some_and(|owner| Some(owner) != first_owner && owner != me);
+    if !has_left || has_moved {
+        std::future::pending::<()>().await;
+    }
+}
+
+fn missing(path: &PathName, is_supported: bool, lacks_nodes: bool) -> ProblemFinding {
+    let (cause, remedy) = match (is_supported, lacks_nodes) {
+        (false, _) => ("some nodes run a release before 0.5.0", "finish the upgrade"),
+        (true, true) => ("no other node is up and may pull it", "start one, or widen `sourceNodes` and `sourceZone`"),
+        (true, false) => (
+            "no other node gets its stream",
+            "look for the path in their logs: the camera must be within their reach, and allow two connections",
+        ),
+    };
+    ProblemFinding::new(ProblemCode::StandbyMissing, SubjectKind::Path, path.as_str(), cause, remedy)
+}
+
+fn displaces(path: &PathName) -> ProblemFinding {
+    let cause = "the camera dropped its first connection when the standby connected";
+    let remedy = "allow more connections on the camera, or replace `sourceStandby` with `sourceExclusive`";
+    let finding = ProblemFinding::new(ProblemCode::StandbyMissing, SubjectKind::Path, path.as_str(), cause, remedy);
+    ProblemFinding { delay: Duration::ZERO, ..finding }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn candidates_take_turns_until_one_registers() {
+        let [a, b] = [NodeId(1), NodeId(2)];
+        let begun = Instant::now();
+        let mut source = StandbySource::default();
+        let mut choose =
+            |registered, candidates: &[_], turns| source.choose(registered, candidates, begun + TURN * turns);
+        assert_eq!([0, 1, 2].map(|turns| choose(None, &[a, b], turns)), [Some(a), Some(b), Some(a)]);
+        assert_eq!([3, 4].map(|turns| choose(Some(b), &[a, b], turns)), [Some(b); 2]);
+        assert_eq!(choose(Some(b), &[a], 5), Some(a), "the standby's node is being drained");
+        assert_eq!(choose(None, &[], 6), None);
+    }
+}

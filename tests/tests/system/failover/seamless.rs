@@ -1,0 +1,123 @@
+//! A node that has the very same frames continues a path with the next one, so that readers and footage miss none.
+
+use std::net::SocketAddr;
+
+use weft_tests::cluster::{Cluster, Setup};
+use weft_tests::deadline::Deadline;
+use weft_tests::experiment::{Protocol, Reader};
+use weft_tests::hls::Contents;
+use weft_tests::numbered::{NumberedPublisher, numbers_in_file};
+use weft_tests::server::Server;
+use weft_tests::{http, wait};
+
+use crate::recording::{playback_address, wait_spans};
+
+const PATH: &str = "cam";
+
+/// The node that never pulls the camera.
+const BYSTANDER: usize = 2;
+
+/// Two nodes that may pull and record a camera, and a third with readers of every protocol.
+struct Scene {
+    readers: Vec<Reader>,
+    cluster: Cluster,
+    playback: SocketAddr,
+    publisher: NumberedPublisher,
+    _camera: Server,
+}
+
+impl Scene {
+    fn start(keys: &str) -> Self {
+        let camera = Server::start();
+        let publisher = NumberedPublisher::start(camera.rtsp_address(), PATH, 1).unwrap();
+        let (playback, playback_keys) = playback_address();
+        // Like most cameras, it sends a new client nothing before the next keyframe.
+        let source = format!("source: '{}?start=live', sourceNodes: [a, b]", camera.rtsp(PATH));
+        let keys = format!("{source}, record: yes, recordCopies: 2{keys}");
+        let [a, b, c] = ["a", "b", "c"].map(|name| Setup::new(name).with_all_protocols().with_path(PATH, &keys));
+        let cluster = Cluster::with_real_timers(&[a, b, c.with(&playback_keys)]);
+        cluster.wait_readable(PATH);
+        let contents = Contents::default();
+        let read = |protocol| Reader::start(&cluster.nodes[BYSTANDER], protocol, PATH, &contents, false);
+        let scene = Self { readers: Protocol::ALL.map(read).into(), cluster, playback, publisher, _camera: camera };
+        scene.assert_no_frame_is_missed();
+        scene
+    }
+
+    /// Returns the owner, and the other node that may pull.
+    fn pullers(&self) -> (usize, usize) {
+        let owner = self.cluster.wait_owned(PATH);
+        (owner, 1 - owner)
+    }
+
+    /// Lets each reader get two more seconds, and checks all that it has got so far.
+    fn assert_no_frame_is_missed(&self) {
+        let counts: Vec<usize> = self.readers.iter().map(|reader| reader.verdict().units).collect();
+        for (reader, count) in self.readers.iter().zip(counts) {
+            self.cluster.wait("more frames", |_| reader.ended().is_some() || reader.verdict().units >= count + 50);
+            let verdict = reader.verdict();
+            assert_eq!((reader.ended(), verdict.lost, verdict.broken), (None, 0, vec![]), "{}", reader.protocol);
+        }
+    }
+
+    fn assert_takeover_was_seamless(&self, node: usize) {
+        self.cluster.wait("the takeover", |cluster| cluster.nodes[node].log().contains("seamless="));
+        assert!(!self.cluster.nodes[node].log().contains("seamless=false"), "{}", self.cluster.nodes[node].log());
+        self.assert_no_frame_is_missed();
+    }
+
+    /// Exports from before the takeover until now.
+    fn assert_export_has_each_frame_once(&self, before: u32) {
+        let now = self.publisher.next();
+        let frames = wait::until("footage up to now", 40, || {
+            let start = wait_spans(self.playback, PATH, 1, 0.0)[0]["start"].as_str()?.to_owned();
+            let export =
+                http::fetch(self.playback, "GET", &format!("/get?path=cam&start={start}&duration=600"), "", 20);
+            let frames: Vec<u32> = numbers_in_file(&export.ok()?.body).iter().map(|(_, number)| *number).collect();
+            frames.last().is_some_and(|last| *last >= now).then_some(frames)
+        });
+        assert!(frames[0] < before && frames.is_sorted_by(|one, next| one + 1 == *next), "{frames:?}");
+    }
+}
+
+#[test]
+fn moves_lose_no_frame() {
+    let _limit = Deadline::seconds(180);
+    let scene = Scene::start("");
+    let before = scene.publisher.next();
+    let (first, second) = scene.pullers();
+    for node in [second, first] {
+        scene.cluster.move_to(node, PATH);
+        scene.assert_takeover_was_seamless(node);
+    }
+    scene.assert_export_has_each_frame_once(before);
+}
+
+#[test]
+fn kill_loses_no_frame_with_a_source_standby() {
+    let _limit = Deadline::seconds(180);
+    let mut scene = Scene::start(", sourceStandby: yes");
+    let (owner, standby) = scene.pullers();
+    scene.cluster.wait_standby(PATH, standby);
+    scene.assert_no_frame_is_missed();
+    let before = scene.publisher.next();
+    scene.cluster.nodes[owner].kill();
+    scene.assert_takeover_was_seamless(standby);
+    scene.assert_export_has_each_frame_once(before);
+}
+
+#[test]
+fn frozen_owner_loses_no_frame_and_returns_as_the_standby() {
+    let _limit = Deadline::seconds(180);
+    let scene = Scene::start(", sourceStandby: yes");
+    let (owner, standby) = scene.pullers();
+    scene.cluster.wait_standby(PATH, standby);
+    scene.assert_no_frame_is_missed();
+    let before = scene.publisher.next();
+    scene.cluster.nodes[owner].freeze();
+    scene.assert_takeover_was_seamless(standby);
+    scene.cluster.nodes[owner].thaw();
+    scene.cluster.wait_standby(PATH, owner);
+    scene.assert_no_frame_is_missed();
+    scene.assert_export_has_each_frame_once(before);
+}
