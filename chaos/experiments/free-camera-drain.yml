@@ -7,15 +7,16 @@ runs: 50
 workload:
   streams:
     - {path: cam, pulled: true, sharedEncoder: true, gop: 2s}
+# The deadline of the drain is half its duration, and must leave time for a keyframe.
 method:
-  - {action: node-drain, selector: {role: owner-of(cam)}, at: 500ms..2500ms, duration: 4s}
+  - {action: node-drain, selector: {role: owner-of(cam)}, at: 500ms..2500ms, duration: 10s}
 verdict:
   expect: pass
   probes:
-    - {probe: frames-lost, protocol: rtsp, tolerance: [0, 175], aim: 0}
-    - {probe: frames-repeated, protocol: rtsp, tolerance: [0, 50], aim: 0}
-    - {probe: timeline-shift, protocol: rtsp, tolerance: [0, 3000], aim: 1}
-    - {probe: gap-max, tolerance: [0, 7000]}
+    - {probe: frames-lost, protocol: rtsp, tolerance: 0}
+    - {probe: frames-repeated, protocol: rtsp, tolerance: 0}
+    - {probe: timeline-shift, protocol: rtsp, tolerance: [0, 1]}
+    - {probe: gap-max, tolerance: [0, 1000]}
     - {probe: disconnects, tolerance: 0}
     - {probe: owner-changes, tolerance: [1, 3]}
     - {probe: recovery-time, tolerance: [0, 10000]}

@@ -1,21 +1,21 @@
 kind: Experiment
 metadata:
   name: free-camera-silent
-  description: The node that pulls a camera goes silent. The camera makes no keyframe for a new client.
+  description: The node that pulls a camera goes silent. A second node pulls it as a standby.
   labels: {target: namespaces}
 runs: 50
 workload:
   streams:
-    - {path: cam, pulled: true, sharedEncoder: true, gop: 2s}
+    - {path: cam, pulled: true, sharedEncoder: true, gop: 2s, config: {sourceStandby: true}}
 method:
   - {action: uplink-cut, selector: {role: owner-of(cam)}, at: 500ms..2500ms, duration: 4s}
 verdict:
   expect: pass
   probes:
-    - {probe: frames-lost, protocol: rtsp, tolerance: [0, 175], aim: 0}
-    - {probe: frames-repeated, protocol: rtsp, tolerance: [0, 50], aim: 0}
-    - {probe: timeline-shift, protocol: rtsp, tolerance: [0, 3000], aim: 1}
-    - {probe: gap-max, tolerance: [0, 7000]}
+    - {probe: frames-lost, protocol: rtsp, tolerance: 0}
+    - {probe: frames-repeated, protocol: rtsp, tolerance: 0}
+    - {probe: timeline-shift, protocol: rtsp, tolerance: [0, 1]}
+    - {probe: gap-max, tolerance: [0, 2000]}
     - {probe: disconnects, tolerance: 0}
     - {probe: owner-changes, tolerance: [1, 3]}
     - {probe: recovery-time, tolerance: [0, 10000]}

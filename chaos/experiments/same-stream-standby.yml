@@ -12,10 +12,10 @@ method:
 verdict:
   expect: pass
   probes:
-    - {probe: frames-lost, protocol: rtsp, tolerance: [0, 175], aim: 0}
-    - {probe: frames-repeated, protocol: rtsp, tolerance: [0, 50], aim: 0}
-    - {probe: timeline-shift, protocol: rtsp, tolerance: [0, 3000], aim: 1}
-    - {probe: gap-max, tolerance: [0, 7000]}
+    - {probe: frames-lost, protocol: rtsp, tolerance: 0}
+    - {probe: frames-repeated, protocol: rtsp, tolerance: 0}
+    - {probe: timeline-shift, protocol: rtsp, tolerance: [0, 1]}
+    - {probe: gap-max, tolerance: [0, 1000]}
     - {probe: disconnects, tolerance: 0}
     - {probe: owner-changes, tolerance: [1, 3]}
     - {probe: recovery-time, tolerance: [0, 10000]}

@@ -2,7 +2,8 @@
 //! Keyframes are IDR slices of Intra16x16 macroblocks without residual; other frames contain only skipped macroblocks.
 //! Padding in the [`Stamp`]'s SEI makes up the target bitrate. Section numbers refer to ITU-T H.264.
 //!
-//! The slices of a shared encoder end with one uncompressed macroblock, which makes each of them unique.
+//! Keyframes end with one uncompressed macroblock that differs between publishers. The slices of a shared encoder all do,
+//! which makes each of them unique.
 
 use super::stamp::Stamp;
 
@@ -37,7 +38,7 @@ pub struct H264Generator {
     shared_encoder: Option<u32>,
 }
 
-/// Identifies a frame of a shared encoder.
+/// Identifies an encoder, and a frame if the encoder is shared.
 #[derive(Clone, Copy, Debug)]
 struct FrameMark {
     encoder: u32,
@@ -68,7 +69,8 @@ impl H264Generator {
         let group_bytes = bitrate as f64 / 8.0 * f64::from(group_len) / f64::from(fps);
         let other = group_bytes / (f64::from(group_len - 1) + KEY_WEIGHT);
         let (sps, pps) = (sps(fps, bitrate), pps());
-        let key_slices = [slice(true, 0, 0, None), slice(true, 0, 1, None)];
+        let mark = FrameMark { encoder: path.into(), seq: u32::MAX };
+        let key_slices = [0, 1].map(|idr_pic_id| slice(true, 0, idr_pic_id, Some(mark)));
         let key_fixed = sps.len() + pps.len() + key_slices[0].len();
         let key_bytes = if group_len == 1 { group_bytes } else { other * KEY_WEIGHT };
         Self {
@@ -93,7 +95,6 @@ impl H264Generator {
     #[must_use]
     pub const fn of_shared_encoder(mut self, encoder: u32) -> Self {
         self.shared_encoder = Some(encoder);
-        self.key_pad = self.key_pad.saturating_sub(MB_SAMPLES as u32);
         self.other_pad = self.other_pad.saturating_sub(MB_SAMPLES as u32);
         self
     }

@@ -31,6 +31,8 @@ pub(crate) struct ReaderRecord {
     pub(crate) is_added: bool,
     /// Whether it reads a pulled copy. Its frames carry the original publisher's stamps, whichever node pulled them.
     pub(crate) reads_copy: bool,
+    /// Whether all publishers send the same slices, so that one may continue another's group.
+    pub(crate) has_shared_encoder: bool,
     /// The rendition that it reads instead of the original.
     pub(crate) rendition: Option<String>,
     /// Whether its frames carry the publisher's stamps. Otherwise, each connection numbers them as they arrive.
@@ -90,6 +92,7 @@ impl ReaderRecord {
             protocol,
             is_added,
             reads_copy: false,
+            has_shared_encoder: false,
             rendition: None,
             has_stamps: true,
             frame_ns: SECOND_NS / u64::from(fps),
@@ -217,7 +220,9 @@ impl ReaderRecord {
         self.repeats.extend(later.map(|previous| Repeat { arrived_ns, stamp, after: previous.seq }));
         // Over UDP, the new publisher's first keyframe may have been lost.
         let may_lose = matches!(self.protocol, Protocol::RtspUdp | Protocol::Webrtc);
-        if previous.is_some() && same.is_none() && !stamp.key && !may_lose && self.interleaved.len() < EVENTS_MAX {
+        let continues = self.has_shared_encoder && previous.is_some_and(|previous| stamp.seq == previous.seq + 1);
+        let can_begin = stamp.key || may_lose || continues;
+        if previous.is_some() && same.is_none() && !can_begin && self.interleaved.len() < EVENTS_MAX {
             self.interleaved.push(arrived_ns);
         }
         match self.sources.last_mut() {

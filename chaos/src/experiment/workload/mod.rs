@@ -62,7 +62,9 @@ fn start_stream(run: &Arc<Run>, stream: &StreamSpec, random: &mut Seeded) -> Res
             start_encoders(run, stream, path, random)?;
         }
     }
-    run.seen.lock().with_standby.extend(stream.standby_on.as_ref().map(|_| first));
+    if stream.standby_on.is_some() || stream.config.get("sourceStandby") == Some(&Value::Bool(true)) {
+        run.seen.lock().with_standby.push(first);
+    }
     let within = run.experiment.steady_state.within.0;
     for node in retry(within, || choose(run.matching(&stream.read_on)?, (Mode::All, None), 1, random))? {
         for protocol in stream.read.clone().unwrap_or_else(|| node.urls.keys().copied().collect()) {

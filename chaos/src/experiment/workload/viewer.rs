@@ -58,6 +58,7 @@ impl Viewer {
     ) -> Self {
         let mut record = ReaderRecord::new(node, path, protocol, stream.fps, visit.is_some());
         record.reads_copy = stream.copy_of.is_some();
+        record.has_shared_encoder = stream.shared_encoder;
         let readers = &mut run.seen.lock().readers;
         readers.push(record);
         let (index, node, path) = (readers.len() - 1, node.into(), path.into());
