@@ -81,6 +81,12 @@ impl<Context> Decode<Context> for Paths {
 bincode::impl_borrow_decode!(Paths);
 
 impl PathRecord {
+    /// Returns the first eligible node that has a standby. A source should move there: that node is connected already, and
+    /// the camera may not allow a third connection.
+    pub fn standby_among(&self, is_eligible: impl Fn(NodeId) -> bool) -> Option<NodeId> {
+        self.standbys.iter().map(|standby| standby.claim.node).find(|node| is_eligible(*node))
+    }
+
     /// Returns the owning node.
     pub fn owner_node(&self) -> Option<NodeId> {
         self.owner.map(|owner| owner.claim.node)

@@ -346,8 +346,10 @@ impl State {
         }
         let born_micros = ownership.born_micros;
         // The standby of a source pulls it too.
-        let kept = ownership.owner.filter(|_| self.level >= SEAM_LEVEL);
-        let kind = kept.map_or(PublisherKind::Pushed, |owner| owner.kind);
+        let kind = match ownership.owner {
+            Some(owner) if self.level >= SEAM_LEVEL => owner.kind,
+            _ => PublisherKind::Pushed,
+        };
         let next = self.epoch(index);
         self.paths.own(path, Owner { claim: id, kind }, next, born_micros)?;
         Ok(next)

@@ -45,7 +45,7 @@ pub(super) struct MoveProgress {
     pub(super) segment_seconds: u32,
 }
 
-/// What arrives from the present owner.
+/// The state of the present owner's stream.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum OwnerStream {
     Flowing,

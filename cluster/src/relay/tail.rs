@@ -8,7 +8,7 @@ use futures_util::FutureExt as _;
 use futures_util::future::{LocalBoxFuture, join_all};
 use weft_proto::id::{Epoch, Position};
 use weft_proto::wire::WireFrame;
-use weft_proto::wire::relay::{GroupHead, LogTail, ReceivedUnit, TailRequest, TailWriter, UnitMeta, decode_tail};
+use weft_proto::wire::relay::{GroupHead, LogTail, ReceivedUnit, TailRequest, TailWriter, decode_tail};
 
 use super::{Relays, RequestHandler};
 use crate::limits::RELAY_MESSAGE_BYTES_MAX;
@@ -58,22 +58,14 @@ impl TailResponder {
         stream.hand_over(epoch, registry.now());
         let mut tail = TailWriter::default();
         for entry in stream.tail(after) {
-            let Position { epoch, seq } = entry.position;
             let head = GroupHead {
                 subscription: 0,
-                epoch,
+                epoch: entry.position.epoch,
                 publication: entry.publication,
                 group: entry.group,
                 track: entry.unit.track.0,
             };
-            let meta = UnitMeta {
-                seq,
-                marks: entry.marks,
-                group_start: entry.group_start,
-                missed: entry.missed,
-                omitted_bytes: 0,
-            };
-            tail.push(&head, meta, &entry.unit, &entry.tracks);
+            tail.push(&head, entry.relay_meta(), &entry.unit, &entry.tracks);
         }
         Some(vec![tail.finish().into()])
     }

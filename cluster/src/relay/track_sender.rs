@@ -238,10 +238,9 @@ impl TrackSender {
         let omits = self.ahead.front().is_some_and(|(entry, _)| self.omits(entry));
         let (Some((entry, after)), Some(out)) = (self.ahead.pop_front(), &mut self.out) else { return };
         self.ahead_bytes -= entry.unit.payload.len();
-        let Entry { position, marks, group_start, missed, .. } = *entry;
-        let missed = core::mem::take(&mut self.jumped) || missed;
+        let missed = core::mem::take(&mut self.jumped) || entry.missed;
         let omitted_bytes = if omits { entry.published_bytes() as u32 } else { 0 };
-        let placed = UnitMeta { seq: position.seq, marks, group_start, missed, omitted_bytes };
+        let placed = UnitMeta { missed, omitted_bytes, ..entry.relay_meta() };
         self.lead.note(&entry);
         let head = out.writer.write(placed, &entry.unit, &entry.tracks, after);
         self.chunks.push(head);

@@ -7,7 +7,7 @@ use std::time::Duration;
 use weft_proto::id::{Epoch, Position};
 use weft_proto::media::Tracks;
 use weft_proto::time::Now;
-use weft_proto::wire::relay::{LiveEdge, ReceivedUnit};
+use weft_proto::wire::relay::{LiveEdge, ReceivedUnit, UnitMeta};
 
 use super::log::ExpectedLiveEdge;
 use super::{Entry, Replaced, Stream};
@@ -21,6 +21,14 @@ pub(crate) struct RelayedUnit {
     /// Some earlier units did not reach this node.
     pub(crate) missed: bool,
     pub(crate) relayed: ReceivedUnit,
+}
+
+impl Entry {
+    /// Describes the whole unit for another node.
+    pub(crate) const fn relay_meta(&self) -> UnitMeta {
+        let Self { position, marks, group_start, missed, .. } = *self;
+        UnitMeta { seq: position.seq, marks, group_start, missed, omitted_bytes: 0 }
+    }
 }
 
 impl Stream {
@@ -93,8 +101,9 @@ impl Stream {
         let last = self.log.read().from(0).last().cloned();
         let Some(last) = last.filter(|last| last.is_relayed) else { return };
         let mut publisher = Some((last.position.epoch, last.publication));
+        let mut generation = last.generation;
         // It fails if a local publisher has begun meanwhile.
-        let _ = self.relay(&mut { last.generation }, &mut publisher, &mut units, now);
+        let _ = self.relay(&mut generation, &mut publisher, &mut units, now);
     }
 
     /// Stops a local publisher of an earlier epoch, so that the log ends where the owner of `epoch` continues.

@@ -82,7 +82,7 @@ fn standby(connection: Connection, frames: u64) -> Arc<Stream> {
     stream
 }
 
-/// What a reader gets of one track: each unit's presentation time and coded data.
+/// Returns the presentation time and coded data of each unit of a track.
 fn received(stream: &Stream, track: u8) -> Vec<(i64, Bytes)> {
     let coded = |unit: &Unit| unit.payload.frames().last().unwrap().to_bytes();
     let log = stream.log.read();

@@ -453,7 +453,9 @@ impl Writer {
             if role == MarkRole::TakesLead { self.stamper.change_lead(lead) } else { self.stamper.stamp(lead)? };
         if let Some(segment) = &mut marks.segment {
             segment.spreads_audio = SpreadsAudio(!self.has_older_peers);
-            segment.publisher = PublisherTag(NonZeroU64::new(self.publisher).filter(|_| !self.has_older_peers));
+            if !self.has_older_peers {
+                segment.publisher = PublisherTag(NonZeroU64::new(self.publisher));
+            }
             segment.zero = Zero::new(self.wall_estimator.stamp(lead.dts_micros));
         }
         Some(marks)

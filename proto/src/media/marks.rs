@@ -93,7 +93,10 @@ impl Zero {
     /// Wraps a measured or received time. The result is empty if the time is out of range.
     pub fn new(at: WallClock) -> Self {
         let micros = at.unix_micros();
-        Self(NonZeroI64::new(micros ^ i64::MIN).filter(|_| micros.unsigned_abs() <= ZERO_MICROS_MAX))
+        if micros.unsigned_abs() > ZERO_MICROS_MAX {
+            return Self(None);
+        }
+        Self(NonZeroI64::new(micros ^ i64::MIN))
     }
 
     /// Returns the wall clock at path time zero, if known.

@@ -59,10 +59,9 @@ impl Cluster {
             .filter(|(_, ownership)| ownership.owner.is_some_and(|owner| owner.kind == PublisherKind::Pulled));
         let paths: Vec<&PathName> = pulled.map(|(path, _)| path).collect();
         let nodes = self.rules.choose(&state, &paths, &others);
-        // A standby is connected already, and the camera may not allow a third connection.
         let standby = |path: &PathName| {
-            let mut standbys = state.paths().get(path)?.standbys.iter().map(|standby| standby.claim.node);
-            standbys.find(|node| self.rules.fittest(&state, path, &others).iter().any(|it| it.node == *node))
+            let fittest = self.rules.fittest(&state, path, &others);
+            state.paths().get(path)?.standby_among(|node| fittest.iter().any(|it| it.node == node))
         };
         let placed =
             paths.into_iter().zip(nodes).filter_map(|(path, node)| Some((path.clone(), standby(path).or(node)?)));

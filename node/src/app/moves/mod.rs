@@ -170,9 +170,8 @@ impl SourceMoves {
         let fitness = |node| self.cluster.fitness().for_source(&state, node, &rule);
         let others = rule.candidates_for(&state, path).filter(|node| *node != me && self.can_ingest(&state, *node));
         let mut targets: Vec<NodeId> = others.filter(|node| fitness(*node) >= fitness(me)).collect();
-        // A standby is connected already, and the camera may not allow a third connection.
-        let standby = state.paths().get(path).and_then(|record| record.standbys.first()).map(|it| it.claim.node);
-        if let Some(standby) = standby.filter(|standby| targets.contains(standby)) {
+        let standby = state.paths().get(path).and_then(|record| record.standby_among(|node| targets.contains(&node)));
+        if let Some(standby) = standby {
             targets = vec![standby];
         }
         targets

@@ -49,7 +49,9 @@ impl TailWriter {
 pub fn decode_tail(bytes: &[u8], expected: Option<&Tracks>) -> Option<Vec<(GroupHead, ReceivedUnit)>> {
     let decode = |bytes: Vec<u8>| {
         let mut reader = GroupReader::new();
-        expected.inspect(|tracks| reader.expect(tracks));
+        if let Some(tracks) = expected {
+            reader.expect(tracks);
+        }
         reader.push(bytes.into());
         reader.head().ok()?.zip(reader.next().ok()?)
     };

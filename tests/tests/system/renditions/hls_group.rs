@@ -130,7 +130,7 @@ fn variant_without_viewers_starts_before_a_switching_player() {
     // The relay comes first, because it would adopt the window of the owner's muxer.
     for node in cluster.nodes.iter().rev() {
         let listed = wait::until("both variants", 30, || Some(variants(node)).filter(|it| it.len() == 2));
-        let [high, low] = &listed[..] else { unreachable!() };
+        let [high, low] = listed.first_chunk().expect("two variants");
         let complete = || numbers(node, low).pop();
         let first = wait::until("the low variant", 30, complete);
         // By then, the other node's muxer of the high variant has stopped.
