@@ -228,8 +228,7 @@ impl Drop for Publication {
         let _ = self.flush();
         let (info, reason) = (&self.slot.info, self.slot.ended.get().map_or("it left", |reason| reason.as_str()));
         Trace::Path(self.path()).span("unpublish").session(info.kind, &info.id).set("weft.reason", reason);
-        self.shared.publisher.lock().take_if(|slot| slot.id == self.slot.id);
-        self.shared.standbys.lock().retain(|slot| slot.id != self.slot.id);
+        self.shared.remove_publisher(self.slot.id);
         self.registry.notice(self.path().clone(), true, self.slot.id);
     }
 }
@@ -277,7 +276,7 @@ impl RelayPublication {
 
 impl Drop for RelayPublication {
     fn drop(&mut self) {
-        self.shared.publisher.lock().take_if(|slot| slot.id == self.slot.id);
+        self.shared.remove_publisher(self.slot.id);
         self.registry.notice(self.shared.stream.path().clone(), true, self.slot.id);
     }
 }

@@ -237,3 +237,15 @@ async fn replaced_publisher_leaves_although_the_loss_is_reported_late() {
     fabric.inner.lost(&cam(), Epoch(1), Some(NodeId(2)));
     assert_eq!(publisher.ended.get(), Some(&EndReason::Replaced));
 }
+
+#[actix::test]
+async fn publisher_that_leaves_during_its_demotion_is_removed() {
+    let fabric = fabric_of(Arc::new(SlowOwnershipClient::default()));
+    let publication = fabric.publish(cam(), info("p"), tracks()).await.unwrap();
+    let shared = fabric.inner.directory.find(&cam()).unwrap();
+    // These are the two steps of a demotion.
+    let slot = shared.publisher.lock().take().unwrap();
+    drop(publication);
+    shared.standbys.lock().push(slot);
+    until(|| fabric.occupants().publishers == 0).await;
+}

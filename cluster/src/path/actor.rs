@@ -416,6 +416,8 @@ impl Handler<SessionGone> for PathActor {
         self.arrived();
         match message {
             SessionGone::Publisher(id) => {
+                // The session has tried this on its own thread, but this actor may just have been moving the slot.
+                self.shared.remove_publisher(id);
                 self.report_ready(ctx);
                 let was_active = self.core.publisher() == Some(id) && !self.core.relayed;
                 let was_relay = self.core.publisher() == Some(id) && self.core.relayed;

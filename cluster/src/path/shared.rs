@@ -254,6 +254,12 @@ impl PathShared {
         active.or_else(|| self.standbys.lock().iter().find(|slot| is_it(slot)).cloned())
     }
 
+    /// Removes a publisher or standby whose session has ended.
+    pub(crate) fn remove_publisher(&self, id: SessionId) {
+        self.publisher.lock().take_if(|slot| slot.id == id);
+        self.standbys.lock().retain(|slot| slot.id != id);
+    }
+
     /// Ends all publishers and readers.
     pub(crate) fn end_all(&self, reason: EndReason) {
         if let Some(slot) = &*self.publisher.lock() {
