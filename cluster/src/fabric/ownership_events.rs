@@ -66,6 +66,10 @@ impl OwnershipEvents for Inner {
         true
     }
 
+    fn is_assigned(&self, path: &PathName) -> bool {
+        self.directory.assignments.of(path).is_some()
+    }
+
     fn quorum(&self, there: bool) {
         self.quorum.send_if_modified(|known| std::mem::replace(known, there) != there);
     }

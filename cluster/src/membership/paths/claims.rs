@@ -186,6 +186,10 @@ impl<T: Transport> Member<T> {
 
     /// Stops serving a path. It is released shortly afterwards, batched with others.
     pub fn let_go(&self, path: &PathName) {
+        // The caller, on another thread, may have found the path unused just before its source was assigned.
+        if self.shared.events.is_assigned(path) {
+            return;
+        }
         self.shared.inner.lock().owned_paths.let_go(path);
         self.shared.wake.notify.notify_one();
     }

@@ -25,6 +25,11 @@ pub trait OwnershipEvents: Send + Sync + 'static {
     /// will serve it; if not, the path is released.
     fn assigned(&self, path: &PathName, epoch: Epoch) -> bool;
 
+    /// Whether the node has accepted the path's source, and has not stopped it since.
+    fn is_assigned(&self, _: &PathName) -> bool {
+        false
+    }
+
     /// The paths with always-on sources. The leader assigns each of them to a node.
     fn sources(&self) -> Arc<[PathName]> {
         Arc::default()

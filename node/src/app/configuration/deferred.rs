@@ -92,6 +92,11 @@ impl OwnershipEvents for DeferredOwnershipEvents {
         self.assign(path, epoch)
     }
 
+    fn is_assigned(&self, path: &PathName) -> bool {
+        let is_deferred = self.deferred.lock().iter().any(|(deferred, _)| deferred == path);
+        is_deferred || self.host.get().is_some_and(|host| host.is_assigned(path))
+    }
+
     fn sources(&self) -> Arc<[PathName]> {
         // Until a cluster has chosen its configuration, the other nodes would decline the sources of this node's file.
         let is_forming = self.is_clustered.load(Ordering::Relaxed) && *self.in_force.borrow() == 0;
@@ -181,6 +186,7 @@ mod tests {
         assert!([&new, &gone, &lost].into_iter().all(|path| host.assigned(path, Epoch(9))));
         host.lost(&lost, Epoch(10), None);
         assert_eq!(*serves.1.lock(), [], "assignments are deferred");
+        assert_eq!([&new, &lost].map(|path| host.is_assigned(path)), [true, false]);
         in_force.send_replace(4);
         assert_eq!(host.retry_deferred(), std::slice::from_ref(&gone));
         assert_eq!(*serves.1.lock(), [new, gone.clone()], "the order is preserved");
