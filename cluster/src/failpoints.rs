@@ -10,6 +10,7 @@ pub(crate) struct Failpoint(&'static str);
 pub(crate) static NO_DEMOTION: Failpoint = Failpoint("no-demotion");
 pub(crate) static NO_FENCING: Failpoint = Failpoint("no-fencing");
 pub(crate) static NO_FSYNC: Failpoint = Failpoint("no-fsync");
+pub(crate) static NO_GRANT_GUARD: Failpoint = Failpoint("no-grant-guard");
 pub(crate) static NO_GUESTS: Failpoint = Failpoint("no-guests");
 pub(crate) static NO_INCARNATION_CHECK: Failpoint = Failpoint("no-incarnation-check");
 

@@ -24,6 +24,7 @@
 
 mod clock;
 mod congestion;
+mod epochs;
 mod fabric;
 mod failpoints;
 pub mod fitness;

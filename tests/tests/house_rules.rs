@@ -247,6 +247,7 @@ fn cluster_modules_use_only_lower_layers() {
     let layers = [
         "state_files",
         "clock congestion failpoints limits message_log metrics sys task trace",
+        "epochs",
         "identity ownership stream topology",
         "fitness liveness mesh path placement track_watch",
         "publication raft subscription",

@@ -181,7 +181,7 @@ async fn overtaken_promotion_is_ignored() {
     let shared = policy.0.get_or_init(|| fabric.inner.directory.find(&cam()).unwrap());
     push(&mut standby, 0..5);
     fabric.inner.registry.notify(Promoted { path: cam(), epoch: Epoch(5) });
-    until(|| shared.stream.relayed_epoch() == Epoch(9)).await;
+    until(|| shared.stream.epoch() == Epoch(9)).await;
     tokio::time::sleep(CLAIM_DELAY).await;
     until(|| shared.pending.load(Ordering::Acquire) == 0).await;
     assert!(shared.active().is_none());

@@ -33,7 +33,7 @@ impl OwnershipEvents for Inner {
 
     fn renewed(&self, path: &PathName, epoch: Epoch) {
         if let Some(shared) = self.directory.find(path) {
-            shared.stream.set_epoch(epoch);
+            shared.stream.accept_grant(epoch);
         }
     }
 

@@ -13,7 +13,6 @@
 mod claims;
 mod client;
 mod config_items;
-mod fence;
 mod fleet;
 mod index;
 mod members;
@@ -36,7 +35,6 @@ pub use client::{
     ServesFuture, StandbyFuture,
 };
 pub use config_items::ConfigItems;
-pub use fence::Fence;
 pub use fleet::{OpenToken, ReturningEdge};
 pub use members::{MemberRecord, MemberState, Members};
 pub use paths::{Owner, PathRecord, Paths, Standby};
@@ -52,8 +50,7 @@ pub use weft_proto::wire::entry::{
     PoolChange, PresentedToken, PublisherKind, TokenHash, TokenSigningKey,
 };
 
-/// The epoch of a source that an edge starts without a quorum. It is below every granted epoch, and is never relayed.
-pub(crate) const LOCAL_EPOCH: weft_proto::id::Epoch = weft_proto::id::Epoch(1);
+pub(crate) use crate::epochs::LOCAL_EPOCH;
 
 // The released name. `#[deprecated]` has no effect on a re-export.
 #[doc(hidden)]

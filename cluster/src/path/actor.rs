@@ -329,7 +329,7 @@ impl Handler<Publish> for PathActor {
     fn handle(&mut self, message: Publish, ctx: &mut Self::Context) -> Self::Result {
         self.arrived();
         let Publish { id, info, tracks, mut role, epoch } = message;
-        if epoch.is_some_and(|epoch| self.shared.is_outdated(epoch)) {
+        if epoch.is_some_and(|epoch| !self.shared.stream.accept_grant(epoch)) {
             match &mut role {
                 PublisherRole::Standby { owned, .. } => *owned = false,
                 _ => return Box::pin(std::future::ready(Err(PublishError::Unavailable))),

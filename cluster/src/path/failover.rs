@@ -1,10 +1,5 @@
-//! Keeps the cluster's record of standbys in sync with this node's publishers.
-//!
-//! Several times a second, the registry checks each path that has a standby on any node and reconciles the committed
-//! state with the local one. The next check therefore repairs a lost response, a node wrongly declared dead, or a path
-//! left without an owner.
+//! Feeds events to the [registry's core](super::registry_core), and executes its commands on the cluster and the paths.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -16,38 +11,24 @@ use weft_proto::id::{Epoch, PathName};
 use weft_proto::time::Now;
 
 use super::registry::Registry;
+use super::registry_core::{CHECK_INTERVAL, PathView, RegistryCommand, RegistryEvent};
 use super::shared::{PathShared, PublisherSlot};
-use super::standby_switch::{ActivateStandby, Demoted, FailoverTick, RETURN_AFTER};
-use super::takeover::{TakeoverAction, TakeoverState};
+use super::standby_switch::{ActivateStandby, Demoted, FailoverTick};
 use crate::ownership::OwnedBy;
 use crate::stream::StandbyMatch;
-
-/// How often paths with standbys are checked. This bounds the added delay in detecting a stall.
-const CHECK_INTERVAL: Duration = Duration::from_millis(50);
 
 /// A check that is this late is skipped: the node itself was paused, so its publishers look silent while their data is
 /// still unread. The next check runs normally.
 const MAX_CHECK_DELAY: Duration = Duration::from_millis(150);
 
-/// The registry's state for paths with standbys.
+/// The timing of the periodic checks.
 #[derive(Debug, Default)]
-pub(super) struct StandbyPaths {
-    /// Paths that have, or recently had, a standby on this node.
-    paths: BTreeSet<PathName>,
-    /// Paths with a pending request to the cluster.
-    pending_requests: BTreeSet<PathName>,
-    /// The rank of a better standby on another node, and when it was first seen.
-    returning: BTreeMap<PathName, (u8, Now)>,
+pub(super) struct CheckSchedule {
     /// The time of the last check, and whether it was skipped. `None` while no check is scheduled.
     last_check: Option<(Now, bool)>,
 }
 
-impl StandbyPaths {
-    /// Starts watching a path.
-    pub(super) fn add(&mut self, path: &PathName) {
-        self.paths.insert(path.clone());
-    }
-
+impl CheckSchedule {
     /// Whether to run this check. Late checks are skipped, but never twice in a row.
     fn should_check(&mut self, now: Now) -> bool {
         let is_late =
@@ -83,64 +64,49 @@ pub(crate) struct TakenOver {
 impl Registry {
     /// Schedules a check of the standbys. The checks repeat for as long as any path needs them.
     pub(super) fn watch_standbys(&mut self, ctx: &mut Context<Self>) {
-        if self.standby_paths.last_check.is_none() {
-            self.standby_paths.last_check = Some((self.directory.clock.now(), false));
+        if self.schedule.last_check.is_none() {
+            self.schedule.last_check = Some((self.directory.clock.now(), false));
             ctx.run_later(CHECK_INTERVAL, Self::check_standbys);
         }
     }
 
     fn check_standbys(&mut self, ctx: &mut Context<Self>) {
-        if !self.standby_paths.should_check(self.directory.clock.now()) {
+        if !self.schedule.should_check(self.directory.clock.now()) {
             ctx.run_later(CHECK_INTERVAL, Self::check_standbys);
             return;
         }
-        let awaited = self.directory.ownership.awaited();
-        let paths: BTreeSet<PathName> = self.standby_paths.paths.iter().chain(&awaited).cloned().collect();
-        self.standby_paths.returning.retain(|path, _| paths.contains(path));
+        let paths = self.core.paths_to_check(self.directory.ownership.awaited());
         if paths.is_empty() {
-            self.standby_paths.last_check = None;
+            self.schedule.last_check = None;
             return;
         }
         ctx.run_later(CHECK_INTERVAL, Self::check_standbys);
         for path in paths {
-            self.check_path(&path, ctx);
+            let shared = self.directory.find(&path);
+            if let Some(shared) = &shared {
+                self.advance_move(shared, ctx);
+            }
+            self.feed(&path, RegistryEvent::Check, ctx);
+            // This comes last, because the check waits for a path that has messages.
+            if let Some(shared) = &shared {
+                self.tell(shared, FailoverTick, ctx);
+            }
         }
     }
 
-    /// Executes [`TakeoverState::action`] for a path, which may no longer be live on this node.
-    fn check_path(&mut self, path: &PathName, ctx: &mut Context<Self>) {
-        let (shared, now) = (self.directory.find(path), self.directory.clock.now());
-        if let Some(shared) = &shared {
-            self.advance_move(shared, ctx);
-        }
-        let state = self.takeover_state(path, shared.as_deref(), now);
-        if let Some(shared) = &shared {
-            self.tell(shared, FailoverTick, ctx);
-        }
-        if !state.needs_watching() {
-            self.standby_paths.paths.remove(path);
-        }
-        match (state.action(), shared) {
-            (TakeoverAction::KeepPublishing, _) => drop(self.standby_paths.returning.remove(path)),
-            (TakeoverAction::FailBack(rank), _) => self.fail_back(path, rank, now),
-            (TakeoverAction::HandOver, _) => self.directory.ownership.hand_over(path),
-            (TakeoverAction::Register(rank), _) => self.register(path, rank, ctx),
-            (TakeoverAction::Unregister, _) => self.directory.ownership.stand_down(path),
-            (TakeoverAction::Promote(epoch), Some(shared)) => self.promote_if_held(shared, epoch, ctx),
-            (TakeoverAction::Demote, Some(shared)) => self.demote_unless_served(shared, ctx),
-            (TakeoverAction::Reclaim, Some(shared)) => self.claim_again(shared, ctx),
-            (TakeoverAction::ClaimForStandby, Some(shared)) => self.claim_for_standby(shared, ctx),
-            // The last four actions concern a publisher, so their path is always live.
-            (TakeoverAction::Wait, _) | (_, None) => {}
+    /// Passes an event to the core. The path may no longer be live on this node.
+    pub(super) fn feed(&mut self, path: &PathName, event: RegistryEvent, ctx: &mut Context<Self>) {
+        let shared = self.directory.find(path);
+        let now = self.directory.clock.now();
+        let view = self.view(path, shared.as_deref(), now);
+        for command in self.core.handle(path, event, &view, now) {
+            self.execute(path, shared.as_ref(), command, ctx);
         }
     }
 
-    fn takeover_state(&self, path: &PathName, shared: Option<&PathShared>, now: Now) -> TakeoverState {
+    fn view(&self, path: &PathName, shared: Option<&PathShared>, now: Now) -> PathView {
         let agreed = self.directory.ownership.standing(path);
-        let Some(shared) = shared else {
-            return TakeoverState { agreed, is_busy: self.claim_tracker.is_claiming(path), ..TakeoverState::default() };
-        };
-        let has_standbys = !shared.standbys.lock().is_empty();
+        let Some(shared) = shared else { return PathView { agreed, ..PathView::default() } };
         // A source that is only moving claims by itself, and the leader places those without an owner.
         let counts = |slot: &&Arc<PublisherSlot>| match agreed.owner {
             _ if !slot.is_source => true,
@@ -148,144 +114,133 @@ impl Registry {
             OwnedBy::Other => self.directory.is_source_standby(path),
             OwnedBy::Nobody => false,
         };
-        TakeoverState {
+        let active = shared.active();
+        let has_standbys = !shared.standbys.lock().is_empty();
+        let has_publisher = shared.publisher.lock().is_some();
+        let policy = shared.policy();
+        PathView {
             agreed,
-            active_rank: shared.active().map(|slot| slot.rank),
+            is_live: true,
+            epochs: shared.stream.epoch_guard(),
+            active_rank: active.as_ref().map(|slot| slot.rank),
+            is_leaving: active.is_some_and(|slot| slot.ended.get().is_some()),
             ready_rank: shared.ready(now).iter().find(counts).map(|slot| slot.rank),
             has_standbys,
-            is_busy: self.has_pending_requests(shared),
-            fails_back: shared.policy().life.standby_return,
+            is_fed: has_publisher || shared.pulled.load(Ordering::Acquire),
+            has_messages: shared.pending.load(Ordering::Acquire) > 0,
+            overrides: policy.life.override_publisher,
+            fails_back: policy.life.standby_return,
         }
     }
 
-    /// Returns the path to a better publisher on another node, once that one has been healthy long enough.
-    fn fail_back(&mut self, path: &PathName, rank: u8, now: Now) {
-        let waits = self.standby_paths.returning.entry(path.clone()).or_insert((rank, now));
-        if waits.0 != rank {
-            *waits = (rank, now);
-        }
-        if now.since(waits.1) >= RETURN_AFTER {
-            info!(%path, "returning the path to a publisher with a better rank");
-            self.standby_paths.returning.remove(path);
-            self.directory.ownership.hand_over(path);
+    fn execute(
+        &mut self,
+        path: &PathName,
+        shared: Option<&Arc<PathShared>>,
+        command: RegistryCommand,
+        ctx: &mut Context<Self>,
+    ) {
+        let ownership = self.directory.ownership.clone();
+        match (command, shared) {
+            (RegistryCommand::Register(rank), _) => self.register(path, rank, ctx),
+            (RegistryCommand::Unregister, _) => ownership.stand_down(path),
+            (RegistryCommand::HandOver, _) => ownership.hand_over(path),
+            (RegistryCommand::FailBack, _) => {
+                info!(%path, "returning the path to a publisher with a better rank");
+                ownership.hand_over(path);
+            }
+            (RegistryCommand::LetGo, _) => ownership.let_go(path),
+            (RegistryCommand::ClaimForStandby, _) => {
+                let claim = ownership.claim(path, false);
+                self.feed_later(path, async { Some(RegistryEvent::ClaimedForStandby(claim.await.ok())) }, ctx);
+            }
+            (RegistryCommand::ConfirmGrant(epoch), _) => {
+                let held = ownership.held(path);
+                let confirmed =
+                    async move { (held.await == Ok(epoch)).then_some(RegistryEvent::GrantConfirmed(epoch)) };
+                self.feed_later(path, confirmed, ctx);
+            }
+            (RegistryCommand::ConfirmLoss, _) => {
+                let serves = ownership.serves(path);
+                self.feed_later(path, async { (!serves.await).then_some(RegistryEvent::LossConfirmed) }, ctx);
+            }
+            (RegistryCommand::Reclaim, Some(shared)) => self.reclaim(shared, ctx),
+            (RegistryCommand::KeepSource, Some(shared)) => self.keep_source(shared),
+            (RegistryCommand::Activate(epoch), Some(shared)) => self.activate(shared.clone(), epoch, ctx),
+            (RegistryCommand::Renew(epoch), Some(shared)) => _ = shared.stream.accept_grant(epoch),
+            (RegistryCommand::Demote, Some(shared)) => self.tell(shared, Demoted, ctx),
+            // The last five commands concern a publisher, so they need a live path.
+            (_, None) => {}
         }
     }
 
-    /// Registers a standby of this node with the cluster.
-    fn register(&mut self, path: &PathName, rank: u8, ctx: &mut Context<Self>) {
-        if !self.standby_paths.pending_requests.insert(path.clone()) {
-            return;
-        }
-        let asked = self.directory.ownership.stand_by(path, rank).into_actor(self);
+    /// Passes the result of a request to the core, if it has one.
+    fn feed_later(
+        &self,
+        path: &PathName,
+        request: impl Future<Output = Option<RegistryEvent>> + 'static,
+        ctx: &mut Context<Self>,
+    ) {
         let path = path.clone();
-        let answered = asked.map(move |answer, this, _| {
-            this.standby_paths.pending_requests.remove(&path);
-            match answer {
-                Ok(()) => info!(%path, rank, "standby registered"),
-                // The next check retries.
-                Err(error) => debug!(%path, %error, "cannot register the standby yet"),
+        ctx.spawn(request.into_actor(self).map(move |event, this, ctx| {
+            if let Some(event) = event {
+                this.feed(&path, event, ctx);
             }
-        });
-        ctx.spawn(answered);
+        }));
     }
 
-    /// Claims an unowned path for a local standby.
-    fn claim_for_standby(&mut self, shared: Arc<PathShared>, ctx: &mut Context<Self>) {
-        let path = shared.stream.path().clone();
-        if !self.standby_paths.pending_requests.insert(path.clone()) {
-            return;
-        }
-        let claim = self.directory.ownership.claim(&path, false).into_actor(self);
-        let claimed = claim.map(move |claimed, this, ctx| {
-            this.standby_paths.pending_requests.remove(&path);
-            if let Ok(epoch) = claimed {
-                this.assigned(shared, epoch, ctx);
+    fn register(&self, path: &PathName, rank: u8, ctx: &mut Context<Self>) {
+        let registration = self.directory.ownership.stand_by(path, rank);
+        let name = path.clone();
+        let request = async move {
+            match registration.await {
+                Ok(()) => info!(path = %name, rank, "standby registered"),
+                Err(error) => debug!(path = %name, %error, "cannot register the standby yet"),
             }
-        });
-        ctx.spawn(claimed);
-    }
-
-    /// Reclaims an unowned path that is published here. This happens if the path was handed to a node without a ready
-    /// standby while the publisher was being accepted. If this node still holds the grant, its state is merely behind.
-    fn claim_again(&mut self, shared: Arc<PathShared>, ctx: &mut Context<Self>) {
-        let path = shared.stream.path().clone();
-        if !self.standby_paths.pending_requests.insert(path.clone()) {
-            return;
-        }
-        self.claim_tracker.begin_claim(&path, &shared.policy().life);
-        let (ownership, is_pulled) = (self.directory.ownership.clone(), shared.pulled.load(Ordering::Acquire));
-        let claim = {
-            let path = path.clone();
-            async move {
-                match ownership.held(&path).await {
-                    Err(_) if is_pulled => ownership.claim_source(&path, false).await,
-                    Err(_) => ownership.claim(&path, false).await,
-                    held => held,
-                }
-            }
+            Some(RegistryEvent::Finished)
         };
-        let claimed = claim.into_actor(self).map(move |claimed, this, _| {
-            this.standby_paths.pending_requests.remove(&path);
-            this.claim_tracker.end_claim(&path);
-            let is_there = this.directory.find(&path).is_some_and(|present| Arc::ptr_eq(&present, &shared));
-            match claimed {
-                Ok(epoch) if is_there && shared.active().is_some() => shared.stream.set_epoch(epoch),
-                // The publisher has left in the meantime.
-                Ok(_) => this.directory.ownership.let_go(&path),
-                // The next check retries.
-                Err(error) => debug!(%path, %error, "cannot reclaim the path yet"),
-            }
-        });
-        ctx.spawn(claimed);
+        self.feed_later(path, request, ctx);
     }
 
-    /// The log may name this node as the owner under a claim that it has given up. The path is then about to be
-    /// released or handed over, and a publisher promoted now would never be notified.
-    fn promote_if_held(&self, shared: Arc<PathShared>, epoch: Epoch, ctx: &mut Context<Self>) {
-        let held = self.directory.ownership.held(shared.stream.path()).into_actor(self);
-        ctx.spawn(held.map(move |held, this, ctx| {
-            if held == Ok(epoch) && shared.active().is_none() {
-                this.assigned(shared, epoch, ctx);
-            }
-        }));
-    }
-
-    /// The state can show another owner before the loss is reported. Only that report tells whether the publisher was
-    /// replaced and must leave.
-    fn demote_unless_served(&self, shared: Arc<PathShared>, ctx: &mut Context<Self>) {
-        let serves = self.directory.ownership.serves(shared.stream.path()).into_actor(self);
-        ctx.spawn(serves.map(move |is_served, this, ctx| {
-            if !is_served && shared.active().is_some_and(|slot| slot.ended.get().is_none()) {
-                this.tell(&shared, Demoted, ctx);
-            }
-        }));
-    }
-
-    /// Activates a standby for a path that this node now owns.
-    pub(super) fn assigned(&mut self, shared: Arc<PathShared>, epoch: Epoch, ctx: &mut Context<Self>) {
-        if shared.is_outdated(epoch) {
-            return;
-        }
+    fn reclaim(&self, shared: &PathShared, ctx: &mut Context<Self>) {
         let path = shared.stream.path().clone();
-        let source = shared.source_standby();
-        if let Some(source) = &source {
+        let ownership = self.directory.ownership.clone();
+        let is_pulled = shared.pulled.load(Ordering::Acquire);
+        let request = async move {
+            let claimed = match ownership.held(&path).await {
+                Err(_) if is_pulled => ownership.claim_source(&path, false).await,
+                Err(_) => ownership.claim(&path, false).await,
+                held => held,
+            };
+            if let Err(error) = claimed {
+                debug!(%path, %error, "cannot reclaim the path yet");
+            }
+            Some(RegistryEvent::Reclaimed(claimed.ok()))
+        };
+        self.feed_later(shared.stream.path(), request, ctx);
+    }
+
+    fn keep_source(&mut self, shared: &PathShared) {
+        if let Some(source) = shared.source_standby() {
             source.is_due.store(true, Ordering::Release);
             shared.pulled.store(true, Ordering::Release);
-            self.taking_over.remove(&path);
+            self.taking_over.remove(shared.stream.path());
         }
-        if !self.standby_paths.pending_requests.insert(path.clone()) {
-            return;
-        }
+    }
+
+    fn activate(&self, shared: Arc<PathShared>, epoch: Epoch, ctx: &mut Context<Self>) {
+        let path = shared.stream.path().clone();
+        let has_source = shared.source_standby().is_some();
         // The new epoch fences the old one off, so the old one's last units come first.
         let completed = self.complete_log(&shared, epoch).into_actor(self);
         let reached = completed.then(move |(), this, ctx| {
-            shared.stream.set_epoch(epoch);
+            let reaching = this.begin_epoch(&shared, epoch);
             this.host_if_owned(&path, ctx);
-            this.reach(&shared).into_actor(this).map(move |before, this, ctx| {
+            reaching.into_actor(this).map(move |before, this, ctx| {
                 shared.stream.resume_after(&before, this.directory.clock.now());
-                this.standby_paths.pending_requests.remove(&path);
+                this.feed(&path, RegistryEvent::Finished, ctx);
                 this.tell(&shared, ActivateStandby { epoch }, ctx);
-                if source.is_some() {
+                if has_source {
                     this.assign_claimed(path, epoch, ctx);
                 }
             })
@@ -316,10 +271,7 @@ impl Handler<Promoted> for Registry {
     type Result = ();
 
     fn handle(&mut self, Promoted { path, epoch }: Promoted, ctx: &mut Self::Context) {
-        match self.directory.find(&path) {
-            Some(shared) => self.assigned(shared, epoch, ctx),
-            None => self.check_path(&path, ctx),
-        }
+        self.feed(&path, RegistryEvent::Promoted(epoch), ctx);
     }
 }
 
@@ -327,10 +279,8 @@ impl Handler<TakenOver> for Registry {
     type Result = ();
 
     fn handle(&mut self, TakenOver { path }: TakenOver, ctx: &mut Self::Context) {
-        let Some(shared) = self.directory.find(&path) else { return };
-        self.standby_paths.add(&path);
+        self.feed(&path, RegistryEvent::TakenOver, ctx);
         self.watch_standbys(ctx);
-        self.tell(&shared, Demoted, ctx);
     }
 }
 
@@ -340,8 +290,8 @@ mod tests {
 
     #[test]
     fn late_check_is_skipped_once() {
-        let mut standby_paths = StandbyPaths::default();
-        let mut should_check = |millis: u64| standby_paths.should_check(Now::from_micros(millis * 1000));
+        let mut schedule = CheckSchedule::default();
+        let mut should_check = |millis: u64| schedule.should_check(Now::from_micros(millis * 1000));
         assert!(should_check(50) && should_check(100) && should_check(200), "a little late");
         assert!(!should_check(900), "paused for 0.7 s");
         assert!(should_check(950) && should_check(1000));

@@ -2,7 +2,6 @@
 
 mod actor;
 mod assignments;
-mod claim_tracker;
 mod core;
 mod directory;
 mod failover;
@@ -10,6 +9,7 @@ mod hosting;
 mod pulling;
 mod refusal;
 mod registry;
+mod registry_core;
 mod registry_handle;
 mod seats;
 mod shared;
@@ -35,15 +35,13 @@ pub use watchers::Watchers;
 
 pub(crate) use actor::AcceptedPublisher;
 pub(crate) use assignments::Assignments;
-#[cfg(test)]
-pub(crate) use claim_tracker::ClaimTracker;
 pub(crate) use directory::{Directory, RelayControl};
 pub(crate) use failover::{Promoted, TakenOver};
 pub(crate) use pulling::{CancelTake, CompleteTake, SourceAssigned, SourceDemand, SourceUnassigned, TakeSource};
 pub(crate) use registry::{PublishRequest, PublisherOrigin, Reconfigured, RelayRequest, SubscribeRequest};
+#[cfg(test)]
+pub(crate) use registry_core::{CHECK_INTERVAL, PathView, RETURN_AFTER, RegistryCommand, RegistryCore, RegistryEvent};
 pub(crate) use registry_handle::RegistryHandle;
 pub(crate) use seats::{ViewerSeat, ViewerSeats};
 pub(crate) use shared::{PathShared, PublisherSlot, ReaderSlot};
-#[cfg(test)]
-pub(crate) use takeover::{TakeoverAction, TakeoverState};
 pub(crate) use viewer_count::CountedViewer;

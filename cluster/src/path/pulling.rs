@@ -11,6 +11,7 @@ use weft_proto::id::{Epoch, PathName};
 
 use super::actor::PullStarted;
 use super::registry::Registry;
+use super::registry_core::RegistryEvent;
 use super::shared::PathShared;
 use super::source_move::{MoveAttempt, MoveProgress, OwnerStream};
 use crate::ownership::{ClaimError, ClaimFuture};
@@ -80,7 +81,9 @@ pub(super) fn with_takeover_timeout(claim: ClaimFuture, allowance: Duration) -> 
 impl Registry {
     /// Keeps the path alive whether or not its source responds.
     pub(super) fn keep(&mut self, path: &PathName, epoch: Epoch, ctx: &Context<Self>) {
-        let Some(shared) = self.find_or_create(path, Some(epoch)) else { return };
+        let Some(shared) = self.find_or_create(path) else { return };
+        // If it is refused, so is the source when it connects, and the loss of the path is reported soon.
+        shared.stream.accept_grant(epoch);
         shared.pulled.store(true, Ordering::Release);
         let addr = self.actor(&shared, &ctx.address());
         shared.pending.fetch_add(1, Ordering::AcqRel);
@@ -141,14 +144,14 @@ impl Registry {
             return;
         }
         self.taking_over.remove(&path);
-        self.claim_tracker.begin_claim(&path, &shared.policy().life);
+        self.core.begin_claim(&path);
         let ownership = &self.directory.ownership;
         let claim = with_takeover_timeout(ownership.claim_source(&path, true), ownership.allowance());
         let shared = shared.clone();
         ctx.spawn(claim.into_actor(self).map(move |claimed, this, ctx| {
-            this.claim_tracker.end_claim(&path);
+            this.core.end_claim(&path);
             match claimed {
-                Ok(epoch) if shared.source_standby().is_some() => this.assigned(shared, epoch, ctx),
+                Ok(epoch) if shared.source_standby().is_some() => this.feed(&path, RegistryEvent::Promoted(epoch), ctx),
                 _ => this.taken(&path, claimed, ctx),
             }
         }));

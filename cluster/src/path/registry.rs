@@ -21,12 +21,12 @@ use weft_proto::media::{Codec, Kind, Tracks};
 use super::actor::{
     AcceptedPublisher, OwnerChanged, PathActor, Publish, PublisherRole, SessionGone, SettingsChanged, Subscribe,
 };
-use super::claim_tracker::ClaimTracker;
 use super::core::{ReaderRole, SessionId};
 use super::directory::{Directory, PathPolicy};
-use super::failover::StandbyPaths;
+use super::failover::CheckSchedule;
 use super::pulling::with_takeover_timeout;
 use super::refusal::{PublishError, SubscribeError};
+use super::registry_core::{RegistryCore, RegistryEvent};
 use super::shared::{EndReason, PathShared, ReaderSlot, SessionInfo};
 use super::source_move::MoveAttempt;
 use crate::limits::PATHS_MAX;
@@ -47,10 +47,9 @@ pub(crate) struct Registry {
     pub(super) directory: Arc<Directory>,
     pub(super) actors: HashMap<PathName, Addr<PathActor>>,
     next_session: AtomicU64,
-    /// Decides when paths are claimed and released.
-    pub(super) claim_tracker: ClaimTracker,
-    /// The paths that have standbys.
-    pub(super) standby_paths: StandbyPaths,
+    /// Decides when paths are claimed, handed over and released.
+    pub(super) core: RegistryCore,
+    pub(super) schedule: CheckSchedule,
     /// Paths of other nodes whose sources this one is about to take over, each with its attempt.
     pub(super) taking_over: HashMap<PathName, MoveAttempt>,
     /// The number of the last attempt.
@@ -133,8 +132,8 @@ impl Registry {
             directory,
             actors: HashMap::new(),
             next_session: AtomicU64::new(1),
-            claim_tracker: ClaimTracker::default(),
-            standby_paths: StandbyPaths::default(),
+            core: RegistryCore::default(),
+            schedule: CheckSchedule::default(),
             taking_over: HashMap::new(),
             takeovers: 0,
         }
@@ -144,11 +143,9 @@ impl Registry {
         SessionId(self.next_session.fetch_add(1, Ordering::Relaxed))
     }
 
-    /// Finds or creates the path's record; `None` if the path is not configured or there are too many paths. If `epoch`
-    /// is given, it applies to everything published from now on.
-    pub(super) fn find_or_create(&mut self, path: &PathName, epoch: Option<Epoch>) -> Option<Arc<PathShared>> {
+    /// Finds or creates the path's record; `None` if the path is not configured or there are too many paths.
+    pub(super) fn find_or_create(&mut self, path: &PathName) -> Option<Arc<PathShared>> {
         if let Some(shared) = self.directory.find(path) {
-            epoch.into_iter().for_each(|epoch| shared.stream.set_epoch(epoch));
             return Some(shared);
         }
         let policy = self.directory.policy.path(path)?;
@@ -158,8 +155,7 @@ impl Registry {
         }
         let clock = self.directory.clock;
         let origin = self.origin(path).unwrap_or_else(|| TimeOrigin::new(clock.now(), clock.wall()));
-        let stream =
-            Stream::new(path.clone(), epoch.unwrap_or_default(), origin, &policy.stream, &self.directory.budget);
+        let stream = Stream::new(path.clone(), Epoch::default(), origin, &policy.stream, &self.directory.budget);
         stream.set_restarts(self.directory.ownership.restarts());
         self.configure(&stream);
         let shared = Arc::new(PathShared::new(stream, policy, self.directory.video_demands.of(path)));
@@ -191,25 +187,27 @@ impl Registry {
         standby: Option<u8>,
         origin: PublisherOrigin,
     ) -> ResponseActFuture<Self, Result<(Arc<PathShared>, AcceptedPublisher), PublishError>> {
-        self.claim_tracker.end_claim(path);
+        self.core.end_claim(path);
         let epoch = match (claimed, standby) {
             (Ok(epoch), _) => Some(epoch),
             // Another node owns the path, so this publisher becomes a standby.
             (Err(ClaimError::Owned(_)), Some(_)) => None,
             (Err(error), _) => return Box::pin(fut::err(error.into())),
         };
-        let Some(shared) = self.find_or_create(path, epoch) else {
+        let Some(shared) = self.find_or_create(path) else {
             self.directory.ownership.let_go(path);
             return Box::pin(fut::err(PublishError::NotConfigured));
         };
-        // An ownership change would be missed while the publisher is being accepted, so check the path again later.
-        self.standby_paths.add(path);
+        self.core.watch(path);
         let role = match standby {
             Some(rank) => PublisherRole::Standby { rank, owned: epoch.is_some() },
             None if origin == PublisherOrigin::Filler => PublisherRole::Filler,
             None => PublisherRole::Active,
         };
-        let reaching = if epoch.is_some() { self.reach(&shared) } else { Box::pin(ready(PriorProgress::Nothing)) };
+        let reaching = match epoch {
+            Some(epoch) => self.begin_epoch(&shared, epoch),
+            None => Box::pin(ready(PriorProgress::Nothing)),
+        };
         let id = self.session();
         let make = move || Publish { id, info: info.clone(), tracks: tracks.clone(), role, epoch };
         // Keep the path alive while other nodes are queried.
@@ -237,10 +235,10 @@ impl Registry {
         PublishRequest { path, info, tracks, .. }: PublishRequest,
         ctx: &mut Context<Self>,
     ) -> ResponseActFuture<Self, Result<(Arc<PathShared>, AcceptedPublisher), PublishError>> {
-        let Some(shared) = self.find_or_create(&path, None) else {
+        let Some(shared) = self.find_or_create(&path) else {
             return Box::pin(fut::err(PublishError::NotConfigured));
         };
-        self.standby_paths.add(&path);
+        self.core.watch(&path);
         self.watch_standbys(ctx);
         let id = self.session();
         let role = PublisherRole::SourceStandby;
@@ -249,13 +247,16 @@ impl Registry {
         Box::pin(answer.map(|answer, _, _| Ok((shared, answer.unwrap_or(Err(PublishError::Unavailable))?))))
     }
 
-    /// Whether a claim or a message to the actor is pending, so a session may be about to start.
-    pub(super) fn has_pending_requests(&self, shared: &PathShared) -> bool {
-        self.claim_tracker.is_claiming(shared.stream.path()) || shared.pending.load(Ordering::Acquire) > 0
-    }
-
-    /// Queries how far the stream has progressed on other nodes, for a path that this node now owns.
-    pub(super) fn reach(&self, shared: &PathShared) -> Pin<Box<dyn Future<Output = PriorProgress>>> {
+    /// Fences off earlier owners, and queries how far the stream has progressed on other nodes. The path's actor offers the
+    /// grant again, because a later owner's media may arrive meanwhile.
+    pub(super) fn begin_epoch(
+        &self,
+        shared: &PathShared,
+        grant: Epoch,
+    ) -> Pin<Box<dyn Future<Output = PriorProgress>>> {
+        if !shared.stream.accept_grant(grant) {
+            return Box::pin(ready(PriorProgress::Nothing));
+        }
         let path = shared.stream.path();
         let origin = self.origin(path);
         origin.into_iter().for_each(|origin| shared.stream.set_origin(origin));
@@ -418,7 +419,8 @@ impl Handler<PublishRequest> for Registry {
             return Box::pin(fut::err(PublishError::NoRandomAccess(track)));
         }
         // The path must be owned before it is published.
-        let take_over = self.claim_tracker.begin_claim(&path, &policy.life) && standby.is_none();
+        self.core.begin_claim(&path);
+        let take_over = policy.life.override_publisher && standby.is_none();
         let is_taken = origin == PublisherOrigin::Source && self.taking_over.remove(&path).is_some();
         let ownership = &self.directory.ownership;
         let claim = match pulled {
@@ -447,7 +449,7 @@ impl Handler<SubscribeRequest> for Registry {
         if self.directory.is_out_of_reach(&request.path) {
             return Box::pin(fut::err(SubscribeError::OwnerUnreachable));
         }
-        let Some(shared) = self.find_or_create(&request.path, None) else {
+        let Some(shared) = self.find_or_create(&request.path) else {
             return Box::pin(fut::err(SubscribeError::NotConfigured));
         };
         let id = self.session();
@@ -521,17 +523,9 @@ impl Handler<Reconfigured> for Registry {
 impl Handler<Unpublished> for Registry {
     type Result = ();
 
-    fn handle(&mut self, gone: Unpublished, _: &mut Self::Context) {
-        let Some(shared) = self.directory.find(&gone.path) else { return };
-        // A pulled path stays owned even while its source does not respond.
-        let is_pulled = shared.pulled.load(Ordering::Acquire);
-        let has_publisher = shared.publisher.lock().is_some();
-        if !has_publisher && !is_pulled && !self.has_pending_requests(&shared) {
-            self.directory.ownership.hand_over(&gone.path);
-        }
-        let has_publisher = has_publisher || is_pulled;
-        if self.claim_tracker.should_release_unpublished(&gone.path, has_publisher, &shared.policy().life) {
-            self.directory.ownership.let_go(&gone.path);
+    fn handle(&mut self, Unpublished { path }: Unpublished, ctx: &mut Self::Context) {
+        if self.directory.find(&path).is_some() {
+            self.feed(&path, RegistryEvent::Unpublished, ctx);
         }
     }
 }
@@ -539,15 +533,13 @@ impl Handler<Unpublished> for Registry {
 impl Handler<PathClosed> for Registry {
     type Result = ();
 
-    fn handle(&mut self, closed: PathClosed, _: &mut Self::Context) {
+    fn handle(&mut self, closed: PathClosed, ctx: &mut Self::Context) {
         let Some(shared) = self.directory.find(&closed.path) else { return };
         self.directory.report_publisher(&shared);
         if shared.stream.key() != closed.key || !shared.is_over() {
             return;
         }
-        if self.claim_tracker.should_release_closed(&closed.path) {
-            self.directory.ownership.let_go(&closed.path);
-        }
+        self.feed(&closed.path, RegistryEvent::Closed, ctx);
         if shared.is_unused() {
             self.directory.paths.write().remove(&closed.path);
             self.actors.remove(&closed.path);

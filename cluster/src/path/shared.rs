@@ -8,7 +8,6 @@ use std::task::{Context, Poll};
 use futures_util::task::AtomicWaker;
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, watch};
-use weft_proto::id::Epoch;
 use weft_proto::time::{Now, WallClock};
 use weft_proto::wire::relay::LiveEdge;
 
@@ -16,7 +15,7 @@ use super::core::{Identity, ReaderRole, SessionId};
 use super::directory::PathPolicy;
 use super::stall_detector::StallDetector;
 use super::video_demand::{VideoDemand, VideoNeed};
-use crate::ownership::{LOCAL_EPOCH, NodeId};
+use crate::ownership::NodeId;
 use crate::stream::{HistoryHold, Stream};
 
 /// How a protocol server describes one of its sessions. The fabric only passes it on.
@@ -322,11 +321,5 @@ impl PathShared {
         let readers = self.readers.lock();
         let relays = readers.values().filter(|slot| slot.role == ReaderRole::Relay);
         relays.filter_map(|slot| u64::from_str_radix(&slot.info.id, 16).ok().map(NodeId)).collect()
-    }
-
-    /// Whether a later owner's media has arrived before this grant did, as can happen after a partition. Local units
-    /// would then take that owner's positions. The epoch of a node that is cut off is not comparable.
-    pub(super) fn is_outdated(&self, grant: Epoch) -> bool {
-        grant != LOCAL_EPOCH && grant < self.stream.relayed_epoch()
     }
 }

@@ -12,13 +12,11 @@ use weft_proto::time::Now;
 
 use super::actor::PathActor;
 use super::core::{Event, SessionId};
+use super::registry_core::RETURN_AFTER;
 use super::shared::{PathShared, PublishTarget, PublisherSlot};
 use crate::metrics::METRICS;
 use crate::stream::{StandbyMatch, Stream};
 use crate::trace::{Trace, failover};
-
-/// How long a better publisher must be healthy to get its path back. This prevents flapping.
-pub(super) const RETURN_AFTER: Duration = Duration::from_secs(5);
 
 /// Triggers a check of the active publisher and the standbys.
 #[derive(Message)]
@@ -182,7 +180,7 @@ impl Handler<ActivateStandby> for PathActor {
 
     fn handle(&mut self, ActivateStandby { epoch }: ActivateStandby, ctx: &mut Self::Context) {
         self.arrived();
-        if self.shared.is_outdated(epoch) {
+        if !self.shared.stream.accept_grant(epoch) {
             return;
         }
         self.report_ready(ctx);

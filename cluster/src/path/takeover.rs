@@ -1,5 +1,5 @@
 //! Decides which node takes a path over, by comparing the committed state of the path with this node's publishers.
-//! Pure: the registry and the simulation both evaluate it several times a second and execute the action.
+//! Pure. The registry evaluates it several times a second.
 //!
 //! An action may fail. The state then stays the same, so the next evaluation returns the same action.
 

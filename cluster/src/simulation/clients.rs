@@ -1,7 +1,7 @@
 //! A node's simulated publishers, standbys and readers.
 
 use std::cell::RefCell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,18 +11,20 @@ use rand::{RngExt, SeedableRng};
 use tokio::task::spawn_local;
 use tokio::time::{Instant, sleep};
 use weft_proto::id::{Epoch, PathName};
-use weft_proto::time::Now;
 
-use super::checker::{Checker, paths};
-use super::failover::FailoverDriver;
+use super::checker::{Checker, paths, sources};
 use super::net::{Net, SimTransport};
-use super::registry::{Effects, SimRegistry};
+use super::node::SimNode;
+use super::registry::SimRegistry;
 use crate::membership::Member;
-use crate::ownership::{ClaimError, Entry, EntryResponse, Fence, NodeId, PublisherKind};
+use crate::ownership::{Entry, EntryResponse, LOCAL_EPOCH, NodeId, PublisherKind};
 use crate::path::SessionId;
 
-/// Each node's reader and the process it runs in.
-pub(super) type Readers = Rc<RefCell<BTreeMap<NodeId, (u64, Fence)>>>;
+/// Each node's process, and the registry that receives its frames.
+pub(super) type Readers = Rc<RefCell<BTreeMap<NodeId, (u64, Arc<SimRegistry>)>>>;
+
+/// How long an assigned source is pulled.
+const PULL_TIME: Duration = Duration::from_millis(700);
 
 /// The clients of one process.
 #[derive(Clone)]
@@ -35,168 +37,117 @@ pub(super) struct SimClients {
 }
 
 impl SimClients {
-    /// Starts all clients.
+    /// Starts the node's registry and all clients.
     pub(super) fn start(&self, seed: u64) {
-        for n in 0..3 {
-            let (clients, rng) = (self.clone(), SmallRng::seed_from_u64(seed ^ n << 32));
-            spawn_local(async move { clients.publisher(n, rng).await });
-        }
-        let (clients, rng) = (self.clone(), SmallRng::seed_from_u64(seed.rotate_left(17)));
-        spawn_local(async move { clients.viewer(rng).await });
-        let (clients, rng) = (self.clone(), SmallRng::seed_from_u64(!seed));
-        spawn_local(async move { clients.admin_client(rng).await });
         let clients = self.clone();
-        spawn_local(async move { clients.puller().await });
-        FailoverDriver {
-            member: self.member.clone(),
-            node: self.registry.failover.clone(),
-            checker: self.checker.clone(),
+        self.node().start(seed.rotate_left(29), move |path, epoch| _ = spawn_local(clients.clone().pull(path, epoch)));
+        for n in 0..3 {
+            spawn_local(self.clone().publisher(SmallRng::seed_from_u64(seed ^ n << 32)));
         }
-        .start(seed);
+        spawn_local(self.clone().viewer(SmallRng::seed_from_u64(seed.rotate_left(17))));
+        spawn_local(self.clone().admin_client(SmallRng::seed_from_u64(!seed)));
+        spawn_local(self.node().run_redundant_publisher(SmallRng::seed_from_u64(seed.rotate_left(41))));
     }
 
-    async fn publisher(&self, who: u64, mut rng: SmallRng) {
+    fn node(&self) -> SimNode {
+        SimNode { member: self.member.clone(), registry: self.registry.clone(), checker: self.checker.clone() }
+    }
+
+    async fn publisher(self, mut rng: SmallRng) {
         let paths = paths();
         loop {
             sleep(Duration::from_millis(rng.random_range(1..400))).await;
             let path = &paths[rng.random_range(0..paths.len())];
-            if rng.random_range(0..5) == 0 && !self.member.is_serving(path) {
-                self.wait(path, &mut rng).await;
-                continue;
-            }
+            let rank = if rng.random_range(0..5) == 0 { rng.random_range(1..4) } else { 0 };
             let kind = if rng.random_range(0..4) == 0 { PublisherKind::Pulled } else { PublisherKind::Pushed };
-            let acked_index = self.checker.acked_index();
-            let take_over = self.registry.ask(path);
-            match self.member.claim(path, kind, take_over).await {
-                Ok(epoch) => {
-                    let (accepted, is_new, effects) =
-                        self.registry.claimed(path, epoch, who, self.now(), &self.checker);
-                    if is_new {
-                        self.checker.owns(acked_index, self.member.id(), path, epoch);
-                    }
-                    self.carry_out(path, &effects);
-                    let until = Instant::now() + Duration::from_millis(rng.random_range(10..1500));
-                    if let Some(id) = accepted {
-                        self.publish(path, id, until).await;
-                    }
-                }
-                Err(error) => {
-                    self.registry.refused(path);
-                    if error == ClaimError::NoQuorum {
-                        self.checker.count("claims without quorum");
-                    }
-                }
+            if let Some(id) = self.node().publish(path, kind, rank).await {
+                self.stay(path, id, Duration::from_millis(rng.random_range(10..1500))).await;
             }
         }
     }
 
-    fn now(&self) -> Now {
-        self.member.now()
-    }
-
-    /// Applies effects as the path actor and registry would.
-    fn carry_out(&self, path: &PathName, effects: &Effects) {
-        if effects.let_go {
-            self.member.let_go(path);
-        }
-        if let Some(at) = effects.timer {
-            let (this, path) = (self.clone(), path.clone());
-            spawn_local(async move {
-                sleep(at.since(this.now())).await;
-                let effects = this.registry.timer(&path, this.now(), &this.checker);
-                this.carry_out(&path, &effects);
-            });
+    /// Pulls a source that the cluster has assigned to the node.
+    async fn pull(self, path: PathName, epoch: Epoch) {
+        self.checker.count("paths assigned");
+        if let Some(id) = self.node().admit(&path, Some(epoch), 0).await {
+            self.stay(&path, id, PULL_TIME).await;
         }
     }
 
     /// A local reader. The node keeps owning a path while it has readers.
-    async fn viewer(&self, mut rng: SmallRng) {
-        let paths = paths();
+    async fn viewer(self, mut rng: SmallRng) {
+        let paths = [paths(), sources()].concat();
         loop {
             sleep(Duration::from_millis(rng.random_range(1..300))).await;
             let path = &paths[rng.random_range(0..paths.len())];
-            let (attached, effects) = self.registry.subscribe(path, self.now(), &self.checker);
-            self.carry_out(path, &effects);
-            if let Some(id) = attached {
+            if let Some(id) = self.node().subscribe(path) {
                 sleep(Duration::from_millis(rng.random_range(10..2000))).await;
-                let effects = self.registry.gone(path, id, false, self.now(), &self.checker);
-                self.carry_out(path, &effects);
+                self.node().unsubscribe(path, id);
             }
         }
     }
 
-    async fn wait(&self, path: &PathName, rng: &mut SmallRng) {
-        if self.member.stand_by(path, rng.random_range(0..3)).await.is_ok() {
-            self.checker.count("standbys");
-            sleep(Duration::from_millis(rng.random_range(10..2000))).await;
-            if !self.member.is_serving(path) {
-                self.member.stand_down(path).await;
-            }
-        }
-    }
-
-    /// Sends frames until the publisher leaves or loses the path.
-    async fn publish(&self, path: &PathName, id: SessionId, until: Instant) {
+    /// Keeps a publisher connected for a while, and sends frames whenever it is the active one.
+    async fn stay(&self, path: &PathName, id: SessionId, duration: Duration) {
+        let until = Instant::now() + duration;
+        let node = self.node();
         let mut last = None;
         while Instant::now() < until {
-            let Some(epoch) = self.registry.publishes(path, id) else {
-                self.checker.count("publishers replaced");
-                break;
-            };
-            if last.replace(epoch).is_some_and(|last| last != epoch) {
-                self.checker.count("paths reclaimed");
+            if !node.has_publisher(path, id) {
+                return self.checker.count("publishers replaced");
             }
-            self.send(path, epoch);
+            if self.registry.active(path).is_some_and(|(active, publisher)| active == id && !publisher.is_leaving) {
+                let epoch = self.send(path);
+                if last.replace(epoch).is_some_and(|last| last != epoch) {
+                    self.checker.count("paths reclaimed");
+                }
+            }
             sleep(Duration::from_millis(40)).await;
         }
-        let effects = self.registry.gone(path, id, true, self.now(), &self.checker);
-        self.carry_out(path, &effects);
+        self.registry.end(path, id);
     }
 
-    /// Sends a frame to the readers on every node.
-    fn send(&self, path: &PathName, epoch: Epoch) {
+    /// Sends a frame to the readers on every node, and returns its epoch.
+    fn send(&self, path: &PathName) -> Epoch {
         let me = self.member.id();
-        let nodes: Vec<NodeId> = self.readers.borrow().keys().copied().collect();
-        for node in nodes {
-            let (this, path) = (self.clone(), path.clone());
-            spawn_local(async move {
-                if node == me || this.net.carry(me, node, true).await {
-                    this.receive(node, &path, epoch);
-                }
-            });
+        let epoch = self.registry.paths.lock().guard(path).current();
+        // Without a quorum, a node continues in whatever epoch the path has.
+        let is_own = |grants: &BTreeSet<Epoch>| grants.contains(&epoch) || grants.contains(&LOCAL_EPOCH);
+        if !self.registry.paths.lock().grants.get(path).is_some_and(is_own) {
+            self.checker.violation(format_args!("{path}: {me} publishes in {epoch:?}, which is another node's"));
         }
-    }
-
-    fn receive(&self, node: NodeId, path: &PathName, epoch: Epoch) {
-        let mut readers = self.readers.borrow_mut();
-        let Some((process, fence)) = readers.get_mut(&node) else { return };
-        if fence.admit(path, epoch) {
-            self.checker.taken(*process, path, epoch);
-        } else {
-            self.checker.count("frames fenced off");
-        }
-    }
-
-    /// Pulls the sources that the cluster assigns to the node.
-    async fn puller(&self) {
-        loop {
-            sleep(Duration::from_millis(10)).await;
-            for (path, epoch) in self.registry.take_assigned() {
-                self.checker.count("paths assigned");
-                let (accepted, effects) = self.registry.pull(&path, epoch, self.now(), &self.checker);
-                self.carry_out(&path, &effects);
-                let Some(id) = accepted else { continue };
-                let this = self.clone();
-                spawn_local(async move {
-                    let until = Instant::now() + Duration::from_millis(700);
-                    this.publish(&path, id, until).await;
-                });
+        for (node, (process, _)) in self.readers.borrow().iter() {
+            if *node == me {
+                self.checker.taken(*process, path, epoch);
+            } else {
+                spawn_local(self.clone().relay(*node, path.clone(), epoch));
             }
+        }
+        epoch
+    }
+
+    async fn relay(self, node: NodeId, path: PathName, epoch: Epoch) {
+        if !self.net.carry(self.member.id(), node, true).await {
+            return;
+        }
+        let readers = self.readers.borrow();
+        let Some((process, registry)) = readers.get(&node) else { return };
+        // A node with a publisher of its own has no relay.
+        if registry.active(&path).is_some() {
+            return;
+        }
+        let mut paths = registry.paths.lock();
+        let guard = paths.guard(&path);
+        if guard.is_fenced_off(epoch) {
+            self.checker.count("frames fenced off");
+        } else {
+            guard.note_relayed(epoch);
+            self.checker.taken(*process, &path, epoch);
         }
     }
 
     /// Performs linearizable reads and configuration writes.
-    async fn admin_client(&self, mut rng: SmallRng) {
+    async fn admin_client(self, mut rng: SmallRng) {
         loop {
             sleep(Duration::from_millis(rng.random_range(50..800))).await;
             let acked_index = self.checker.acked_index();

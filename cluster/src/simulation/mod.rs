@@ -1,7 +1,7 @@
 //! Deterministic simulation of whole clusters in one process, with fault injection for the network, disks and clocks.
 //!
 //! The members, the consensus layer and openraft are real, as is the decision logic of the registry and path actors
-//! (`path::ClaimTracker`, `path::Core`, `path::TakeoverState`). The actix mailboxes are omitted, because actix has its
+//! (`path::RegistryCore`, `path::Core`, `EpochGuard`). The actix mailboxes are replaced, because actix has its
 //! own runtime and clock, which cannot be paused or replayed. A media frame is just an epoch that a reader accepts or
 //! rejects. Each node is a `LocalSet`, so a crash or pause affects all its tasks at once. Time is tokio's paused clock,
 //! which jumps to the next timer when all tasks are idle. All randomness comes from one seed, so a seed reproduces its
@@ -25,6 +25,7 @@ mod fleet_test;
 mod joining;
 mod links;
 mod net;
+mod node;
 mod operator_test;
 mod partial_faults_test;
 mod pool_test;

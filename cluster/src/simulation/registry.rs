@@ -1,68 +1,124 @@
-//! A node's registry without actix. It executes the decisions of the real [`ClaimTracker`] and [`Core`] as the registry
-//! and path actors do, but has no media or mailboxes. Claim responses, session ends and timers still arrive in any
-//! order, because each waits in its own task.
+//! The paths of one simulated process. The real [`RegistryCore`], [`Core`] and [`EpochGuard`] decide, and `node` executes
+//! their commands. This file holds the state that they work on, and receives the member's events.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::time::Duration;
 
 use parking_lot::Mutex;
+use tokio::sync::Notify;
 use weft_proto::id::{Epoch, PathName};
-use weft_proto::time::Now;
 use weft_proto::wire::load::RecordKey;
 
-use super::checker::{Checker, sources};
-use super::failover::{FailoverNode, failover_path};
+use super::checker::sources;
+use super::failover::failover_path;
 use super::sites::{site_rule, site_source};
+use crate::epochs::{EpochGuard, LOCAL_EPOCH};
+use crate::failpoints::NO_DEMOTION;
 use crate::membership::OwnershipEvents;
-use crate::ownership::{LOCAL_EPOCH, NodeId, SourceRule};
-use crate::path::{ClaimTracker, Command, Core, Event, Identity, PathSettings, ReaderRole, SessionId};
+use crate::ownership::{NodeId, PathOwnership, SourceRule};
+use crate::path::{Core, PathSettings, PathView, RegistryCore, RegistryEvent, SessionId};
 
 /// The registry of one process.
 #[derive(Default)]
 pub(super) struct SimRegistry {
     /// The node that this registry belongs to.
     node: Option<NodeId>,
-    inner: Mutex<Inner>,
-    pub(super) failover: Arc<Mutex<FailoverNode>>,
+    pub(super) paths: Mutex<SimPaths>,
+    pub(super) has_mail: Notify,
 }
 
 #[derive(Default)]
-struct Inner {
-    claim_tracker: ClaimTracker,
-    live: BTreeMap<PathName, SimPath>,
-    /// The highest epoch seen on this node for each path.
-    heard: BTreeMap<PathName, Epoch>,
-    next_session: u64,
-    assigned: Vec<(PathName, Epoch)>,
+pub(super) struct SimPaths {
+    pub(super) core: RegistryCore,
+    pub(super) live: BTreeMap<PathName, SimPath>,
+    /// These outlive their paths, because simulated frames arrive without a subscription.
+    pub(super) epochs: BTreeMap<PathName, EpochGuard>,
+    /// All epochs that were granted to this process.
+    pub(super) grants: BTreeMap<PathName, BTreeSet<Epoch>>,
+    /// The always-on sources that the node has accepted.
+    pub(super) sources: BTreeSet<PathName>,
+    pub(super) mailbox: Vec<(PathName, SimMessage)>,
+    pub(super) next_session: u64,
+    /// Set after the fault phase, to stop the redundant publisher from connecting and leaving at random.
+    pub(super) is_frozen: bool,
 }
 
 /// A path in use.
-struct SimPath {
-    core: Core,
-    epoch: Epoch,
-    /// Sessions that were told to end but are still attached.
-    ended: BTreeSet<SessionId>,
-    /// Sessions that are attached.
-    sessions: BTreeSet<SessionId>,
+pub(super) struct SimPath {
+    pub(super) core: Core,
+    pub(super) settings: PathSettings,
+    /// The active publisher, the standbys, and those that were told to leave.
+    pub(super) publishers: BTreeMap<SessionId, SimPublisher>,
+    pub(super) readers: BTreeSet<SessionId>,
+    /// The number of publishers and promotions on their way to the core.
+    pub(super) pending: usize,
 }
 
-/// Effects for the caller to apply.
-#[derive(Default)]
-pub(super) struct Effects {
-    /// The node no longer serves the path.
-    pub(super) let_go: bool,
-    /// When to send the core a timer event.
-    pub(super) timer: Option<Now>,
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct SimPublisher {
+    pub(super) rank: u8,
+    pub(super) is_stalled: bool,
+    pub(super) is_leaving: bool,
 }
 
-/// The reader hold time, kept short because runs are short.
-const HOLD: Duration = Duration::from_millis(300);
+/// A message that waits for the registry.
+pub(super) enum SimMessage {
+    Event(RegistryEvent),
+    /// The node was assigned a source.
+    Pull(Epoch),
+    /// A publisher has left.
+    Left(SessionId),
+}
 
-/// Half of the paths do not allow publisher override.
-fn settings(path: &PathName) -> PathSettings {
-    let keeps = path.as_str().bytes().last().is_some_and(|byte| byte % 2 == 1);
-    PathSettings { override_publisher: !keeps, reader_hold: HOLD, ..PathSettings::default() }
+impl SimPath {
+    pub(super) fn new(settings: PathSettings) -> Self {
+        let core = Core::new(settings.clone());
+        Self { core, settings, publishers: BTreeMap::new(), readers: BTreeSet::new(), pending: 0 }
+    }
+
+    pub(super) fn active(&self) -> Option<(SessionId, SimPublisher)> {
+        let id = self.core.publisher()?;
+        Some((id, *self.publishers.get(&id)?))
+    }
+
+    fn standbys(&self) -> impl Iterator<Item = (&SessionId, &SimPublisher)> {
+        self.publishers.iter().filter(|(id, publisher)| Some(**id) != self.core.publisher() && !publisher.is_leaving)
+    }
+
+    /// The standbys that could take over now, and their ranks.
+    pub(super) fn ready(&self) -> impl Iterator<Item = (SessionId, u8)> {
+        self.standbys().filter(|(_, standby)| !standby.is_stalled).map(|(id, standby)| (*id, standby.rank))
+    }
+}
+
+impl SimPaths {
+    pub(super) fn view(&self, path: &PathName, agreed: PathOwnership) -> PathView {
+        let Some(live) = self.live.get(path) else { return PathView { agreed, ..PathView::default() } };
+        let active = live.active().map(|(_, publisher)| publisher);
+        PathView {
+            agreed,
+            is_live: true,
+            epochs: self.epochs.get(path).copied().unwrap_or_default(),
+            active_rank: active.map(|publisher| publisher.rank),
+            is_leaving: active.is_some_and(|publisher| publisher.is_leaving),
+            ready_rank: live.ready().map(|(_, rank)| rank).min(),
+            has_standbys: live.standbys().next().is_some(),
+            is_fed: active.is_some(),
+            has_messages: live.pending > 0,
+            overrides: live.settings.override_publisher,
+            fails_back: live.settings.standby_return,
+        }
+    }
+
+    /// Records a grant for the checker. Returns whether it is the newest so far.
+    pub(super) fn record_grant(&mut self, path: &PathName, epoch: Epoch) -> bool {
+        let grants = self.grants.entry(path.clone()).or_default();
+        grants.insert(epoch) && grants.last() == Some(&epoch)
+    }
+
+    pub(super) fn guard(&mut self, path: &PathName) -> &mut EpochGuard {
+        self.epochs.entry(path.clone()).or_default()
+    }
 }
 
 impl SimRegistry {
@@ -70,155 +126,26 @@ impl SimRegistry {
         Self { node: Some(node), ..Self::default() }
     }
 
-    /// Registers a new publisher. Returns whether its claim may take the path from another node.
-    pub(super) fn ask(&self, path: &PathName) -> bool {
-        self.inner.lock().claim_tracker.begin_claim(path, &settings(path))
+    pub(super) fn post(&self, path: &PathName, message: SimMessage) {
+        self.paths.lock().mailbox.push((path.clone(), message));
+        self.has_mail.notify_one();
     }
 
-    /// Handles a failed claim.
-    pub(super) fn refused(&self, path: &PathName) {
-        self.inner.lock().claim_tracker.end_claim(path);
+    pub(super) fn active(&self, path: &PathName) -> Option<(SessionId, SimPublisher)> {
+        self.paths.lock().live.get(path)?.active()
     }
 
-    /// Handles a granted claim. Returns the session, if the path accepts it, and whether the epoch is new to this node.
-    pub(super) fn claimed(
-        &self,
-        path: &PathName,
-        epoch: Epoch,
-        who: u64,
-        now: Now,
-        checker: &Checker,
-    ) -> (Option<SessionId>, bool, Effects) {
-        let mut inner = self.inner.lock();
-        inner.claim_tracker.end_claim(path);
-        // A path that the node still holds needs no commit, and its epoch was already reported.
-        let is_new = inner.heard.get(path).is_none_or(|heard| *heard < epoch);
-        let (id, effects) = inner.publish(path, epoch, who, now, checker);
-        (id, is_new, effects)
-    }
-
-    /// Starts pulling a source that the cluster assigned to the node.
-    pub(super) fn pull(
-        &self,
-        path: &PathName,
-        epoch: Epoch,
-        now: Now,
-        checker: &Checker,
-    ) -> (Option<SessionId>, Effects) {
-        self.inner.lock().publish(path, epoch, SOURCE_PUBLISHER, now, checker)
-    }
-
-    /// The epoch at which a session publishes, or `None` if it was told to end.
-    pub(super) fn publishes(&self, path: &PathName, id: SessionId) -> Option<Epoch> {
-        let inner = self.inner.lock();
-        let live = inner.live.get(path)?;
-        (live.sessions.contains(&id) && !live.ended.contains(&id)).then_some(live.epoch)
-    }
-
-    /// Handles the end of a session.
-    pub(super) fn gone(&self, path: &PathName, id: SessionId, publishes: bool, now: Now, checker: &Checker) -> Effects {
-        let mut inner = self.inner.lock();
-        let Some(live) = inner.live.get_mut(path) else { return Effects::default() };
-        live.sessions.remove(&id);
-        live.ended.remove(&id);
-        let event = if publishes { Event::PublisherGone { id } } else { Event::ReaderGone { id } };
-        let mut effects = inner.feed(path, event, now, checker);
-        let unpublished = inner.live.get(path).filter(|live| publishes && live.core.publisher().is_none());
-        if unpublished.is_some() && inner.claim_tracker.should_release_unpublished(path, false, &settings(path)) {
-            effects.let_go = true;
+    /// Changes a publisher, unless it has left.
+    pub(super) fn change(&self, path: &PathName, id: SessionId, change: impl FnOnce(&mut SimPublisher)) {
+        if let Some(publisher) = self.paths.lock().live.get_mut(path).and_then(|live| live.publishers.get_mut(&id)) {
+            change(publisher);
         }
-        effects
     }
 
-    /// Adds a reader.
-    pub(super) fn subscribe(&self, path: &PathName, now: Now, checker: &Checker) -> (Option<SessionId>, Effects) {
-        let mut inner = self.inner.lock();
-        let id = inner.session();
-        inner.live.entry(path.clone()).or_insert_with(|| SimPath::new(path));
-        let event = Event::Subscribe { id, role: ReaderRole::Viewer, elsewhere: false };
-        let effects = inner.feed(path, event, now, checker);
-        let attached = inner.live.get(path).is_some_and(|live| live.sessions.contains(&id));
-        (attached.then_some(id), effects)
-    }
-
-    /// Fires a path's timer.
-    pub(super) fn timer(&self, path: &PathName, now: Now, checker: &Checker) -> Effects {
-        let mut inner = self.inner.lock();
-        if inner.live.contains_key(path) { inner.feed(path, Event::Timer, now, checker) } else { Effects::default() }
-    }
-
-    /// Takes the paths assigned to the node since the last call.
-    pub(super) fn take_assigned(&self) -> Vec<(PathName, Epoch)> {
-        std::mem::take(&mut self.inner.lock().assigned)
-    }
-}
-
-/// The publisher id used for pulled sources.
-const SOURCE_PUBLISHER: u64 = u64::MAX;
-
-impl SimPath {
-    fn new(path: &PathName) -> Self {
-        let core = Core::new(settings(path));
-        Self { core, epoch: Epoch::default(), ended: BTreeSet::new(), sessions: BTreeSet::new() }
-    }
-}
-
-impl Inner {
-    fn session(&mut self) -> SessionId {
-        self.next_session += 1;
-        SessionId(self.next_session)
-    }
-
-    fn publish(
-        &mut self,
-        path: &PathName,
-        epoch: Epoch,
-        who: u64,
-        now: Now,
-        checker: &Checker,
-    ) -> (Option<SessionId>, Effects) {
-        let id = self.session();
-        let live = self.live.entry(path.clone()).or_insert_with(|| SimPath::new(path));
-        live.epoch = live.epoch.max(epoch);
-        self.record_epoch(path, epoch);
-        let identity = Identity { user: who.to_string(), address: None };
-        let effects = self.feed(path, Event::Publish { id, identity, silent_for: Duration::ZERO }, now, checker);
-        let accepted = self.live.get(path).is_some_and(|live| live.sessions.contains(&id));
-        (accepted.then_some(id), effects)
-    }
-
-    /// Keeps the highest epoch, regardless of arrival order.
-    fn record_epoch(&mut self, path: &PathName, epoch: Epoch) {
-        let heard = self.heard.entry(path.clone()).or_default();
-        *heard = epoch.max(*heard);
-    }
-
-    /// Feeds an event to the core and executes its commands as a path actor would.
-    fn feed(&mut self, path: &PathName, event: Event, now: Now, checker: &Checker) -> Effects {
-        let mut effects = Effects::default();
-        let Some(live) = self.live.get_mut(path) else { return effects };
-        for command in live.core.handle(event, now) {
-            match command {
-                Command::Accept(id) | Command::Attach(id) => drop(live.sessions.insert(id)),
-                Command::Replace(id) => {
-                    checker.count("publishers replaced here");
-                    live.ended.insert(id);
-                }
-                Command::RefusePublisher(_) => checker.count("publishers refused here"),
-                Command::EndReaders => {
-                    checker.count("reader holds expired");
-                    live.sessions.clear();
-                }
-                Command::Arm(at) => effects.timer = Some(at),
-                Command::Close if live.sessions.is_empty() => {
-                    effects.let_go = self.claim_tracker.should_release_closed(path);
-                    self.live.remove(path);
-                    return effects;
-                }
-                _ => {}
-            }
-        }
-        effects
+    /// Tells a publisher to leave, which it does a moment later.
+    pub(super) fn end(&self, path: &PathName, id: SessionId) {
+        self.change(path, id, |publisher| publisher.is_leaving = true);
+        self.post(path, SimMessage::Left(id));
     }
 }
 
@@ -226,39 +153,48 @@ impl OwnershipEvents for SimRegistry {
     fn lost(&self, path: &PathName, _: Epoch, owner: Option<NodeId>) {
         assert!(owner.is_none() || owner != self.node, "{path} was reported lost to this node itself ({owner:?})");
         // A box that was refused as a copy stops what it has started without an uplink.
+        let newest_grant = self.paths.lock().grants.get(path).and_then(|grants| grants.last().copied());
         assert!(
-            *path != site_source() || owner.is_none() && self.inner.lock().heard.get(path) == Some(&LOCAL_EPOCH),
+            *path != site_source() || owner.is_none() && newest_grant == Some(LOCAL_EPOCH),
             "the edge stopped its source, which no other node may pull"
         );
-        if *path == failover_path() {
-            return self.failover.lock().lost();
+        self.paths.lock().sources.remove(path);
+        match self.active(path) {
+            Some((_, publisher)) if publisher.rank > 0 && owner.is_some() => self.passed(path),
+            Some((id, _)) if !NO_DEMOTION.is_on() => self.end(path, id),
+            _ => {}
         }
-        if let Some(live) = self.inner.lock().live.get_mut(path)
-            && let Some(publisher) = live.core.publisher()
-        {
-            live.ended.insert(publisher);
+    }
+
+    fn passed(&self, path: &PathName) {
+        if !NO_DEMOTION.is_on() {
+            self.post(path, SimMessage::Event(RegistryEvent::TakenOver));
         }
     }
 
     fn renewed(&self, path: &PathName, epoch: Epoch) {
-        let mut inner = self.inner.lock();
-        inner.record_epoch(path, epoch);
-        if let Some(live) = inner.live.get_mut(path) {
-            live.epoch = live.epoch.max(epoch);
-        }
+        let mut paths = self.paths.lock();
+        paths.record_grant(path, epoch);
+        paths.guard(path).accept_grant(epoch);
     }
 
     fn assigned(&self, path: &PathName, epoch: Epoch) -> bool {
-        if *path == failover_path() {
-            return self.failover.lock().has_standby();
-        }
-        let mut inner = self.inner.lock();
-        inner.record_epoch(path, epoch);
-        // Always-on sources are never released.
-        if !sources().contains(path) && *path != site_source() {
-            inner.assigned.push((path.clone(), epoch));
+        self.paths.lock().record_grant(path, epoch);
+        let view = self.paths.lock().view(path, PathOwnership::default());
+        if view.has_standbys {
+            self.post(path, SimMessage::Event(RegistryEvent::Promoted(epoch)));
+        } else if *path == failover_path() {
+            return view.active_rank.is_some();
+        } else if self.sources().contains(path) {
+            self.paths.lock().sources.insert(path.clone());
+        } else {
+            self.post(path, SimMessage::Pull(epoch));
         }
         true
+    }
+
+    fn is_assigned(&self, path: &PathName) -> bool {
+        self.paths.lock().sources.contains(path)
     }
 
     fn sources(&self) -> Arc<[PathName]> {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::checker::Coverage;
 use super::world::{Options, Report, run};
-use crate::failpoints::{NO_DEMOTION, NO_FENCING, NO_INCARNATION_CHECK};
+use crate::failpoints::{NO_DEMOTION, NO_FENCING, NO_GRANT_GUARD, NO_INCARNATION_CHECK};
 
 /// The number of seeds in one test.
 const SEEDS_PER_TEST: u64 = 125;
@@ -41,6 +41,7 @@ const REQUIRED_COVERAGE: &[&str] = &[
     "frames",
     "frames fenced off",
     "full disks",
+    "grants refused",
     "hung disks",
     "isolations",
     "kills",
@@ -139,7 +140,7 @@ fn recovery_from_a_slow_disk_keeps_a_new_edge() {
 #[test]
 fn every_fault_and_outcome_occurs() {
     let mut missing = REQUIRED_COVERAGE.to_vec();
-    for seed in 0..FIXED_SEEDS {
+    for seed in 0..number("WEFT_SEEDS").unwrap_or(FIXED_SEEDS) {
         let coverage = checked(seed);
         missing.retain(|what| !coverage.contains_key(*what));
         if missing.is_empty() {
@@ -174,6 +175,12 @@ fn first_violations(options: Options, prepare: impl Fn()) -> Vec<String> {
 fn detects_missing_fencing() {
     let violations = first_violations(Options::default(), || NO_FENCING.set(true));
     assert!(violations.iter().any(|what| what.contains("a reader took")), "{violations:#?}");
+}
+
+#[test]
+fn detects_missing_guard_for_grants() {
+    let violations = first_violations(Options::default(), || NO_GRANT_GUARD.set(true));
+    assert!(violations.iter().any(|what| what.contains("which is another node's")), "{violations:#?}");
 }
 
 #[test]

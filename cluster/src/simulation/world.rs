@@ -7,7 +7,6 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 
-use parking_lot::Mutex;
 use rand::rngs::SmallRng;
 use rand::{RngExt, SeedableRng};
 use tokio::task::{LocalSet, spawn_local};
@@ -17,7 +16,6 @@ use weft_proto::id::PathName;
 use super::checker::{Checker, Coverage, paths, sources};
 use super::clients::{Readers, SimClients};
 use super::disk::{DiskCopy, SimDisk};
-use super::failover::FailoverNode;
 use super::faults;
 use super::net::{Net, SimTransport};
 use super::process::Process;
@@ -71,8 +69,8 @@ pub(super) struct SimMachine {
     pub(super) remembered: Vec<(NodeId, String)>,
     /// If set, the machine founds the cluster with these voters, unless it already has.
     pub(super) founds: Option<BTreeSet<NodeId>>,
-    /// The failover state of its latest process.
-    pub(super) failover: Arc<Mutex<FailoverNode>>,
+    /// The registry of its latest process.
+    pub(super) registry: Arc<SimRegistry>,
     /// The information that it advertises, if that is not the usual.
     pub(super) facts: Option<MemberInfo>,
     pub(super) member: Rc<RefCell<Option<Member<SimTransport>>>>,
@@ -161,7 +159,7 @@ impl World {
             is_restored: false,
             remembered: Vec::new(),
             founds: None,
-            failover: Arc::default(),
+            registry: Arc::default(),
             facts: None,
             member: Rc::default(),
         };
@@ -181,6 +179,7 @@ impl World {
         self.heal();
         self.settles().await;
         self.check_failover().await;
+        self.check_sources();
         self.checker.nothing_is_lost();
     }
 
@@ -194,9 +193,9 @@ impl World {
         let incarnation = machine.disk.next_incarnation();
         self.checker.event(format_args!("{id}.{incarnation} starts"));
         let receivers = self.net.open(host, process, incarnation);
-        self.readers.borrow_mut().insert(host, (process, Default::default()));
         let registry = Arc::new(SimRegistry::of(id));
-        machine.failover = registry.failover.clone();
+        self.readers.borrow_mut().insert(host, (process, registry.clone()));
+        machine.registry = registry.clone();
         let config = MemberConfig {
             id,
             facts: machine.facts.clone().unwrap_or_else(|| facts(id)),

@@ -38,6 +38,7 @@ use weft_proto::media::{Tracks, Unit};
 use weft_proto::time::{Now, WallClock};
 use weft_proto::wire::relay::PathProgress;
 
+use crate::epochs::EpochGuard;
 use crate::metrics::SkipReason;
 use wall_clock::SET_MICROS;
 
@@ -95,7 +96,8 @@ pub struct Counters {
 pub struct Stream {
     key: StreamKey,
     path: PathName,
-    epoch: AtomicU64,
+    /// Changed only while `writer` is locked.
+    epochs: Mutex<EpochGuard>,
     origin: Mutex<TimeOrigin>,
     /// The wall clock minus the monotonic clock at the last push, in microseconds.
     skew_micros: AtomicI64,
@@ -103,8 +105,6 @@ pub struct Stream {
     zero_micros: AtomicI64,
     /// When a relayed unit was last appended, in microseconds of the monotonic clock; 0 before the first.
     relayed_micros: AtomicU64,
-    /// The epoch of that unit.
-    relayed_epoch: AtomicU64,
     /// Readers on different workers share the lock, and wait only for an append.
     log: RwLock<Log>,
     /// Locked before `log`.
@@ -157,12 +157,11 @@ impl Stream {
         let stream = Arc::new(Self {
             key,
             path,
-            epoch: AtomicU64::new(epoch.0),
+            epochs: Mutex::new(EpochGuard::new(epoch)),
             origin: Mutex::new(origin),
             skew_micros: AtomicI64::new(origin.skew_micros()),
             zero_micros: AtomicI64::new(origin.wall().unix_micros()),
             relayed_micros: AtomicU64::new(0),
-            relayed_epoch: AtomicU64::new(0),
             log: RwLock::new(Log::new(settings.log)),
             writer: Mutex::new(Writer::new(epoch, origin, settings.cadence)),
             history_demand: Mutex::default(),
@@ -190,14 +189,24 @@ impl Stream {
 
     /// The current ownership epoch, or zero if this node has not owned the path.
     pub fn epoch(&self) -> Epoch {
-        Epoch(self.root().epoch.load(Ordering::Acquire))
+        self.epoch_guard().current()
     }
 
-    /// Assigns future units to this epoch. A lower epoch than the current one is ignored.
-    pub(crate) fn set_epoch(&self, epoch: Epoch) {
-        if self.epoch.fetch_max(epoch.0, Ordering::AcqRel) < epoch.0 {
-            self.writer.lock().set_epoch(epoch);
+    /// Returns a copy of the guard.
+    pub(crate) fn epoch_guard(&self) -> EpochGuard {
+        *self.root().epochs.lock()
+    }
+
+    /// Assigns future units to an epoch that was granted to this node, unless [the guard](EpochGuard::accept_grant) refuses
+    /// it. Returns whether the node may publish.
+    pub(crate) fn accept_grant(&self, grant: Epoch) -> bool {
+        let mut writer = self.writer.lock();
+        let before = self.epoch();
+        let is_accepted = self.epochs.lock().accept_grant(grant);
+        if self.epoch() > before {
+            writer.set_epoch(grant);
         }
+        is_accepted
     }
 
     /// Path time zero on the monotonic clock, clamped to that clock's start. Use [`Self::age`] for the path's age.

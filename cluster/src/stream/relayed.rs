@@ -61,14 +61,14 @@ impl Stream {
             let mut log = self.log.write();
             let before = log.bytes();
             for unit in units.drain(..) {
-                // Units of an older epoch are fenced off.
-                if unit.position.epoch < self.epoch() || log.last_position().is_some_and(|last| unit.position <= last) {
+                let is_known = log.last_position().is_some_and(|last| unit.position <= last);
+                if is_known || self.epoch_guard().is_fenced_off(unit.position.epoch) {
                     continue;
                 }
                 if writer.withholds(&unit, &log, now) {
                     continue;
                 }
-                self.epoch.fetch_max(unit.position.epoch.0, Ordering::AcqRel);
+                self.epochs.lock().note_relayed(unit.position.epoch);
                 let publisher = (unit.position.epoch, unit.publication);
                 if last.replace(publisher).is_some_and(|last| last != publisher) {
                     *generation = writer.begin_relay();
@@ -77,7 +77,6 @@ impl Stream {
                 writer.follow(&entry);
                 self.note_zero(&entry);
                 self.relayed_micros.store(now.micros(), Ordering::Relaxed);
-                self.relayed_epoch.store(entry.position.epoch.0, Ordering::Relaxed);
                 tracks = Some(entry.tracks.clone());
                 log.push(Arc::new(entry));
             }
@@ -118,11 +117,6 @@ impl Stream {
         let log = self.log.read();
         let entries = log.from(log.after(after).unwrap_or_else(|| log.head()));
         entries.take_while(|entry| !entry.is_omitted()).cloned().collect()
-    }
-
-    /// The epoch of the last relayed unit, or zero before the first.
-    pub(crate) fn relayed_epoch(&self) -> Epoch {
-        Epoch(self.relayed_epoch.load(Ordering::Relaxed))
     }
 
     /// The time since a relayed unit was last appended.
