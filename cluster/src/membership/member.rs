@@ -476,6 +476,12 @@ impl<T: Transport> Member<T> {
                     self.shared.inner.lock().lag.announced(index);
                 }
             }
+            Incoming::Signal { from, signal: Signal::Granted(grant) } => self.take_grant(from, grant),
+            Incoming::Signal { from, signal: Signal::Serving(claim) } => {
+                if let Some(core) = self.as_core() {
+                    core.note_serving(from, claim);
+                }
+            }
             Incoming::Signal { from, signal: Signal::Stalled(()) } => self.shared.fitness.note_stalled_log(from),
             Incoming::Signal { from, signal: Signal::CannotRecord(report) } => self.take_recordings(from, report),
             Incoming::Signal { from, signal: Signal::Outdated(()) } => self.was_found_outdated(from),

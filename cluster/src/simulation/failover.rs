@@ -10,7 +10,7 @@ use weft_proto::id::PathName;
 use super::node::SimNode;
 use super::world::World;
 use crate::ownership::{OwnedBy, PublisherKind};
-use crate::path::PathView;
+use crate::path::{PathView, RETURN_AFTER};
 
 /// The path under test. No other client uses it.
 pub(super) fn failover_path() -> PathName {
@@ -39,16 +39,20 @@ impl SimNode {
 impl World {
     /// Checks after the faults that the path has one active publisher, and that a standby takes over whenever it
     /// leaves.
-    pub(super) async fn check_failover(&self) {
+    pub(super) async fn check_failover(&mut self) {
         let path = failover_path();
         self.machines.iter().for_each(|machine| machine.registry.paths.lock().is_frozen = true);
+        if self.rng.random_bool(0.1) {
+            // The path may return to a better publisher meanwhile.
+            sleep(RETURN_AFTER + Duration::from_secs(2)).await;
+        }
         for _ in &self.machines {
             self.wait_until("one publisher is active and the others are registered", Self::is_failover_settled).await;
             if !self.is_failover_settled() {
-                let views: Vec<_> = self.nodes().map(|node| node.view(&path)).collect();
+                let views: Vec<_> = self.sim_nodes().map(|node| node.view(&path)).collect();
                 return self.checker.violation(format_args!("the nodes have {views:?}"));
             }
-            for node in self.nodes() {
+            for node in self.sim_nodes() {
                 if let Some((id, _)) = node.registry.active(&path) {
                     self.checker.event(format_args!("the active publisher leaves {}", node.member.id()));
                     // A reader keeps the path open, so it has to be handed over.
@@ -61,7 +65,7 @@ impl World {
 
     /// Checks that no node pulls a source that it does not serve. It would never hear that the path has moved.
     pub(super) fn check_sources(&self) {
-        for node in self.nodes() {
+        for node in self.sim_nodes() {
             let sources = node.registry.paths.lock().sources.clone();
             for path in sources.iter().filter(|path| !node.member.is_serving(path)) {
                 self.checker.violation(format_args!("{} pulls {path} without serving it", node.member.id()));
@@ -69,7 +73,7 @@ impl World {
         }
     }
 
-    fn nodes(&self) -> impl Iterator<Item = SimNode> {
+    pub(super) fn sim_nodes(&self) -> impl Iterator<Item = SimNode> {
         self.members().filter_map(|member| {
             let machine = self.machines.iter().find(|machine| machine.id == member.id())?;
             Some(SimNode { member, registry: machine.registry.clone(), checker: self.checker.clone() })
@@ -77,7 +81,7 @@ impl World {
     }
 
     fn is_failover_settled(&self) -> bool {
-        let views: Vec<_> = self.nodes().map(|node| node.view(&failover_path())).collect();
+        let views: Vec<_> = self.sim_nodes().map(|node| node.view(&failover_path())).collect();
         let is_as_agreed = |view: &PathView| {
             let may_publish = view.agreed.owner == OwnedBy::This && !view.is_leaving;
             view.agreed.registered == view.ready_rank && (may_publish || view.active_rank.is_none())

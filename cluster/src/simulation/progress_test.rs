@@ -8,10 +8,12 @@ use rand::seq::IndexedRandom;
 use tokio::time::sleep;
 
 use super::checker::sources;
+use super::failover::failover_path;
 use super::faults::{hand_over, leader};
+use super::node::SimNode;
 use super::progress::{DEFAULT_TIMINGS, check_seeds};
 use super::world::{Options, World};
-use crate::ownership::{Entry, LOCAL_EPOCH, NodeId};
+use crate::ownership::{Entry, LOCAL_EPOCH, NodeId, PublisherKind};
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -99,6 +101,37 @@ fn node_with_a_blocked_disk_gets_no_sources() {
             world.expect_claim(others[0], 5 * SECOND).await;
             let next = (blocked + world.rng.random_range(1..world.machines.len())) % world.machines.len();
             hand_over(world, next).await;
+        }
+    });
+}
+
+#[test]
+fn standby_with_a_hung_disk_takes_over_and_keeps_its_path() {
+    check_seeds(12, IDLE, async |world| {
+        world.form().await;
+        let path = failover_path();
+        let is_follower = |node: &SimNode| !node.member.consensus().raft_status().leads;
+        let followers: Vec<SimNode> = world.sim_nodes().filter(is_follower).collect();
+        let [owner, standby] = followers.first_chunk().expect("two followers");
+        let mut sessions = Vec::new();
+        for node in [owner, standby] {
+            node.start(world.rng.random(), |_, _| {});
+            sessions.extend(node.publish(&path, PublisherKind::Pushed, 1).await);
+        }
+        world.wait_until("the standby is registered", |_| standby.view(&path).agreed.registered.is_some()).await;
+        let machine = world.machines.iter().find(|machine| machine.id == standby.member.id());
+        machine.expect("its machine").disk.set_hung(true);
+
+        // The stalled publisher becomes a standby, to which the leader could return the path.
+        owner.registry.change(&path, sessions[0], |publisher| publisher.is_stalled = true);
+        sleep(SECOND / 2).await;
+        owner.registry.change(&path, sessions[0], |publisher| publisher.is_stalled = false);
+        for _ in 0..10 {
+            let active = [owner, standby].map(|node| node.registry.active(&path).is_some());
+            if active != [false, true] {
+                return world.checker.violation(format_args!("active on the owner and the standby: {active:?}"));
+            }
+            sleep(SECOND).await;
         }
     });
 }

@@ -3,7 +3,7 @@
 use bincode::{Decode, Encode};
 
 use super::check_in::RefusedBox;
-use super::entry::{Entry, EntryResponse, NodeId};
+use super::entry::{ClaimId, Entry, EntryResponse, NodeId, PublisherKind};
 use super::links::{ForwardedCall, LinkReport};
 use super::load::{LoadReport, RecordReport, TranscodeReport};
 use super::messages;
@@ -11,7 +11,7 @@ use super::raft::{AppendRequest, AppendResponse, SnapshotPart, TransferRequest, 
 use super::rekey::Rekey;
 use super::relay::PathProgress;
 use super::view::{ViewPartRequest, ViewRequest, ViewResponse};
-use crate::id::PathName;
+use crate::id::{Epoch, PathName};
 
 messages! {
     /// A request from one node to another.
@@ -128,7 +128,24 @@ messages! {
         7 => CannotRecord(RecordReport),
         /// The receiver's log lacks entries that it has acknowledged to the sender, which leads.
         8 => Outdated(()),
+        /// A claim of the receiver was granted in a committed entry that it has not acknowledged.
+        9 => Granted(PathGrant),
+        /// The sender serves the path of this claim, although it has not acknowledged the entry.
+        10 => Serving(ClaimId),
     }
+}
+
+/// The committed ownership of a path.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct PathGrant {
+    /// The path.
+    pub path: PathName,
+    /// The epoch of the grant.
+    pub epoch: Epoch,
+    /// The claim that was granted.
+    pub claim: ClaimId,
+    /// The kind of publisher that the cluster expects.
+    pub kind: PublisherKind,
 }
 
 /// The outcome of a proposal.

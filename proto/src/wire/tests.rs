@@ -5,7 +5,8 @@ use std::path::PathBuf;
 use bytes::Bytes;
 
 use super::control::{
-    ControlRequest, ControlResponse, Echo, Goodbye, HealthReport, Heartbeat, ProposeResponse, ReadIndex, Signal,
+    ControlRequest, ControlResponse, Echo, Goodbye, HealthReport, Heartbeat, PathGrant, ProposeResponse, ReadIndex,
+    Signal,
 };
 use super::entry::{
     ClaimId, Entry, EntryRefusal, EntryResponse, MemberInfo, NodeId, PathMove, PresentedToken, PublisherKind,
@@ -271,6 +272,8 @@ fn signals() -> Vec<Signal> {
         ports: vec![ViewerPort { name: "hls".into(), port: 8888, is_encrypted: true }],
         relayed: PathFilter::of(&[PathName::new("cam/front").unwrap()]),
     };
+    let claim = ClaimId { node: NodeId(2), incarnation: 4, number: 7 };
+    let path = PathName::new("cam/front").unwrap();
     vec![
         Signal::Heartbeat(heartbeat),
         Signal::Goodbye(Goodbye { incarnation: 4 }),
@@ -279,6 +282,8 @@ fn signals() -> Vec<Signal> {
         Signal::Stalled(()),
         Signal::CannotRecord(RecordReport::of([RecordKey::of_folder(&["./recordings/"])])),
         Signal::Outdated(()),
+        Signal::Granted(PathGrant { path, epoch: Epoch(900), claim, kind: PublisherKind::Pulled }),
+        Signal::Serving(claim),
     ]
 }
 

@@ -1,8 +1,9 @@
-//! The fencing rule: a reader must not receive interleaved frames from two owners, or frames from an old owner once its
-//! node knows the new one.
+//! The fencing rule: a reader must not receive interleaved frames from two owners, or frames from an old owner once both
+//! its node and the new owner know of the change. Until then, the new owner relays the old one, and later passes that on.
 
 use std::ops::Range;
 
+use super::node::OwnerSpan;
 use super::reader::FrameRun;
 use super::{Observations, ReaderRecord};
 use crate::experiment::SECOND_NS;
@@ -32,11 +33,19 @@ pub(crate) fn stale_times(seen: &Observations, reader: &ReaderRecord) -> Vec<Ran
             let owns_from = newer.map_or(u64::MAX, |(_, (_, reported_ns))| reported_ns.saturating_sub(REPORT_LAG_NS));
             // Only count frames both sent and received in the span: HLS delivers old frames late, and a standby starts
             // with buffered ones.
-            let time = (span.time.start + GRACE_NS).max(*arrived_ns)..sent.end.min(span.time.end).min(owns_from);
+            let time = (known_since(seen, &reader.path, span) + GRACE_NS).max(*arrived_ns)
+                ..sent.end.min(span.time.end).min(owns_from);
             times.extend((!time.is_empty()).then_some(time));
         }
     }
     times
+}
+
+/// Returns when both the node that reported `span` and the owner in it knew of that ownership.
+fn known_since(seen: &Observations, path: &str, span: &OwnerSpan) -> u64 {
+    let on_owner = seen.nodes.get(&span.owner).and_then(|node| node.owners.get(path));
+    let first = on_owner.into_iter().flatten().find(|known| known.epoch >= span.epoch);
+    first.map_or(span.time.start, |first| first.time.start.max(span.time.start))
 }
 
 #[cfg(test)]
@@ -55,6 +64,8 @@ mod tests {
         }
         assert_eq!(mixed_frames(&seen, &reader_of(&[(0, 0..55), (1, 60..100)])), 0);
         assert_eq!(mixed_frames(&seen, &reader_of(&[(0, 0..81), (1, 90..100)])), 20);
+        seen.nodes.entry("b".into()).or_default().note_owner("cam", ("b".into(), 2), true, 6 * SECOND_NS);
+        assert_eq!(mixed_frames(&seen, &reader_of(&[(0, 0..81), (1, 90..100)])), 10, "the new owner learned late");
         seen.nodes.entry("b".into()).or_default().note_owner("cam", ("a".into(), 3), true, 7 * SECOND_NS);
         assert_eq!(mixed_frames(&seen, &reader_of(&[(1, 50..70), (0, 70..100)])), 0, "it is the owner again");
     }

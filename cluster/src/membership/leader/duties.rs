@@ -2,13 +2,14 @@
 
 use tracing::{info, warn};
 use weft_proto::time::Now;
+use weft_proto::wire::control::Signal;
 
 use super::tasks::LeaderAction;
 use super::voters::MembershipChange;
 use crate::membership::member::{MemberTask, PROPOSE_TIMEOUT};
 use crate::membership::role::CoreMember;
 use crate::mesh::Transport;
-use crate::ownership::{Entry, NodeId};
+use crate::ownership::{ClaimId, Entry, NodeId};
 use crate::raft::RaftStatus;
 
 impl<T: Transport> CoreMember<T> {
@@ -19,11 +20,29 @@ impl<T: Transport> CoreMember<T> {
         for action in self.due_actions(raft_status, now) {
             self.perform(action);
         }
+        self.announce_grants(raft_status, now);
         if raft_status.leads && self.should_resign(raft_status) {
             self.once(MemberTask::Resign, |member| async move {
                 // A failed transfer is retried on the next tick.
                 let _ = member.resign().await;
             });
+        }
+    }
+
+    fn announce_grants(&self, raft_status: &RaftStatus, now: Now) {
+        let grants = {
+            let state = self.consensus().state().read();
+            self.role.leader_tasks.lock().unacknowledged_grants(&state, raft_status, now)
+        };
+        for grant in grants {
+            self.transport().signal(grant.claim.node, Signal::Granted(grant));
+        }
+    }
+
+    /// Handles a follower's response to an announced grant.
+    pub(crate) fn note_serving(&self, from: NodeId, claim: ClaimId) {
+        if claim.node == from && self.is_core_member(from) {
+            self.role.leader_tasks.lock().note_serving(claim, self.now());
         }
     }
 

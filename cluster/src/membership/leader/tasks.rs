@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use weft_proto::id::{Epoch, PathName};
 use weft_proto::time::Now;
+use weft_proto::wire::control::PathGrant;
 use weft_proto::wire::levels;
 
 use super::placer::SourcePlacer;
@@ -166,6 +167,16 @@ impl LeaderTasks {
             LeaderAction::Propose(claim)
         };
         placed.into_iter().map(entry).collect()
+    }
+
+    /// Returns the grants that their nodes should be told of now. Followers get none.
+    pub(crate) fn unacknowledged_grants(&self, state: &State, raft_status: &RaftStatus, now: Now) -> Vec<PathGrant> {
+        if raft_status.leads { self.placer.stragglers.grants(state, raft_status, now) } else { Vec::new() }
+    }
+
+    /// Records that a node serves a grant that its log lacks.
+    pub(crate) fn note_serving(&mut self, claim: ClaimId, now: Now) {
+        self.placer.stragglers.note_serving(claim, now);
     }
 
     fn is_straggler(&self, node: NodeId) -> bool {

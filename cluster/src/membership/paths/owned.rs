@@ -169,8 +169,12 @@ impl OwnedPaths {
 
     /// Whether the path was assigned to this node, by the leader or by promotion of its standby, and has not been stopped.
     pub(crate) fn was_given(&self, path: &PathName, claim: ClaimId) -> bool {
-        (claim.number >= ClaimId::PLANNED || self.waiting.get(path) == Some(&claim))
-            && self.stopped.get(path) != Some(&claim)
+        (claim.number >= ClaimId::PLANNED || self.is_waiting(path, claim)) && self.stopped.get(path) != Some(&claim)
+    }
+
+    /// Whether this is the claim of the node's standby for the path.
+    pub(crate) fn is_waiting(&self, path: &PathName, claim: ClaimId) -> bool {
+        self.waiting.get(path) == Some(&claim)
     }
 
     /// Records that a claim was granted. Returns false if the claim has been superseded.

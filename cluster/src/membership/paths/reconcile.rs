@@ -2,12 +2,14 @@
 
 use tracing::{debug, info};
 use weft_proto::id::Epoch;
+use weft_proto::wire::control::{PathGrant, Signal};
 
 use super::owned::{ReconcileAction, ReconcileView};
+use crate::fitness::Task;
 use crate::membership::apply_notifier::AppliedChanges;
 use crate::membership::member::{Member, MemberTask, PROPOSE_TIMEOUT};
 use crate::mesh::Transport;
-use crate::ownership::{ClaimError, Entry, LOCAL_EPOCH};
+use crate::ownership::{ClaimError, Entry, LOCAL_EPOCH, NodeId, Owner};
 
 impl<T: Transport> Member<T> {
     /// Reconciles the changes applied since the last call. With `again`, also rechecks earlier mismatches.
@@ -36,6 +38,28 @@ impl<T: Transport> Member<T> {
         if again {
             self.withdraw_spent_standbys();
         }
+    }
+
+    /// Promotes a standby on the leader's word, because this node's disk may hold up the entry for seconds.
+    pub(crate) fn take_grant(&self, from: NodeId, PathGrant { path, epoch, claim, kind }: PathGrant) {
+        if !self.is_core_member(from) {
+            return;
+        }
+        let is_applied = self.consensus().state().read().paths().get(&path).is_some_and(|record| record.epoch >= epoch);
+        let is_awaited = self.shared.inner.lock().owned_paths.is_waiting(&path, claim);
+        if !is_applied && is_awaited && self.shared.events.assigned(&path, epoch) {
+            debug!(%path, epoch = epoch.0, "standby promoted ahead of the log");
+            self.shared.inner.lock().owned_paths.take(&path, Owner { claim, kind }, epoch);
+        }
+        if self.held(&path) == Some(epoch) {
+            self.transport().signal(from, Signal::Serving(claim));
+        }
+    }
+
+    /// Whether a node's word about the log can be trusted.
+    pub(crate) fn is_core_member(&self, node: NodeId) -> bool {
+        let state = self.consensus().state().read();
+        state.members().get(node).is_some() && Task::Vote.suits(&state, node)
     }
 
     /// Withdraws spent standbys, which would block the ones behind them forever. A publisher that is still connected
