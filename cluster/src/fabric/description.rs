@@ -140,6 +140,13 @@ impl Fabric {
         Some(SessionDescription { kind: source.kind, id: String::new() })
     }
 
+    /// If the path's publisher on this node has taken over as a standby: whether it continued with the next frame.
+    pub fn was_takeover_seamless(&self, path: &PathName) -> Option<bool> {
+        let publisher = self.inner.directory.find(path)?.active()?;
+        let target = publisher.target.lock();
+        target.has_taken_over.then_some(target.continues_from.is_some())
+    }
+
     fn owner_name(&self, path: &PathName) -> String {
         self.inner.directory.ownership.owner(path).map_or_else(|| self.inner.node.clone(), |(node, _)| node)
     }

@@ -124,13 +124,15 @@ pub(crate) struct PublishTarget {
     pub(crate) generation: u32,
     /// See [`LocalFeed::continues_from`].
     pub(crate) continues_from: Option<i64>,
+    /// Whether the publisher has taken over as a standby.
+    pub(crate) has_taken_over: bool,
     /// Keeps the path's own frames for a standby that is compared with them.
     pub(super) comparison: Option<(HistoryHold, VideoNeed)>,
 }
 
 impl PublishTarget {
     pub(super) const fn new(stream: Arc<Stream>, generation: u32) -> Self {
-        Self { stream, generation, continues_from: None, comparison: None }
+        Self { stream, generation, continues_from: None, has_taken_over: false, comparison: None }
     }
 }
 

@@ -121,6 +121,7 @@ impl PathActor {
         };
         let waiting = std::mem::replace(&mut *target, PublishTarget::new(stream.clone(), generation));
         target.continues_from = continues_from;
+        target.has_taken_over = true;
         drop((target, waiting));
         slot.is_due.store(false, Ordering::Release);
         let path = stream.path();

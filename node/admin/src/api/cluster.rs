@@ -333,6 +333,11 @@ async fn why(
         if let Some(error) = path["sourceError"].as_str() {
             view.why += &format!(" Its source is failing: {error}.");
         }
+        view.why += match path["seamlessTakeover"].as_bool() {
+            Some(true) => " The takeover was seamless: it continued with the next frame.",
+            Some(false) => " The takeover was not seamless: it began at a keyframe.",
+            None => "",
+        };
         view.why += &describe_next_standby(&path, view.path.node.as_deref(), &view.path.standbys);
         view.relays = path["relays"].as_array_mut().map(std::mem::take).unwrap_or_default();
         view.why += &tree(&view.relays);
@@ -351,6 +356,9 @@ fn describe_next_standby(path: &Value, owner: Option<&str>, registered: &[String
     let best_of = |node: &str| standbys.iter().find(|standby| standby["node"] == node && standby["ready"] == true);
     let next = owner.into_iter().chain(registered.iter().map(String::as_str)).find_map(best_of);
     match next.map(|next| (&next["type"], &next["id"], &next["node"])) {
+        Some((_, Value::String(id), Value::String(node))) if id.is_empty() => {
+            format!(" Node {node} pulls the source too, and takes over if the owner fails.")
+        }
         Some((Value::String(kind), Value::String(id), Value::String(node))) => {
             format!(" If its publisher fails, {kind} {id} on node {node} takes over.")
         }

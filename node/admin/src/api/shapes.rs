@@ -170,6 +170,8 @@ pub struct PathInfo {
     pub forward_count: usize,
     /// How often a standby has taken over on this node.
     pub takeovers: u64,
+    /// If its publisher has taken over as a standby: whether it continued with the next frame.
+    pub seamless_takeover: Option<bool>,
     /// Bytes received.
     pub inbound_bytes: u64,
     /// Bytes sent to readers by this node.
@@ -224,6 +226,9 @@ pub(super) struct PathBody<'a> {
     renditions: &'a [RenditionStatus],
     #[serde(skip_serializing_if = "is_zero")]
     takeovers: u64,
+    /// If the publisher has taken over as a standby: whether it continued with the next frame.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    seamless_takeover: Option<bool>,
     #[serde(skip_serializing_if = "Option::is_none")]
     source_error: Option<&'a str>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -269,6 +274,7 @@ impl Serialize for PathInfo {
             conversions: &self.conversions,
             renditions: &self.renditions,
             takeovers: self.takeovers,
+            seamless_takeover: self.seamless_takeover,
             source_error: self.trouble.as_ref().map(|(reason, _)| reason.as_str()),
             source_error_time: self.trouble.as_ref().map(|(_, since)| *since),
             record_state: self.record_state.as_ref(),

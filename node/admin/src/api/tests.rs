@@ -57,6 +57,7 @@ fn a_path() -> PathInfo {
         renditions: Vec::new(),
         forward_count: 0,
         takeovers: 0,
+        seamless_takeover: None,
         inbound_bytes: 10,
         outbound_bytes: 20,
         inbound_frames_in_error: 3,

@@ -12,10 +12,16 @@ use weft_tests::{http, wait};
 
 use crate::recording::{playback_address, wait_spans};
 
-const PATH: &str = "cam";
+pub(super) const PATH: &str = "cam";
 
 /// The node that never pulls the camera.
-const BYSTANDER: usize = 2;
+pub(super) const BYSTANDER: usize = 2;
+
+/// Waits until a node has taken the path over, and returns what the API says of that.
+pub(super) fn was_seamless(cluster: &Cluster, node: usize) -> bool {
+    let route = format!("/v3/paths/get/{PATH}?local=true");
+    cluster.wait_for("the takeover", |cluster| cluster.nodes[node].get(&route)?["seamlessTakeover"].as_bool())
+}
 
 /// Two nodes that may pull and record a camera, and a third with readers of every protocol.
 struct Scene {
@@ -61,8 +67,11 @@ impl Scene {
     }
 
     fn assert_takeover_was_seamless(&self, node: usize) {
-        self.cluster.wait("the takeover", |cluster| cluster.nodes[node].log().contains("seamless="));
-        assert!(!self.cluster.nodes[node].log().contains("seamless=false"), "{}", self.cluster.nodes[node].log());
+        assert!(was_seamless(&self.cluster, node), "{}", self.cluster.nodes[node].log());
+        let why = format!("/cluster/why/{PATH}");
+        self.cluster.wait("the explanation", |cluster| {
+            cluster.nodes[BYSTANDER].get(&why).is_some_and(|view| view.to_string().contains("takeover was seamless"))
+        });
         self.assert_no_frame_is_missed();
     }
 

@@ -191,6 +191,7 @@ fn add(path: &mut PathSummary, mut part: PathSummary) {
     path.readers.extend(part.readers);
     path.relays.extend(part.relays);
     path.standbys.extend(part.standbys);
+    path.seamless = path.seamless.or(part.seamless);
     part.converted.into_iter().for_each(|(codec, readers)| *path.converted.entry(codec).or_default() += readers);
     part.renditions.into_iter().for_each(|(name, readers)| *path.renditions.entry(name).or_default() += readers);
     path.transcoders.extend(part.transcoders);

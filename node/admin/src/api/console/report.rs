@@ -108,6 +108,8 @@ pub(super) struct PathSummary {
     pub(super) relays: Vec<[String; 2]>,
     /// The nodes that have a standby publisher.
     pub(super) standbys: Vec<String>,
+    /// If its publisher has taken over as a standby: whether it continued with the next frame.
+    pub(super) seamless: Option<bool>,
     /// Reader counts of converted audio, by the codec that they get.
     pub(super) converted: BTreeMap<String, usize>,
     /// Reader counts by rendition.
@@ -256,6 +258,7 @@ impl PathSummary {
             readers: (readers > 0).then(|| (here.to_owned(), readers)).into_iter().collect(),
             relays: path.relays.into_iter().map(|relay| [relay.from, relay.to]).collect(),
             standbys: path.standbys.into_iter().take(1).map(|standby| standby.node).collect(),
+            seamless: path.seamless_takeover,
             converted: path.conversions.iter().map(|it| (it.to.to_owned(), it.readers)).collect(),
             renditions: path.renditions.iter().map(|it| (it.name.clone(), it.readers.len())).collect(),
             transcoders: path
