@@ -37,6 +37,9 @@ pub const WRONG_TYPE: &str = "wrong-type";
 /// The path of a camera that drops its client when another one begins to play.
 pub const ONE_CLIENT: &str = "one-client";
 
+/// Like [`ONE_CLIENT`], but the first connection stays open, and only gets no more media.
+pub const ONE_CLIENT_SILENTLY: &str = "one-client-silently";
+
 /// Paths with this prefix redirect to the path without it.
 pub const MOVED: &str = "moved/";
 
@@ -138,8 +141,10 @@ impl CameraSession {
     fn serve(mut self) -> io::Result<()> {
         self.stream.set_nodelay(true)?;
         let mut chunk = [0; 4096];
-        while self.access_log.is_on() && !self.is_displaced() {
-            if self.access.is_some() && Instant::now() >= self.send_at {
+        while self.access_log.is_on() && !self.is_displaced(ONE_CLIENT) {
+            if self.is_displaced(ONE_CLIENT_SILENTLY) {
+                self.send_at = Instant::now() + PACKET_INTERVAL;
+            } else if self.access.is_some() && Instant::now() >= self.send_at {
                 self.send_audio()?;
             }
             let wait =
@@ -163,8 +168,8 @@ impl CameraSession {
         Ok(())
     }
 
-    fn is_displaced(&self) -> bool {
-        self.machine.path() == ONE_CLIENT && self.access.as_ref().is_some_and(AccessGuard::has_successor)
+    fn is_displaced(&self, path: &str) -> bool {
+        self.machine.path() == path && self.access.as_ref().is_some_and(AccessGuard::has_successor)
     }
 
     fn is_odd(&self) -> bool {

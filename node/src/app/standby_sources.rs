@@ -3,24 +3,28 @@
 //! Every node applies the same rule to the replicated state. A registered standby stays. While there is none, the
 //! candidates take turns, so that one that cannot reach the camera does not hold up the others.
 
+mod connector;
+
+use std::cell::Cell;
 use std::collections::BTreeMap;
+use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::time::{Instant, sleep, timeout};
-use tokio_util::sync::{CancellationToken, DropGuard};
+use tokio::time::{Instant, sleep};
+use tokio_util::sync::DropGuard;
 use tracing::warn;
 use weft_admin::problems::{ProblemCode, ProblemFinding, SubjectKind};
 use weft_cluster::Fabric;
-use weft_cluster::membership::Cluster;
+use weft_cluster::membership::{Cluster, OwnershipHistory};
 use weft_cluster::ownership::NodeId;
-use weft_cluster::path::{Identity, SessionInfo};
 use weft_cluster::task::spawn_local;
 use weft_config::Config;
 use weft_config::policy::ConfigPolicy;
 use weft_proto::id::PathName;
 use weft_proto::wire::SEAM_LEVEL;
 
+use self::connector::StandbyConnector;
 use super::problems::SharedFindings;
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
@@ -28,17 +32,14 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 /// How long a candidate has to connect and to get a keyframe.
 const TURN: Duration = Duration::from_secs(25);
 
-/// If the owner's connection ends this soon after the standby has started, the camera has dropped it for the standby's.
-const DISPLACEMENT_WINDOW: Duration = Duration::from_secs(5);
-
-/// The pause after that. It doubles each time, because every attempt interrupts the stream.
+/// The pause after the standby has displaced the owner's connection. It doubles each time, because every attempt interrupts
+/// the stream.
 const PAUSE_FIRST: Duration = Duration::from_secs(120);
 const PAUSE_MAX: Duration = Duration::from_secs(4 * 3600);
 
 /// This node's part in the standbys of all sources.
 struct StandbySources {
-    cluster: Cluster,
-    fabric: Fabric,
+    connector: StandbyConnector,
     /// The configuration from which `sources` was listed.
     config: Option<Arc<Config>>,
     sources: BTreeMap<PathName, StandbySource>,
@@ -47,24 +48,26 @@ struct StandbySources {
 #[derive(Default)]
 struct StandbySource {
     missing_since: Option<Instant>,
-    /// Set while this node is the standby.
-    attempt: Option<StandbyAttempt>,
+    /// Set while this node is the standby. Dropping it disconnects from the source.
+    attempt: Option<DropGuard>,
+    /// Set by an attempt, perhaps after it has ended.
+    has_displaced: Rc<Cell<bool>>,
     /// When this node's connection last displaced the owner's, and the pause after that.
     displaced: Option<(Instant, Duration)>,
 }
 
-/// Dropping it disconnects from the source.
-struct StandbyAttempt {
-    has_displaced: CancellationToken,
-    _stopper: DropGuard,
-}
-
 /// Starts the task on this thread, and returns the problems that it finds.
-pub(super) fn start(cluster: Cluster, fabric: Fabric, policy: Arc<ConfigPolicy>) -> SharedFindings {
+pub(super) fn start(
+    cluster: Cluster,
+    fabric: Fabric,
+    history: Arc<OwnershipHistory>,
+    policy: Arc<ConfigPolicy>,
+) -> SharedFindings {
     let findings = SharedFindings::default();
     if cluster.identity().is_some() {
         let findings = findings.clone();
-        let mut sources = StandbySources { cluster, fabric, config: None, sources: BTreeMap::new() };
+        let connector = StandbyConnector { cluster, fabric, history };
+        let mut sources = StandbySources { connector, config: None, sources: BTreeMap::new() };
         spawn_local(async move {
             loop {
                 sleep(CHECK_INTERVAL).await;
@@ -92,7 +95,8 @@ impl StandbySources {
     }
 
     fn check(&mut self, now: Instant) -> Vec<ProblemFinding> {
-        let Self { cluster, fabric, sources, .. } = self;
+        let Self { connector, sources, .. } = self;
+        let StandbyConnector { cluster, fabric, .. } = &*connector;
         let is_supported = sources.is_empty() || fabric.all_support(SEAM_LEVEL);
         let mut findings = Vec::new();
         for (path, source) in sources {
@@ -108,7 +112,7 @@ impl StandbySources {
             // A standby that takes over keeps its connection until the source is assigned to this node.
             let is_taking_over = owner == cluster.id() && !fabric.is_assigned(path);
             if chosen == Some(cluster.id()) && !source.is_paused(now) {
-                source.attempt.get_or_insert_with(|| StandbyAttempt::start(fabric.clone(), cluster.id(), path.clone()));
+                source.attempt.get_or_insert_with(|| connector.connect(path.clone(), source.has_displaced.clone()));
             } else if !is_taking_over {
                 source.attempt = None;
             }
@@ -135,7 +139,7 @@ impl StandbySource {
     }
 
     fn note_displacement(&mut self, path: &PathName, now: Instant) {
-        if self.attempt.take_if(|attempt| attempt.has_displaced.is_cancelled()).is_some() {
+        if self.has_displaced.take() && !self.is_paused(now) {
             let pause = self.displaced.map_or(PAUSE_FIRST, |(_, pause)| PAUSE_MAX.min(pause * 2));
             warn!(%path, ?pause, "the source dropped the owner's connection for that of the standby, which backs off");
             self.displaced = Some((now, pause));
@@ -144,47 +148,6 @@ impl StandbySource {
 
     fn is_paused(&self, now: Instant) -> bool {
         self.displaced.is_some_and(|(at, pause)| now - at < pause)
-    }
-}
-
-impl StandbyAttempt {
-    fn start(fabric: Fabric, me: NodeId, path: PathName) -> Self {
-        let stop = CancellationToken::new();
-        let has_displaced = CancellationToken::new();
-        let attempt = Self { has_displaced: has_displaced.clone(), _stopper: stop.clone().drop_guard() };
-        spawn_local(async move {
-            if stop.run_until_cancelled(stand_by(&fabric, me, &path)).await.is_some() {
-                has_displaced.cancel();
-            }
-            fabric.set_standby_source(&path, false);
-        });
-        attempt
-    }
-}
-
-/// Pulls a source as its standby. Returns only if that displaces the owner's connection.
-async fn stand_by(fabric: &Fabric, me: NodeId, path: &PathName) {
-    let identity = Identity { user: String::new(), address: None };
-    let info = SessionInfo { kind: "hidden", id: String::new(), identity };
-    // While the owner gets nothing, a second connection would only use up the camera's login attempts.
-    let relay = loop {
-        let relay = fabric.demand(path.clone(), info.clone()).await;
-        sleep(CHECK_INTERVAL).await;
-        if let Ok(relay) = relay
-            && fabric.await_publisher(path).await.is_ok()
-        {
-            break relay;
-        }
-    };
-    let first_owner = fabric.owner(path);
-    fabric.set_standby_source(path, true);
-    let has_left = timeout(DISPLACEMENT_WINDOW, relay.publisher_leaves()).await.is_ok();
-    drop(relay);
-    // A move to a third node also ends the owner's connection, and this node may learn of it a little later.
-    sleep(CHECK_INTERVAL).await;
-    let has_moved = fabric.owner(path).is_some_and(|owner| Some(owner) != first_owner && owner != me);
-    if !has_left || has_moved {
-        std::future::pending::<()>().await;
     }
 }
 

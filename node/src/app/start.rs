@@ -199,7 +199,7 @@ impl Node {
             forwards,
             problems: own_problems,
             reload: reload_failure.clone(),
-            standbys: super::standby_sources::start(cluster.clone(), fabric.clone(), policy.clone()),
+            standbys: super::standby_sources::start(cluster.clone(), fabric.clone(), history.clone(), policy.clone()),
             bootstrap: progress,
         });
         host.retry_deferred().iter().for_each(|path| cluster.let_go(path));

@@ -1,7 +1,7 @@
 //! With `sourceStandby`, a second node pulls a source too.
 
 use serde_json::json;
-use weft_tests::camera::{Cameras, ONE_CLIENT};
+use weft_tests::camera::{Cameras, ONE_CLIENT, ONE_CLIENT_SILENTLY};
 use weft_tests::cluster::{Cluster, Setup};
 use weft_tests::deadline::Deadline;
 use weft_tests::problems;
@@ -38,6 +38,26 @@ fn standby_is_in_another_zone_and_is_replaced() {
 }
 
 #[test]
+fn planned_takeover_by_a_new_standby_is_no_displacement() {
+    let _limit = Deadline::seconds(120);
+    let cameras = Cameras::start();
+    let keys = format!("source: '{}', sourceStandby: yes, sourceNodes: [a, b]", cameras.url("cam"));
+    let cluster = cluster(["east"; 3], "cam", &keys);
+    let first = cluster.wait_owned("cam");
+    for standby in [1 - first, first, 1 - first] {
+        cluster.wait_standby("cam", standby);
+        cluster.move_to(standby, "cam");
+    }
+    cluster.wait_standby("cam", first);
+    let drain = format!("/cluster/nodes/{}/drain", cluster.nodes[1 - first].name);
+    assert_eq!(cluster.nodes[2].send("POST", &drain, &json!({})).status, 200);
+    cluster.wait("one connection", |cluster| cluster.owner_of("cam") == Some(first) && cameras.readers("cam") == 1);
+    assert_eq!(cluster.nodes[2].send("POST", &drain.replace("drain", "undrain"), &json!({})).status, 200);
+    cluster.wait_standby("cam", 1 - first);
+    assert!(cluster.nodes.iter().all(|node| !node.log().contains("backs off")));
+}
+
+#[test]
 fn source_that_only_one_node_may_pull_lacks_its_standby() {
     let _limit = Deadline::seconds(120);
     let cameras = Cameras::start();
@@ -52,14 +72,24 @@ fn source_that_only_one_node_may_pull_lacks_its_standby() {
     problems::wait_end(cluster.nodes[1].api_address(), "standbyMissing");
 }
 
-#[test]
-fn standby_backs_off_from_a_camera_with_one_connection() {
+fn assert_standby_backs_off(path: &str, connections_max: usize) {
     let _limit = Deadline::seconds(120);
     let cameras = Cameras::start();
-    let keys = format!("source: '{}', sourceStandby: yes, sourceNodes: [a, b]", cameras.url(ONE_CLIENT));
-    let cluster = cluster(["east"; 3], ONE_CLIENT, &keys);
+    let keys = format!("source: '{}', sourceStandby: yes, sourceNodes: [a, b]", cameras.url(path));
+    let cluster = cluster(["east"; 3], path, &keys);
     problems::wait_start(cluster.nodes[2].api_address(), "standbyMissing", &["dropped its first connection"]);
-    cluster.wait("the camera to be pulled again", |_| cameras.readers(ONE_CLIENT) == 1);
-    cluster.wait_readable(ONE_CLIENT);
-    assert!(cameras.accesses().len() <= 5, "{:?}", cameras.accesses());
+    cluster.wait("the camera to be pulled again", |_| cameras.readers(path) == 1);
+    cluster.wait_readable(path);
+    assert!(cameras.accesses().len() <= connections_max, "{:?}", cameras.accesses());
+}
+
+#[test]
+fn standby_backs_off_from_a_camera_with_one_connection() {
+    assert_standby_backs_off(ONE_CLIENT, 5);
+}
+
+/// That takes longer to tell from a failure of the owner.
+#[test]
+fn standby_backs_off_from_a_camera_that_stops_sending() {
+    assert_standby_backs_off(ONE_CLIENT_SILENTLY, 12);
 }
