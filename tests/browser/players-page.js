@@ -16,6 +16,7 @@
    * @property {Record<string, number>} noted Counts of the errors that the player handles itself.
    * @property {() => number | null} dated The current frame's program date-time in Unix milliseconds, if the player exposes it.
    * @property {() => number[]} freezes The pauses of the video so far, in milliseconds.
+   * @property {number} waits The number of `waiting` events so far.
    * @property {() => unknown} close Destroys the player.
    */
 
@@ -176,8 +177,10 @@
         document.body.append(video);
         /** @type {Open} */
         const open = {
-          video, library: libraries[name], failed: '', noted: {}, dated: () => null, freezes: watchFreezes(video), close: () => {},
+          video, library: libraries[name], failed: '', noted: {}, dated: () => null, freezes: watchFreezes(video), waits: 0,
+          close: () => {},
         };
+        video.addEventListener('waiting', () => (open.waits += 1));
         const timer = setTimeout(PLAYERS[name.split('@')[0]], index * APART, open, url);
         open.close = () => clearTimeout(timer);
         return [name, open];
@@ -188,7 +191,7 @@
 
     /** Returns the state of all players. */
     playersState() {
-      const players = Object.entries(all).map(([name, { video, failed, noted, dated, freezes }]) => {
+      const players = Object.entries(all).map(([name, { video, failed, noted, dated, freezes, waits }]) => {
         const at = dated();
         return [name, {
           failed,
@@ -200,6 +203,7 @@
           ready: video.readyState,
           width: video.videoWidth,
           freezes: freezes(),
+          waits,
           behind: behind(video),
           dated: at ? (Date.now() - at) / 1000 : null,
         }];

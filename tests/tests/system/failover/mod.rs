@@ -6,4 +6,5 @@ mod joins_during_failover;
 mod owner_loss;
 mod reader_continuity;
 mod seamless;
+mod seamless_clients;
 mod standbys;

@@ -17,6 +17,9 @@ use weft_tests::wait;
 /// How long two nodes may pull at once while they can reach each other.
 const OVERLAP_MAX: Duration = Duration::from_secs(1);
 
+/// In a move, the old node goes on until the new one has caught up with it, which may take another segment.
+const MOVE_OVERLAP_MAX: Duration = Duration::from_secs(3);
+
 /// The longest allowed gap when another node takes over. Segments are one second long.
 const GAP_MAX: Duration = Duration::from_secs(6);
 
@@ -62,9 +65,9 @@ impl Sources {
         Cluster::timed(timers, &["a", "b", "c"].iter().map(setup).collect::<Vec<_>>())
     }
 
-    fn assert_overlap(&self) {
+    fn assert_overlap(&self, limit: Duration) {
         let overlap = self.origin.longest_overlap();
-        assert_timing!(overlap < OVERLAP_MAX, "two nodes pulled at once for {overlap:?}");
+        assert_timing!(overlap < limit, "two nodes pulled at once for {overlap:?}");
     }
 }
 
@@ -152,7 +155,7 @@ fn readers_survive_manual_move() {
             "the new connection must open before the old one closes"
         );
     }
-    sources.assert_overlap();
+    sources.assert_overlap(OVERLAP_MAX);
     figures.print();
     figures.assert_median(GAP_MAX);
 }
@@ -187,7 +190,7 @@ fn killed_node_sources_fail_over() {
         cluster.wait_pulled(&sources.origin, &sources.playlists);
         assert_eq!(others.iter().map(count).collect::<Vec<_>>(), kept, "a source was moved off a healthy node");
     }
-    sources.assert_overlap();
+    sources.assert_overlap(OVERLAP_MAX);
     back.print();
     gaps.print();
     back.assert_median(Duration::from_secs(4));
@@ -232,7 +235,7 @@ fn drain_moves_sources_without_gap() {
         assert!(accesses.len() <= 2 && moved, "the new connection must open before the old one closes: {accesses:?}");
     }
     assert!((0..6).all(|number| cluster.owner_of(&path(number)).is_some_and(|owner| owner != drained)));
-    sources.assert_overlap();
+    sources.assert_overlap(MOVE_OVERLAP_MAX);
 }
 
 #[test]
