@@ -25,6 +25,16 @@ services:
     <<: *encoder
     command: ["b:8554/demo?standby=1", "0"]
 
+  # An RTSP camera with numbered frames, at rtsp://camera:8554/live (`--profile camera`).
+  camera:
+    <<: *encoder
+    profiles: [camera]
+    build: {context: ../.., dockerfile: deploy/Dockerfile, target: ffmpeg}
+    depends_on: {}
+    entrypoint: [weft, --set, "paths.live.runOnInit=sh /camera.sh send rtsp://127.0.0.1:8554/live"]
+    volumes: ["./camera.sh:/camera.sh:ro"]
+    tmpfs: ["/var/lib/weft:uid=10554,gid=10554"]
+
   # The encoders log in, because the setup form ends anonymous publishing.
   demo-user:
     extends: {file: add-user.yml, service: add-user}

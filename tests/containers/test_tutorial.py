@@ -41,7 +41,7 @@ def spans() -> Iterator[Spans]:
         server.shutdown()
 
 
-def test_tutorial_ends_in_a_trace(project: Project, spans: Spans) -> None:
+def test_tutorial_shows_a_trace_and_loses_no_frame(project: Project, spans: Spans) -> None:
     text = "".join(sections("tutorials/three-nodes.md").values())
     (search,) = re.findall(r"the service `(.*?)` and the operation `(.*?)`", text)
     documented = set(re.findall(r"^\| `(.*?)`", text, re.MULTILINE))
@@ -67,6 +67,13 @@ def test_tutorial_ends_in_a_trace(project: Project, spans: Spans) -> None:
         wait(f"the spans {documented}", lambda: documented <= found_spans())
         steps.run()
         viewer.wait_for_video(grey=False)
+    steps.check_output()
+
+    steps.run()
+    steps.check_output()
+    # It must not be repeated, because only the first run kills a node.
+    counted = steps.run()
+    assert steps.take("text").strip() in counted
     steps.check_output()
     steps.run()
     assert not steps.blocks and not project.run("docker ps --all --quiet; docker volume ls --quiet")
