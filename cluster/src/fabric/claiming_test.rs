@@ -10,7 +10,7 @@ use super::tests::{JOIN, fabric_of, info, push, seqs, until};
 use super::*;
 use crate::ownership::{ClaimError, ClaimFuture, LOCAL_EPOCH, NodeId, OwnedBy, PathOwnership, ServesFuture};
 use crate::path::testing::UniformPolicy;
-use crate::path::{PathPolicy, PathShared, Promoted, PulledSource, SourceDemand};
+use crate::path::{CancelTake, PathPolicy, PathShared, Promoted, PulledSource, SourceDemand};
 use crate::stream::testing::{at, relayed_frames, tracks};
 
 /// Long enough for several periodic ownership checks to run.
@@ -214,6 +214,20 @@ async fn source_lost_during_claim_is_not_pulled() {
         until(|| ownership.epoch.load(Ordering::Relaxed) > 0).await;
         until(|| fabric.assignments().borrow().is_empty() == is_lost).await;
     }
+}
+
+#[actix::test]
+async fn move_ends_when_the_source_is_assigned_otherwise() {
+    use crate::membership::OwnershipEvents as _;
+    let source = Some(PulledSource { kind: "test", url: String::new(), exclusive: false });
+    let fabric = fabric_with_policy(Arc::default(), Arc::new(UniformPolicy { source, ..Default::default() }));
+    assert!(fabric.take_source(&cam()));
+    until(|| fabric.is_assigned(&cam())).await;
+    assert!(fabric.inner.assigned(&cam(), Epoch(5)));
+    fabric.inner.registry.notify(CancelTake { path: cam() });
+    // The registry handles its messages in order.
+    let _source = fabric.demand(cam(), info("r")).await;
+    assert!(fabric.is_assigned(&cam()));
 }
 
 #[actix::test]

@@ -81,6 +81,8 @@ pub(super) fn with_takeover_timeout(claim: ClaimFuture, allowance: Duration) -> 
 impl Registry {
     /// Keeps the path alive whether or not its source responds.
     pub(super) fn keep(&mut self, path: &PathName, epoch: Epoch, ctx: &Context<Self>) {
+        // A drain may promote this node's standby and ask it for a move too, whose timeout would stop the source.
+        self.taking_over.remove(path);
         let Some(shared) = self.find_or_create(path) else { return };
         // If it is refused, so is the source when it connects, and the loss of the path is reported soon.
         shared.stream.accept_grant(epoch);
