@@ -158,7 +158,13 @@ impl Handler<FailoverTick> for PathActor {
         self.follow_owner(ctx);
         let now = self.clock.now();
         let Some(active) = self.shared.active() else { return };
-        let is_silent = active.stall_detector.has_stalled(now);
+        // If a camera stalls, so does its standby, which must have time to withdraw. A handover would close this connection,
+        // and lose what the camera sends next.
+        let is_silent = if self.shared.policy().is_pulled() {
+            active.stall_detector.has_failed(now)
+        } else {
+            active.stall_detector.has_stalled(now)
+        };
         if is_silent || active.video_detector.has_failed(now) {
             self.feed(Event::Stalled { id: active.id }, ctx);
             if self.core.publisher() != Some(active.id) {

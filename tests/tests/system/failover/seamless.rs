@@ -1,6 +1,7 @@
 //! A node that has the very same frames continues a path with the next one, so that readers and footage miss none.
 
 use std::net::SocketAddr;
+use std::time::Duration;
 
 use weft_tests::cluster::{Cluster, Setup};
 use weft_tests::deadline::Deadline;
@@ -129,4 +130,22 @@ fn frozen_owner_loses_no_frame_and_returns_as_the_standby() {
     scene.cluster.wait_standby(PATH, owner);
     scene.assert_no_frame_is_missed();
     scene.assert_export_has_each_frame_once(before);
+}
+
+#[test]
+fn stalling_camera_stays_with_its_owner() {
+    let _limit = Deadline::seconds(180);
+    let scene = Scene::start(", sourceStandby: yes");
+    let (owner, standby) = scene.pullers();
+    let before = scene.cluster.owner(owner, PATH);
+    for _ in 0..3 {
+        scene.cluster.wait_standby(PATH, standby);
+        scene.publisher.stop_sending();
+        std::thread::sleep(Duration::from_secs(2));
+        scene.publisher.wake_up();
+        // A stall raises the interval that counts as usual, for about this many frames.
+        let resumed = scene.publisher.next();
+        scene.cluster.wait("more frames", |_| scene.publisher.next() > resumed + 100);
+    }
+    assert_eq!(scene.cluster.owner(owner, PATH), before);
 }
