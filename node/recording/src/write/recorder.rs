@@ -57,6 +57,8 @@ pub(super) struct Recorder {
     publisher: RecordedPublisher,
     /// Whether the log has shown a unit of a later publisher.
     is_superseded: bool,
+    /// Whether the units that are being read belong to a stream that the publisher continues.
+    is_in_own_stream: bool,
     /// The arrival time of the last unit that was read.
     read_until: Now,
     /// Whether a copy waits for the start of a group, as it does at first and after the relay has lost units.
@@ -115,6 +117,7 @@ impl Recorder {
             stop: (!publisher.is_copy()).then(|| StopReport::new(writer.context.clone(), path.clone())),
             path,
             is_superseded: false,
+            is_in_own_stream: false,
             read_until: Now::default(),
             awaits_group: publisher.is_copy(),
             updates,
@@ -232,7 +235,7 @@ impl Recorder {
         }
         for entry in batch.iter().map(|delivery| &delivery.entry) {
             self.read_until = entry.arrived;
-            if self.publisher.order(entry).is_ne() {
+            if !self.is_recorded(entry) {
                 continue;
             }
             if entry.missed && !self.awaits_group {
@@ -255,6 +258,16 @@ impl Recorder {
         let has_successor = batch.last().is_some_and(|last| self.publisher.order(&last.entry).is_gt());
         self.is_superseded = has_successor && self.publisher.is_copy();
         state.more && !has_successor
+    }
+
+    /// Whether a unit belongs in the recording. After a seamless takeover, a copy needs the previous owner's units too, or it
+    /// could only start at the next keyframe.
+    fn is_recorded(&mut self, entry: &Entry) -> bool {
+        if let Some(segment) = entry.marks.and_then(|marks| marks.segment) {
+            self.is_in_own_stream = segment.publisher.0.is_some_and(|tag| tag.get().to_be_bytes() == self.publisher.id);
+        }
+        let order = self.publisher.order(entry);
+        order.is_eq() || order.is_lt() && self.publisher.is_copy() && self.is_in_own_stream
     }
 
     /// Ends the run because units are missing, so that playback can take them from another recorder.

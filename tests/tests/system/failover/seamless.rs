@@ -78,13 +78,18 @@ impl Scene {
 
     /// Exports from before the takeover until now.
     fn assert_export_has_each_frame_once(&self, before: u32) {
-        let now = self.publisher.next();
+        self.assert_export_has(before, self.publisher.next());
+    }
+
+    /// Checks that the footage has each frame once, from before the frame `before` up to `now`.
+    fn assert_export_has(&self, before: u32, now: u32) {
         let frames = wait::until("footage up to now", 40, || {
             let start = wait_spans(self.playback, PATH, 1, 0.0)[0]["start"].as_str()?.to_owned();
             let export =
                 http::fetch(self.playback, "GET", &format!("/get?path=cam&start={start}&duration=600"), "", 20);
             let frames: Vec<u32> = numbers_in_file(&export.ok()?.body).iter().map(|(_, number)| *number).collect();
-            frames.last().is_some_and(|last| *last >= now).then_some(frames)
+            let end = frames.iter().position(|frame| *frame >= now)?;
+            Some(frames[..=end].to_vec())
         });
         assert!(frames[0] < before && frames.is_sorted_by(|one, next| one + 1 == *next), "{frames:?}");
     }
@@ -93,7 +98,7 @@ impl Scene {
 #[test]
 fn moves_lose_no_frame() {
     let _limit = Deadline::seconds(180);
-    let scene = Scene::start("");
+    let mut scene = Scene::start("");
     let before = scene.publisher.next();
     let (first, second) = scene.pullers();
     for node in [second, first] {
@@ -101,6 +106,14 @@ fn moves_lose_no_frame() {
         scene.assert_takeover_was_seamless(node);
     }
     scene.assert_export_has_each_frame_once(before);
+
+    // The copy has each frame too.
+    scene.cluster.move_to(second, PATH);
+    scene.assert_takeover_was_seamless(second);
+    let now = scene.publisher.next();
+    scene.assert_no_frame_is_missed();
+    scene.cluster.nodes[second].kill();
+    scene.assert_export_has(before, now);
 }
 
 #[test]
