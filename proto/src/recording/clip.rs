@@ -59,6 +59,9 @@ struct ClipTrack {
 /// If the first frame comes later than this, the frame before the start is shown until then.
 const STILL_MICROS_MIN: i64 = 100_000;
 
+/// How much earlier the same sample can be in another run, because the position of each file is rounded on its own.
+const ROUNDING_TICKS: i64 = 1;
+
 /// Timestamps more than a year from the clip's start are corrupt. Within that range, tick arithmetic cannot overflow.
 const DISTANCE_MICROS_MAX: i64 = 366 * 86_400_000_000;
 
@@ -93,7 +96,7 @@ impl Clip {
             (track.pts_floor, track.awaits_keyframe) = (track.last_pts, true);
             track.run_end = next.map_or(i64::MAX, |(samples, shift_micros)| {
                 let first = samples.iter().find(|sample| sample.track == index).map_or(0, |sample| sample.dts);
-                first.saturating_add(track.ticks(shift_micros))
+                first.saturating_add(track.ticks(shift_micros) - ROUNDING_TICKS)
             });
         }
     }

@@ -109,6 +109,15 @@ fn each_track_ends_where_the_next_run_continues_it() {
 }
 
 #[test]
+fn rounding_repeats_no_frame_where_two_runs_meet() {
+    let frames = |count| (0..count).map(|n| sample(0, n * 3600, 0, n % 25 == 0)).collect::<Vec<_>>();
+    let one_tick_late = SECOND + 12;
+    let mut clip = Clip::plain(&entries(), 10 * SECOND);
+    clip.begin_run(Some((&frames(1), one_tick_late)));
+    assert_eq!(clip.select(0, 0, frames(30)).len(), 25);
+}
+
+#[test]
 fn still_frame_is_shown_from_the_start() {
     let mut units = units(30, 0);
     units.retain(|unit| unit.track == TrackId(1) || !(28 * 3600..25 * 90_000).contains(&unit.dts));
