@@ -47,8 +47,8 @@ pub enum OwnerChangeReason {
     Died,
     /// Its owner restarted.
     Restarted,
-    /// Two nodes suspected its owner, and a standby was ready.
-    Suspected,
+    /// A standby was promoted, because the owner was suspected or drained, or its publisher failed.
+    Promoted,
     /// Its owner was removed from the cluster.
     Removed,
 }
@@ -63,7 +63,7 @@ impl OwnerChangeReason {
             Self::Moved => "its source was moved to another node",
             Self::Died => "it was stopped or became unreachable",
             Self::Restarted => "it restarted",
-            Self::Suspected => "two nodes suspected it and a standby was ready",
+            Self::Promoted => "a standby on another node took over",
             Self::Removed => "it was removed from the cluster",
         }
     }
@@ -75,7 +75,7 @@ impl OwnerChangeReason {
             Entry::Claim { .. } => Self::TakenOver,
             Entry::NodeDown { .. } => Self::Died,
             Entry::NodeUp { .. } => Self::Restarted,
-            Entry::Promote { .. } => Self::Suspected,
+            Entry::Promote { .. } => Self::Promoted,
             Entry::Remove { .. } => Self::Removed,
             _ => return None,
         })
