@@ -217,8 +217,9 @@ impl Cluster {
 
     /// Waits until a path's owner accepts readers, which is a moment after its claim.
     pub fn wait_readable(&self, path: &str) {
-        let (owner, route) = (self.wait_owned(path), format!("/v3/paths/get/{path}?local=true"));
-        self.wait("a stream", |cluster| cluster.nodes[owner].get(&route).is_some_and(|it| it["ready"] == true));
+        let route = format!("/v3/paths/get/{path}?local=true");
+        let on_owner = |cluster: &Self| cluster.nodes[cluster.owner_of(path)?].get(&route);
+        self.wait("a stream", |cluster| on_owner(cluster).is_some_and(|it| it["ready"] == true));
     }
 
     /// Each node's incarnation, according to a running node. It increases when a node is presumed dead.

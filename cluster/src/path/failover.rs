@@ -230,7 +230,6 @@ impl Registry {
 
     fn activate(&self, shared: Arc<PathShared>, epoch: Epoch, ctx: &mut Context<Self>) {
         let path = shared.stream.path().clone();
-        let has_source = shared.source_standby().is_some();
         // The new epoch fences the old one off, so the old one's last units come first.
         let completed = self.complete_log(&shared, epoch).into_actor(self);
         let reached = completed.then(move |(), this, ctx| {
@@ -240,7 +239,8 @@ impl Registry {
                 shared.stream.resume_after(&before, this.directory.clock.now());
                 this.feed(&path, RegistryEvent::Finished, ctx);
                 this.tell(&shared, ActivateStandby { epoch }, ctx);
-                if has_source {
+                // This also restarts a source whose standby has just left.
+                if this.directory.source_for_here(&path).is_some_and(|source| !source.is_hosted()) {
                     this.assign_claimed(path, epoch, ctx);
                 }
             })
