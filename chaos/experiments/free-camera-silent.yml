@@ -12,9 +12,10 @@ method:
 verdict:
   expect: pass
   probes:
-    - {probe: frames-lost, protocol: rtsp, tolerance: 0}
-    - {probe: frames-repeated, protocol: rtsp, tolerance: 0}
+    - {probe: frames-lost, tolerance: 0}
+    - {probe: frames-repeated, tolerance: 0}
     - {probe: timeline-shift, protocol: rtsp, tolerance: [0, 1]}
+    - {probe: gap-max, protocol: rtsp, tolerance: [0, 2000], aim: 300}
     - {probe: gap-max, tolerance: [0, 2000]}
     - {probe: disconnects, tolerance: 0}
     - {probe: owner-changes, tolerance: [1, 3]}

@@ -43,7 +43,11 @@ pub(in crate::experiment) fn fetch_all(run: &Run) {
             run.log_progress(&format!("cannot download the whole recording of {}: {error}", stream.path));
         }
         // Without figures, all probes fail.
-        let Some(clips) = latest else { return };
+        let Some(mut clips) = latest else { return };
+        if stream.shared_encoder {
+            // All connections carry the same frames, so one may continue another's group, but not repeat it.
+            clips.iter_mut().flatten().for_each(|frame| frame.stamp.path = 0);
+        }
         downloads.push((path, Download { window, frame_ns: SECOND_NS / fps, clips }));
     }
     run.seen.lock().downloads.extend(downloads);
