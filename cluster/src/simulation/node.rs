@@ -113,32 +113,29 @@ impl SimNode {
             0 => Event::Publish { id, identity, silent_for: Duration::ZERO },
             rank => Event::StandBy { id, identity, rank, owned },
         };
-        self.registry
-            .paths
-            .lock()
-            .live
-            .get_mut(path)?
-            .publishers
-            .insert(id, SimPublisher { rank, ..Default::default() });
+        self.change(path, |live| live.publishers.insert(id, SimPublisher { rank, ..SimPublisher::default() }));
         self.tell(path, event);
         self.has_publisher(path, id).then_some(id)
     }
 
     /// Offers a grant to the guard before and after the query of the other nodes. Returns whether the node may publish.
     async fn begin_epoch(&self, path: &PathName, grant: Epoch) -> bool {
-        let offer = |pending: isize| {
-            let mut paths = self.registry.paths.lock();
-            let live = paths.live.get_mut(path).expect("a path with pending messages stays");
-            live.pending = live.pending.saturating_add_signed(pending);
-            paths.guard(path).accept_grant(grant)
-        };
-        offer(1);
+        self.change(path, |live| live.pending += 1);
+        self.registry.paths.lock().guard(path).accept_grant(grant);
         sleep(QUERY_TIME).await;
-        let is_accepted = offer(-1);
+        self.change(path, |live| live.pending -= 1);
+        let is_accepted = self.registry.paths.lock().guard(path).accept_grant(grant);
         if !is_accepted {
             self.checker.count("grants refused");
         }
         is_accepted
+    }
+
+    /// Changes a path, if it is live.
+    fn change<R>(&self, path: &PathName, change: impl FnOnce(&mut SimPath) -> R) {
+        if let Some(live) = self.registry.paths.lock().live.get_mut(path) {
+            change(live);
+        }
     }
 
     /// Whether a publisher is still connected.
@@ -285,10 +282,9 @@ impl SimNode {
             live.core.handle(Event::Ready(ready), self.member.now());
             live.core.handle(event, self.member.now())
         };
-        let change = |change: &dyn Fn(&mut SimPath)| self.registry.paths.lock().live.get_mut(path).map(change);
         for command in commands {
             match command {
-                Command::Attach(id) => _ = change(&|live| _ = live.readers.insert(id)),
+                Command::Attach(id) => self.change(path, |live| live.readers.insert(id)),
                 Command::StandBy(_) => self.checker.count("standbys"),
                 Command::Replace(id) => {
                     self.checker.count("publishers replaced here");
@@ -296,11 +292,11 @@ impl SimNode {
                 }
                 Command::RefusePublisher(id) => {
                     self.checker.count("publishers refused here");
-                    change(&|live| _ = live.publishers.remove(&id));
+                    self.change(path, |live| live.publishers.remove(&id));
                 }
                 Command::EndReaders => {
                     self.checker.count("reader holds expired");
-                    change(&|live| live.readers.clear());
+                    self.change(path, |live| live.readers.clear());
                 }
                 Command::HandOver => _ = self.member.hand_over(path),
                 Command::Close => self.registry.post(path, SimMessage::Event(RegistryEvent::Closed)),
