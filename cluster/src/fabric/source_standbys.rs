@@ -6,6 +6,7 @@ use tokio::sync::watch;
 use weft_proto::id::PathName;
 
 use super::Fabric;
+use crate::membership::OwnershipEvents as _;
 
 impl Fabric {
     /// Watches the paths whose source this node should pull, besides its [assignments](Self::assignments). Such a source
@@ -22,6 +23,6 @@ impl Fabric {
 
     /// Whether a path's source is among the [assignments](Self::assignments).
     pub fn is_assigned(&self, path: &PathName) -> bool {
-        self.inner.directory.assignments.of(path).is_some()
+        self.inner.is_assigned(path)
     }
 }

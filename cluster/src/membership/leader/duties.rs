@@ -41,7 +41,7 @@ impl<T: Transport> CoreMember<T> {
 
     /// Handles a follower's response to an announced grant.
     pub(crate) fn note_serving(&self, from: NodeId, claim: ClaimId) {
-        if claim.node == from && self.is_core_member(from) {
+        if claim.node == from && self.consensus().state().read().is_core(from) {
             self.role.leader_tasks.lock().note_serving(claim, self.now());
         }
     }

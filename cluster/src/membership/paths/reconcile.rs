@@ -5,7 +5,6 @@ use weft_proto::id::Epoch;
 use weft_proto::wire::control::{PathGrant, Signal};
 
 use super::owned::{ReconcileAction, ReconcileView};
-use crate::fitness::Task;
 use crate::membership::apply_notifier::AppliedChanges;
 use crate::membership::member::{Member, MemberTask, PROPOSE_TIMEOUT};
 use crate::mesh::Transport;
@@ -42,7 +41,7 @@ impl<T: Transport> Member<T> {
 
     /// Promotes a standby on the leader's word, because this node's disk may hold up the entry for seconds.
     pub(crate) fn take_grant(&self, from: NodeId, PathGrant { path, epoch, claim, kind }: PathGrant) {
-        if !self.is_core_member(from) {
+        if !self.consensus().state().read().is_core(from) {
             return;
         }
         let is_applied = self.consensus().state().read().paths().get(&path).is_some_and(|record| record.epoch >= epoch);
@@ -54,12 +53,6 @@ impl<T: Transport> Member<T> {
         if self.held(&path) == Some(epoch) {
             self.transport().signal(from, Signal::Serving(claim));
         }
-    }
-
-    /// Whether a node's word about the log can be trusted.
-    pub(crate) fn is_core_member(&self, node: NodeId) -> bool {
-        let state = self.consensus().state().read();
-        state.members().get(node).is_some() && Task::Vote.suits(&state, node)
     }
 
     /// Withdraws spent standbys, which would block the ones behind them forever. A publisher that is still connected
