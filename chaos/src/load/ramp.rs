@@ -1,5 +1,6 @@
 //! Connects readers at a fixed rate.
 
+use std::io::ErrorKind;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex};
 use std::thread::{self, JoinHandle};
@@ -10,8 +11,12 @@ use crate::probe::clock::{now_ns, sleep_until};
 use crate::probe::protocol;
 use crate::probe::reader::{ReaderId, ReaderThread, ReaderThreadHandle};
 
-/// Maximum number of concurrent handshakes. The threads spend most of their time waiting for the server.
-const JOIN_THREADS: u32 = 32;
+/// The limits on concurrent handshakes. The threads spend most of their time waiting for the server.
+const JOIN_THREADS_MIN: u32 = 32;
+const JOIN_THREADS_MAX: u32 = 512;
+
+/// There are enough threads to keep up the rate while a handshake takes this many seconds.
+const HANDSHAKE_SECONDS: f64 = 0.25;
 
 /// A pool of threads that connect the readers.
 pub(super) struct ReaderRamp {
@@ -39,7 +44,8 @@ impl ReaderRamp {
             failures: Mutex::default(),
             handles: readers.iter().map(ReaderThread::handle).collect(),
         });
-        let threads = (0..JOIN_THREADS.min(args.readers)).map(|_| Arc::clone(&shared));
+        let count = ((args.join_rate * HANDSHAKE_SECONDS) as u32).clamp(JOIN_THREADS_MIN, JOIN_THREADS_MAX);
+        let threads = (0..count.min(args.readers)).map(|_| Arc::clone(&shared));
         let threads = threads.map(|shared| thread::spawn(move || while shared.join_next() {})).collect();
         Self { shared, threads }
     }
@@ -53,12 +59,17 @@ impl ReaderRamp {
         (!done).then(|| format!("joined {joined}/{wanted}, failed {failed}"))
     }
 
-    /// Waits for the remaining readers and returns the failures.
+    /// Waits for the handshakes that have begun, and returns the failures. The other readers have failed too.
     pub(super) fn finish(self) -> Vec<(u16, ProbeError)> {
+        let RampState { args, next, failures, .. } = &*self.shared;
+        let untried = next.swap(args.readers, Ordering::Relaxed)..args.readers;
         for thread in self.threads {
             let _ = thread.join();
         }
-        self.shared.failures.lock().map(|mut failures| std::mem::take(&mut *failures)).unwrap_or_default()
+        let mut failures = failures.lock().map(|mut failures| std::mem::take(&mut *failures)).unwrap_or_default();
+        let too_late = || ProbeError::Io { what: "wait for the readers before it", source: ErrorKind::TimedOut.into() };
+        failures.extend(untried.map(|index| (args.view(index).endpoint, too_late())));
+        failures
     }
 }
 

@@ -195,6 +195,14 @@ impl RtpHeader {
     }
 }
 
+/// Removes the padding of a complete packet. Its last byte has the number of bytes to remove.
+pub fn without_padding(packet: &[u8]) -> &[u8] {
+    match packet {
+        [first, .., count] if first & 0x20 != 0 => &packet[..packet.len().saturating_sub(usize::from(*count))],
+        _ => packet,
+    }
+}
+
 /// A piece of a NAL unit inside a payload.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NalFragment<'a> {

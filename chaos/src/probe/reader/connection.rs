@@ -239,6 +239,14 @@ impl Connection {
         }
     }
 
+    /// Ends the session, and waits for the server's response only if it `may_wait`.
+    pub(super) fn close(mut self, may_wait: bool) -> ReaderStats {
+        if !may_wait && let MediaTransport::Srtp(reading) = &mut self.media {
+            reading.forget_resource();
+        }
+        self.stats
+    }
+
     fn end(&mut self) {
         self.control = None;
         self.stats.ended = true;

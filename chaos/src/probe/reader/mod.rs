@@ -18,9 +18,11 @@ pub(crate) use unstamped::UnstampedReader;
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, mpsc};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
+
+use hdrhistogram::Histogram;
 
 use super::ProbeError;
 use super::clock::{cpu_of, now_ns};
@@ -32,17 +34,33 @@ use connection::{Connection, ReadBuffers};
 const WAKE: u64 = u64::MAX;
 /// Poll timeout while a reader is waiting for a missing packet.
 const CATCH_UP_MS: i32 = 5;
+const CATCH_UP_NS: u64 = CATCH_UP_MS as u64 * 1_000_000;
 /// Poll timeout otherwise. It bounds the delay in noticing a request to stop or to start measuring.
 const IDLE_MS: i32 = 250;
 /// One in this many readers verifies every byte of padding.
 const VERIFY_ONE_IN: usize = 32;
 const MAINTAIN_NS: u64 = 1_000_000_000;
+/// The time for ending all sessions in order. A busy server would take minutes to answer thousands of requests.
+const LEAVE_NS: u64 = 2_000_000_000;
+/// A reader that has had no frame for this long is starved.
+const STARVED_NS: u64 = 1_500_000_000;
+/// Only a thread that has panicked takes this long for a sample.
+const SAMPLE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A thread that runs many readers.
 #[derive(Debug)]
 pub struct ReaderThread {
     shared: Arc<ReaderThreadState>,
     thread: JoinHandle<Measurements>,
+}
+
+/// The state of a thread's readers while they run.
+#[derive(Debug)]
+pub struct ReaderSample {
+    /// The latencies since the last sample, in microseconds, by endpoint.
+    pub latency: Vec<Histogram<u64>>,
+    /// The readers that are connected, but get no frames.
+    pub starved: usize,
 }
 
 /// A handle for adding readers to a [`ReaderThread`].
@@ -66,6 +84,8 @@ impl ReaderThreadHandle {
 #[derive(Debug)]
 struct ReaderThreadState {
     inbox: Mutex<Vec<Connection>>,
+    /// Receives the next sample.
+    sampler: Mutex<Option<mpsc::Sender<ReaderSample>>>,
     event: EventFd,
     measuring: AtomicBool,
     stop: AtomicBool,
@@ -117,6 +137,7 @@ impl ReaderThread {
         sys::raise_descriptor_limit();
         let shared = Arc::new(ReaderThreadState {
             inbox: Mutex::default(),
+            sampler: Mutex::default(),
             event: sys::event_fd().map_err(ProbeError::io("create event"))?,
             measuring: AtomicBool::new(false),
             stop: AtomicBool::new(false),
@@ -149,6 +170,14 @@ impl ReaderThread {
         ReaderCounts { bytes: load(bytes), units: load(units), lost: load(lost), ended: load(ended) }
     }
 
+    /// Takes a sample, whose latencies the final results then lack. Returns `None` if the thread has panicked.
+    pub fn take_sample(&self) -> Option<ReaderSample> {
+        let (sender, sample) = mpsc::channel();
+        *self.shared.sampler.lock().ok()? = Some(sender);
+        sys::wake(&self.shared.event);
+        sample.recv_timeout(SAMPLE_TIMEOUT).ok()
+    }
+
     /// Returns the CPU time that the thread has used so far.
     pub fn cpu(&self) -> Duration {
         cpu_of(&self.thread)
@@ -170,6 +199,7 @@ fn run(shared: &ReaderThreadState, epoll: &Epoll, late_ns: u64, endpoints: usize
     let (mut bytes, mut ended, mut maintained_ns) = (0, 0, now_ns());
     // Connections that must be polled again soon, even without input.
     let mut behind = BTreeSet::new();
+    let mut caught_up_ns = 0;
     while !shared.stop.load(Ordering::Relaxed) {
         if epoll.wait(&mut tokens, if behind.is_empty() { IDLE_MS } else { CATCH_UP_MS }).is_err() {
             break;
@@ -189,6 +219,9 @@ fn run(shared: &ReaderThreadState, epoll: &Epoll, late_ns: u64, endpoints: usize
                     bytes += connection.register(epoll, connections.len() as u64, meter);
                     connections.push(connection);
                 }
+                if let Some(sampler) = shared.sampler.lock().ok().and_then(|mut sampler| sampler.take()) {
+                    let _ = sampler.send(sample(&connections, &mut meters));
+                }
                 continue;
             }
             let index = (token >> connection::LANE_BITS) as usize;
@@ -204,13 +237,16 @@ fn run(shared: &ReaderThreadState, epoll: &Epoll, late_ns: u64, endpoints: usize
             ended += u64::from(!was_ended && connection.stats.ended);
         }
         let now = now_ns();
-        behind.retain(|index| {
-            let connection: &mut Connection = &mut connections[*index];
-            let (meter, was_ended) = (&mut meters[usize::from(connection.stats.endpoint)], connection.stats.ended);
-            let is_behind = connection.catch_up(now, meter);
-            ended += u64::from(!was_ended && connection.stats.ended);
-            is_behind
-        });
+        if now >= caught_up_ns + CATCH_UP_NS {
+            caught_up_ns = now;
+            behind.retain(|index| {
+                let connection: &mut Connection = &mut connections[*index];
+                let (meter, was_ended) = (&mut meters[usize::from(connection.stats.endpoint)], connection.stats.ended);
+                let is_behind = connection.catch_up(now, meter);
+                ended += u64::from(!was_ended && connection.stats.ended);
+                is_behind
+            });
+        }
         if now > maintained_ns + MAINTAIN_NS {
             maintained_ns = now;
             connections.iter_mut().for_each(|connection| connection.maintain(now));
@@ -220,5 +256,15 @@ fn run(shared: &ReaderThreadState, epoll: &Epoll, late_ns: u64, endpoints: usize
         shared.lost.store(meters.iter().map(|meter| meter.lost).sum(), Ordering::Relaxed);
         shared.ended.store(ended, Ordering::Relaxed);
     }
-    Measurements { reader_stats: connections.into_iter().map(|connection| connection.stats).collect(), meters }
+    let leave_by_ns = now_ns() + LEAVE_NS;
+    let reader_stats = connections.into_iter().map(|connection| connection.close(now_ns() < leave_by_ns)).collect();
+    Measurements { reader_stats, meters }
+}
+
+fn sample(connections: &[Connection], meters: &mut [EndpointMeter]) -> ReaderSample {
+    let since_ns = now_ns().saturating_sub(STARVED_NS);
+    let starved = connections.iter().filter(|one| !one.stats.ended && !one.stats.has_frame_since(since_ns)).count();
+    let latency = meters.iter().map(|meter| meter.latency.clone()).collect();
+    meters.iter_mut().for_each(|meter| meter.latency.reset());
+    ReaderSample { latency, starved }
 }

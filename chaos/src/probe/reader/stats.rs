@@ -147,6 +147,11 @@ impl ReaderStats {
         self.open.is_some()
     }
 
+    /// Whether a complete frame has arrived since this time.
+    pub const fn has_frame_since(&self, since_ns: u64) -> bool {
+        self.last_frame_ns >= since_ns
+    }
+
     /// Whether this reader verifies payloads.
     pub const fn verifies(&self) -> bool {
         self.check.is_some()

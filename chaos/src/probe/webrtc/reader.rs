@@ -6,7 +6,7 @@ use weft_proto::rtp::rtcp::{self, ReportBlock, RtcpItem};
 use weft_proto::webrtc::description::SectionKind;
 
 use super::super::reader::{EndpointMeter, ReaderStats, SequenceTracker};
-use super::super::rtp::RtpHeader;
+use super::super::rtp::{RtpHeader, without_padding};
 use super::feedback::FeedbackGenerator;
 use super::offer::{RtcpMode, SdpAnswer};
 use super::session::{Session, SessionEvent};
@@ -64,6 +64,11 @@ impl WhepReader {
     /// Returns the session's UDP socket.
     pub const fn socket(&self) -> &UdpSocket {
         &self.session.socket
+    }
+
+    /// Makes the session end without a `DELETE` request.
+    pub fn forget_resource(&mut self) {
+        self.session.resource = None;
     }
 
     /// Handles a complete datagram. Returns false if the server has ended the session.
@@ -138,7 +143,7 @@ impl WhepReader {
         if is_plain {
             stats.video_packet(packet, now_ns, meter);
         } else if let Some(plain) = self.session.decrypt(packet) {
-            stats.video_packet(&plain, now_ns, meter);
+            stats.video_packet(without_padding(&plain), now_ns, meter);
         } else {
             stats.corrupt += 1;
             return;

@@ -38,7 +38,8 @@ pub(super) struct Session {
     outbound: Context,
     agent: IceAgent,
     dtls: DtlsAssociation,
-    resource: Option<SessionResource>,
+    /// Deleted when the session is dropped.
+    pub(super) resource: Option<SessionResource>,
     peer: SocketAddr,
     checked_ns: u64,
     consent_ns: u64,
