@@ -9,6 +9,8 @@ use crate::access::AccessArgs;
 pub use crate::experiment::command::ExperimentCommand;
 use crate::probe::protocol::{RtcpMode, Scheme, Transport, Url};
 
+const DEFAULT_PUBLISH_URL: &str = "rtsp://127.0.0.1:8554/load";
+
 /// Load, probes and experiments against a live-media server.
 #[derive(Debug, Parser)]
 #[command(name = "weft-chaos", version)]
@@ -35,7 +37,7 @@ pub enum Command {
 pub struct LoadArgs {
     /// URL to publish to: RTSP, RTMP, srt://HOST:8890/PATH, or whip://HOST:8889/PATH for WebRTC. With several
     /// publishers, the paths are numbered PATH-0, PATH-1, ...
-    #[arg(long, value_name = "URL", default_value = "rtsp://127.0.0.1:8554/load")]
+    #[arg(long, value_name = "URL", default_value = DEFAULT_PUBLISH_URL)]
     pub publish: Url,
     /// Number of publishers; use 0 to read an existing stream.
     #[arg(long, value_name = "P", default_value_t = 1)]
@@ -59,8 +61,9 @@ pub struct LoadArgs {
     /// (transport-wide congestion control), and NACKs for lost packets.
     #[arg(long)]
     pub plain_rtcp: bool,
-    /// Video bitrate of each stream in bits per second, such as 500k, 2M or 1.5M.
-    #[arg(long, value_parser = bitrate, default_value = "2M")]
+    /// Video bitrate of each stream in bits per second, such as 500k, 2M or 1.5M; with --scenario capacity, the
+    /// default is 600k.
+    #[arg(long, value_parser = bitrate, default_value = "2M", default_value_if("scenario", "capacity", "600k"))]
     pub bitrate: u64,
     /// Frames per second.
     #[arg(long, default_value_t = 30, value_parser = clap::value_parser!(u32).range(1..=240))]
@@ -74,11 +77,12 @@ pub struct LoadArgs {
     /// Publish video only.
     #[arg(long)]
     pub no_audio: bool,
-    /// Length of the measurement window; with --scenario all, the default is 8s.
-    #[arg(long, value_parser = duration, default_value = "30s", default_value_if("scenario", "all", "8s"))]
+    /// Length of the measurement window; with --scenario all, the default is 8s, and with capacity, 4s.
+    #[arg(long, value_parser = duration, default_value = "30s")]
+    #[arg(default_value_ifs([("scenario", "all", "8s"), ("scenario", "capacity", "4s")]))]
     pub duration: Duration,
-    /// Time to wait after the last reader has joined before measuring.
-    #[arg(long, value_parser = duration, default_value = "3s")]
+    /// Time to wait after the last reader has joined before measuring; with --scenario capacity, the default is 2s.
+    #[arg(long, value_parser = duration, default_value = "3s", default_value_if("scenario", "capacity", "2s"))]
     pub warmup: Duration,
     /// Process id of the server, to measure its CPU time and memory. Repeat to sum several processes.
     #[arg(long, value_name = "PID")]
@@ -129,24 +133,29 @@ pub struct LoadArgs {
 #[command(about = None, long_about = None)]
 pub struct ComparisonArgs {
     /// Start Weft and another server in turn on the loopback, put the same load on each, and print the ratios.
-    #[arg(long, value_enum, conflicts_with_all = ["publish", "publishers", "read", "readers", "pid", "transport", "read_transport"])]
+    #[arg(long, value_enum, conflicts_with_all = ["publishers", "readers"])]
     pub scenario: Option<Scenario>,
-    /// The program of the other server. It gets a configuration file in MediaMTX's format as its only argument.
-    #[arg(long, value_name = "PROGRAM", default_value = "mediamtx", requires = "scenario")]
-    pub against: PathBuf,
+    /// The program of the other server. It gets a configuration file in MediaMTX's format as its only argument
+    /// [default: mediamtx]. With --scenario capacity there is no default, and you can name several.
+    #[arg(long, value_name = "PROGRAM", requires = "scenario")]
+    pub against: Vec<PathBuf>,
     /// The Weft program [default: the one beside this tool, or in PATH].
     #[arg(long, value_name = "PROGRAM", requires = "scenario")]
     pub weft: Option<PathBuf>,
-    /// Runs of each case on each server, of which the median counts.
-    #[arg(long, default_value_t = 3, requires = "scenario", value_parser = clap::value_parser!(u32).range(1..=99))]
+    /// Runs of each case on each server, of which the median counts. With --scenario capacity, the default is 1, and
+    /// each run has its own row.
+    #[arg(long, default_value_t = 3, default_value_if("scenario", "capacity", "1"), requires = "scenario", value_parser = clap::value_parser!(u32).range(1..=99))]
     pub rounds: u32,
     /// Run only the cases whose names contain this text, such as `hls`. Repeat it for more cases.
     #[arg(long, value_name = "TEXT", requires = "scenario")]
     pub case: Vec<String>,
+    /// With --scenario capacity, stop at this many viewers.
+    #[arg(long, value_name = "N", default_value_t = 20_000, requires = "scenario", value_parser = clap::value_parser!(u32).range(1..))]
+    pub viewers_max: u32,
 }
 
 /// A set of loads for comparing servers.
-#[derive(Clone, Copy, Debug, ValueEnum)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Scenario {
     /// 100 cameras with one reader each, and 200 without readers.
     Cameras,
@@ -154,6 +163,8 @@ pub enum Scenario {
     FanOut,
     /// Readers of one stream over each protocol, and 100 cameras that are read, recorded or relayed.
     All,
+    /// The most viewers that one core serves over each protocol. With --read, those of a server that is running.
+    Capacity,
 }
 
 /// The endpoint and stream assigned to one reader.
@@ -170,6 +181,26 @@ pub struct ReaderTarget {
 }
 
 impl LoadArgs {
+    /// Refuses the flags that the scenario would ignore.
+    pub(crate) fn check_scenario(&self) -> Result<(), String> {
+        let Some(scenario) = self.comparison.scenario else { return Ok(()) };
+        if scenario == Scenario::Capacity && !self.read.is_empty() {
+            let starts_servers = !self.comparison.against.is_empty() || self.comparison.weft.is_some();
+            return if starts_servers { Err("--read cannot be used with --weft or --against".into()) } else { Ok(()) };
+        }
+        if scenario != Scenario::Capacity && self.comparison.against.len() > 1 {
+            return Err("only --scenario capacity takes --against more than once".into());
+        }
+        let has_url = self.publish.to_string() != DEFAULT_PUBLISH_URL || !self.read.is_empty();
+        let has_transport = self.transport != Transport::default() || self.read_transport.is_some();
+        if has_url || has_transport || !self.pid.is_empty() {
+            return Err("a scenario starts its own servers, so it takes no URL, transport or --pid; \
+                        only --scenario capacity with --read measures a server that is running"
+                .into());
+        }
+        Ok(())
+    }
+
     /// Returns the RTCP feedback mode of WebRTC readers.
     pub const fn rtcp(&self) -> RtcpMode {
         if self.plain_rtcp { RtcpMode::Plain } else { RtcpMode::Browser }
@@ -305,6 +336,18 @@ mod tests {
         let window = |words| load(words).unwrap().duration.as_secs();
         assert_eq!((window(&["--scenario", "all"]), window(&["--scenario", "cameras"])), (8, 30));
         assert_eq!(window(&["--scenario", "all", "--duration", "2s"]), 2);
+    }
+
+    #[test]
+    fn only_capacity_measures_a_running_server() {
+        let is_valid = |words: &str| load(&words.split(' ').collect::<Vec<_>>()).unwrap().check_scenario().is_ok();
+        assert!(is_valid("--scenario all --against a") && is_valid("--scenario capacity --against a --against b"));
+        assert!(is_valid("--scenario capacity --publish rtmp://a/x --read whep://a/x --pid 7"));
+        for wrong in
+            ["all --read rtsp://a/x", "all --publish rtsp://a/x", "all --against a --against b", "capacity --pid 7"]
+        {
+            assert!(!is_valid(&format!("--scenario {wrong}")), "{wrong}");
+        }
     }
 
     #[test]

@@ -10,6 +10,8 @@ use crate::probe::protocol::Transport;
 const LISTENERS: [&str; 9] = ["rtp", "rtcp", "rtsp", "rtmp", "hls", "webrtc", "webrtcLocalUDP", "srt", "api"];
 const CLUSTER_PORT: u16 = LISTENERS.len() as u16;
 pub(super) const SECRET_FILE: &str = "cluster.key";
+pub(super) const CERTIFICATE_FILE: &str = "server.crt";
+pub(super) const KEY_FILE: &str = "server.key";
 
 pub(super) struct LoadCase {
     pub(super) name: &'static str,
@@ -27,6 +29,8 @@ pub(super) enum Setup {
     Rtmp,
     /// The publisher uses RTSP.
     Hls,
+    /// HLS over HTTPS.
+    SecureHls,
     Webrtc,
     Srt,
     /// RTSP over TCP, with the other protocols enabled, as they are by default.
@@ -75,6 +79,14 @@ impl LoadCase {
                 Self::new("100 cameras, recorded", 100, 0, Setup::Recorded),
                 Self::new("100 cameras, one hop away", 100, 100, Setup::Relay),
             ],
+            // The search decides on the number of readers.
+            Scenario::Capacity => vec![
+                Self::new("WHEP", 1, 0, Setup::Webrtc),
+                Self::new("HLS over HTTPS", 1, 0, Setup::SecureHls),
+                Self::new("RTMP", 1, 0, Setup::Rtmp),
+                Self::new("RTSP", 1, 0, Setup::RtspTcp),
+                Self::new("SRT", 1, 0, Setup::Srt),
+            ],
         }
     }
 }
@@ -99,6 +111,7 @@ impl Setup {
         let (scheme, listener) = match self {
             Self::Rtmp => ("rtmp", "rtmp"),
             Self::Hls => ("http", "hls"),
+            Self::SecureHls => ("https", "hls"),
             Self::Webrtc => ("whep", "webrtc"),
             Self::Srt => ("srt", "srt"),
             _ => ("rtsp", "rtsp"),
@@ -114,7 +127,10 @@ impl Setup {
             "api": false,
             "rtspTransports": if has(Self::RtspUdp) { &["tcp", "udp"][..] } else { &["tcp"] },
             "rtmp": has(Self::Rtmp),
-            "hls": has(Self::Hls),
+            "hls": has(Self::Hls) || self == Self::SecureHls,
+            "hlsEncryption": self == Self::SecureHls,
+            "hlsServerCert": CERTIFICATE_FILE,
+            "hlsServerKey": KEY_FILE,
             "webrtc": has(Self::Webrtc),
             "webrtcIPsFromInterfaces": false,
             "webrtcAdditionalHosts": ["127.0.0.1"],

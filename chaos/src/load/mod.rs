@@ -1,5 +1,6 @@
 //! `weft-chaos load`: publish, read, measure.
 
+mod capacity;
 mod cases;
 mod endpoint;
 mod outcome;
@@ -19,7 +20,7 @@ use std::thread;
 use std::time::Duration;
 
 use crate::baseline;
-use crate::cli::LoadArgs;
+use crate::cli::{LoadArgs, Scenario};
 use crate::probe::ProbeError;
 use crate::probe::clock::{now_ns, process_cpu};
 use crate::probe::publisher::{self, Publishers};
@@ -30,6 +31,7 @@ use ramp::ReaderRamp;
 const GRACE: Duration = Duration::from_secs(1);
 /// Readers join after one GOP plus this delay, when the server's stream buffer is full and its memory use is stable.
 const SETTLE: Duration = Duration::from_millis(1_500);
+const JOIN_LATENESS_MAX: Duration = Duration::from_secs(60);
 const BASELINE_DURATION: Duration = Duration::from_secs(4);
 /// Each endpoint needs 200 KB of statistics per reader thread.
 const ENDPOINTS_MAX: usize = 64;
@@ -61,6 +63,12 @@ pub fn main(args: &LoadArgs) -> ExitCode {
 
 /// Returns whether all checks passed.
 fn run_and_print(args: &LoadArgs) -> Result<bool, LoadError> {
+    args.check_scenario().map_err(LoadError::Usage)?;
+    if args.comparison.scenario == Some(Scenario::Capacity) {
+        let report = capacity::measure(args)?;
+        print::print(&report, args.json, capacity::text, &[]);
+        return Ok(report.has_results());
+    }
     if let Some(scenario) = args.comparison.scenario {
         let comparison = scenario::compare(scenario, args)?;
         print::print(&comparison, args.json, print::comparison_table, &comparison.failures);
@@ -91,6 +99,58 @@ struct LoadRun {
 }
 
 impl LoadRun {
+    /// Starts the reader threads, without readers.
+    fn new(args: &LoadArgs) -> Result<Self, LoadError> {
+        if args.endpoints().len() > ENDPOINTS_MAX {
+            return Err(LoadError::Usage(format!("more than {ENDPOINTS_MAX} URLs to read from")));
+        }
+        if args.publishers > 10_000 || args.gop.is_zero() || args.duration.is_zero() {
+            let limits = "--publishers must be at most 10000; --gop and --duration must not be 0";
+            return Err(LoadError::Usage(limits.into()));
+        }
+        let wrong_pid = |error| LoadError::Usage(format!("cannot inspect the server process: {error}"));
+        let sampler = (!args.pid.is_empty()).then(|| ProcessSampler::new(&args.pid)).transpose().map_err(wrong_pid)?;
+        let readers = (0..args.read_threads).map(|_| ReaderThread::start(args.late, args.endpoints().len()));
+        Ok(Self { publishers: None, readers: readers.collect::<Result<_, _>>()?, sampler, quiet: args.quiet })
+    }
+
+    /// Starts the publishers, and waits until the server's buffers are full.
+    fn publish(&mut self, args: &LoadArgs) -> Result<(), ProbeError> {
+        if args.publishers == 0 {
+            return Ok(());
+        }
+        self.publishers = Some(Publishers::start(&publisher::PublisherConfig {
+            urls: (0..args.publishers).map(|index| args.publish_url(index)).collect(),
+            transport: args.transport,
+            bitrate: args.bitrate,
+            fps: args.fps,
+            group: args.gop,
+            audio: args.with_audio(),
+        })?);
+        let settle = if args.publishers > 1 { args.gop * 2 } else { args.gop } + SETTLE;
+        self.wait("settle", settle, || Some(String::new()));
+        Ok(())
+    }
+
+    /// Adds `args.readers` readers, and returns those that failed. None begins over `lateness_max` behind the schedule.
+    fn join(&self, args: &LoadArgs, lateness_max: Duration) -> Vec<(u16, ProbeError)> {
+        let ramp = ReaderRamp::start(args, &self.readers);
+        let planned = Duration::from_secs_f64(f64::from(args.readers) / args.join_rate);
+        self.wait("join", planned + lateness_max, || ramp.progress());
+        ramp.finish()
+    }
+
+    /// Measures for `args.duration` after the warm-up, and returns the counters at the start and at the end.
+    fn measure(&self, args: &LoadArgs) -> (Snapshot, Snapshot) {
+        self.wait("warm up", args.warmup, || Some(String::new()));
+        self.readers.iter().for_each(|reader| reader.measure(true));
+        let begin = self.snapshot();
+        self.wait("measure", args.duration, || Some(String::new()));
+        let end = self.snapshot();
+        self.readers.iter().for_each(|reader| reader.measure(false));
+        (begin, end)
+    }
+
     fn snapshot(&self) -> Snapshot {
         Snapshot {
             at_ns: now_ns(),
@@ -128,48 +188,17 @@ impl LoadRun {
 
 /// Runs the load test and returns its report.
 pub fn run(args: &LoadArgs) -> Result<Report, LoadError> {
-    if args.endpoints().len() > ENDPOINTS_MAX {
-        return Err(LoadError::Usage(format!("more than {ENDPOINTS_MAX} URLs to read from")));
-    }
-    if args.publishers > 10_000 || args.gop.is_zero() || args.duration.is_zero() {
-        return Err(LoadError::Usage("--publishers must be at most 10000; --gop and --duration must not be 0".into()));
-    }
-    let wrong_pid = |error| LoadError::Usage(format!("cannot inspect the server process: {error}"));
-    let sampler = (!args.pid.is_empty()).then(|| ProcessSampler::new(&args.pid)).transpose().map_err(wrong_pid)?;
-    let mut running = LoadRun { publishers: None, readers: Vec::new(), sampler, quiet: args.quiet };
-    for _ in 0..args.read_threads {
-        running.readers.push(ReaderThread::start(args.late, args.endpoints().len())?);
-    }
+    let mut running = LoadRun::new(args)?;
     let idle = running.snapshot();
-    if args.publishers > 0 {
-        running.publishers = Some(Publishers::start(&publisher::PublisherConfig {
-            urls: (0..args.publishers).map(|index| args.publish_url(index)).collect(),
-            transport: args.transport,
-            bitrate: args.bitrate,
-            fps: args.fps,
-            group: args.gop,
-            audio: args.with_audio(),
-        })?);
-        let settle = if args.publishers > 1 { args.gop * 2 } else { args.gop } + SETTLE;
-        running.wait("settle", settle, || Some(String::new()));
-    }
+    running.publish(args)?;
     let alone = running.snapshot();
 
-    let ramp = ReaderRamp::start(args, &running.readers);
-    let long = Duration::from_secs_f64(f64::from(args.readers) / args.join_rate) + Duration::from_secs(60);
-    running.wait("join", long, || ramp.progress());
-    let join_failures = ramp.finish();
+    let join_failures = running.join(args, JOIN_LATENESS_MAX);
     if args.readers > 0 && join_failures.len() == args.readers as usize {
         let first = join_failures.into_iter().next();
         return Err(first.map_or(LoadError::Usage("no reader".into()), |(_, error)| LoadError::Probe(error)));
     }
-    running.wait("warm up", args.warmup, || Some(String::new()));
-
-    running.readers.iter().for_each(|reader| reader.measure(true));
-    let begin = running.snapshot();
-    running.wait("measure", args.duration, || Some(String::new()));
-    let end = running.snapshot();
-    running.readers.iter().for_each(|reader| reader.measure(false));
+    let (begin, end) = running.measure(args);
 
     let sent: Vec<u32> = match &running.publishers {
         Some(publishers) => (0..args.publishers as usize).map(|index| publishers.sent(index)).collect(),

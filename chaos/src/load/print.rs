@@ -2,6 +2,8 @@
 
 #![expect(clippy::print_stdout, clippy::print_stderr, reason = "printing the report is this command's purpose")]
 
+use std::fmt::Display;
+
 use comfy_table::{CellAlignment, Table, presets};
 use serde::Serialize;
 
@@ -12,7 +14,7 @@ use super::report::{BaselineComparison, Report};
 use super::scenario::{Comparison, ComparisonRow};
 
 /// Prints the report to standard output.
-pub(super) fn print<R: Serialize>(report: &R, json: bool, table: fn(&R) -> Table, failures: &[String]) {
+pub(super) fn print<R: Serialize, T: Display>(report: &R, json: bool, table: fn(&R) -> T, failures: &[String]) {
     if json {
         match serde_json::to_string_pretty(report) {
             Ok(text) => println!("{text}"),

@@ -1,14 +1,14 @@
 //! `weft-chaos load --scenario`: puts the same loads on Weft and on another server, and compares their cost.
 
+use std::path::{Path, PathBuf};
+
 use serde::Serialize;
 
 use super::cases::LoadCase;
-use super::server::{Contender, LocalServers};
+use super::server::{Contender, LocalServers, ViewerAdmission};
 use super::{LoadError, Report, baseline_config, print, run};
 use crate::baseline;
 use crate::cli::{LoadArgs, Scenario};
-use crate::probe::protocol::Url;
-use crate::sys::process;
 
 /// Takes a figure from a report, if it has one.
 type ReadFigure = fn(&Report) -> Option<f64>;
@@ -47,14 +47,9 @@ pub(super) struct ComparisonRow {
 
 /// Measures each case, and prints its rows as progress.
 pub(super) fn compare(scenario: Scenario, args: &LoadArgs) -> Result<Comparison, LoadError> {
-    let (weft, against) = (process::weft_program(args.comparison.weft.as_deref()), &args.comparison.against);
-    let other = against.file_name().unwrap_or_default().to_string_lossy().into_owned();
-    let is_weft = other.starts_with("weft");
-    let contenders = [
-        Contender { name: "Weft".into(), program: weft, forms_cluster: true },
-        Contender { name: other.clone(), program: process::absolute_program(against), forms_cluster: is_weft },
-    ];
-    let mut comparison = Comparison { other, rows: Vec::new(), failures: Vec::new() };
+    let against = args.comparison.against.first().map_or(Path::new("mediamtx"), PathBuf::as_path);
+    let contenders = [Contender::weft(args.comparison.weft.as_deref()), Contender::other(against)];
+    let mut comparison = Comparison { other: contenders[1].name.clone(), rows: Vec::new(), failures: Vec::new() };
     for case in LoadCase::select(scenario, &args.comparison.case).map_err(LoadError::Usage)? {
         let rows = compare_case(&case, &contenders, args, &mut comparison.failures)?;
         if !args.quiet {
@@ -101,10 +96,8 @@ fn compare_case(
 }
 
 fn measure(case: &LoadCase, contender: &Contender, args: &LoadArgs) -> Result<Report, LoadError> {
-    let cannot_start = |error| LoadError::Usage(format!("cannot start {}: {error}", contender.program.display()));
-    let servers = LocalServers::start(contender, case.setup).map_err(cannot_start)?;
-    let (publish, read) = (servers.publish_url.parse::<Url>()?, vec![servers.read_url.parse::<Url>()?]);
-    run(&LoadArgs { publish, read, pid: servers.pids(), quiet: true, ..args.clone() })
+    let servers = LocalServers::start(contender, case.setup, ViewerAdmission::Everybody)?;
+    run(&servers.aim(args))
 }
 
 /// The median, or the larger of the two middle values.

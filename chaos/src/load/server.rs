@@ -8,30 +8,58 @@ use std::process::{Child, Command, Stdio};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use serde_json::Value;
-
+use super::LoadError;
 use super::cases::{self, Setup};
 use crate::access::AccessArgs;
+use crate::cli::LoadArgs;
 use crate::experiment::target::ApiClient;
 use crate::experiment::target::ports::PortBlock;
+use crate::probe::protocol::Url;
+use crate::probe::trust::Trust;
 use crate::sys::process;
 
+const CONFIG_FILE: &str = "server.yml";
 const START_TIMEOUT: Duration = Duration::from_secs(30);
 const STOP_TIMEOUT: Duration = Duration::from_secs(5);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// One of the two programs that are compared.
+/// One of the programs that are compared.
 pub(super) struct Contender {
     pub(super) name: String,
-    pub(super) program: PathBuf,
+    program: PathBuf,
     /// Whether two of its processes relay as a cluster. Otherwise the second pulls from the first.
-    pub(super) forms_cluster: bool,
+    forms_cluster: bool,
+}
+
+/// Which viewers Weft accepts.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum ViewerAdmission {
+    /// Those that it has the capacity for, as by default.
+    Measured,
+    /// All, so that each server has the same load.
+    Everybody,
+}
+
+/// The files in a server's folder, each with its name.
+type ServerFiles<'a> = [(&'static str, &'a str); 4];
+
+impl Contender {
+    /// Weft, from the given program or the usual places.
+    pub(super) fn weft(program: Option<&Path>) -> Self {
+        Self { name: "Weft".into(), program: process::weft_program(program), forms_cluster: true }
+    }
+
+    /// Another server, named after its program.
+    pub(super) fn other(program: &Path) -> Self {
+        let name = program.file_name().unwrap_or_default().to_string_lossy().into_owned();
+        Self { forms_cluster: name.starts_with("weft"), name, program: process::absolute_program(program) }
+    }
 }
 
 /// One server, or two for a relay.
 pub(super) struct LocalServers {
-    pub(super) publish_url: String,
-    pub(super) read_url: String,
+    publish_url: Url,
+    read_url: Url,
     processes: Vec<ServerProcess>,
     _ports: Vec<PortBlock>,
 }
@@ -44,7 +72,12 @@ struct ServerProcess {
 
 impl LocalServers {
     /// Starts the servers, and waits until they accept clients.
-    pub(super) fn start(contender: &Contender, setup: Setup) -> io::Result<Self> {
+    pub(super) fn start(contender: &Contender, setup: Setup, admission: ViewerAdmission) -> Result<Self, LoadError> {
+        let cannot_start = |error| LoadError::Usage(format!("cannot start {}: {error}", contender.program.display()));
+        Self::try_start(contender, setup, admission).map_err(cannot_start)
+    }
+
+    fn try_start(contender: &Contender, setup: Setup, admission: ViewerAdmission) -> io::Result<Self> {
         let count = if setup == Setup::Relay { 2 } else { 1 };
         let ports =
             (0..count).map(|_| PortBlock::reserve()).collect::<Result<Vec<_>, _>>().map_err(io::Error::other)?;
@@ -55,7 +88,17 @@ impl LocalServers {
             _ => cases::proxy_config(&ports[index], &ports[0]),
         };
         let secret = format!("{:032x}", rand::random::<u128>());
-        let start = |index| ServerProcess::start(&contender.program, &config(index), &secret);
+        let identity = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).map_err(io::Error::other)?;
+        let certificate = identity.cert.pem();
+        let start = |index| {
+            let files: ServerFiles<'_> = [
+                (CONFIG_FILE, &format!("{:#}", config(index))),
+                (cases::SECRET_FILE, &secret),
+                (cases::CERTIFICATE_FILE, &certificate),
+                (cases::KEY_FILE, &identity.signing_key.serialize_pem()),
+            ];
+            ServerProcess::start(&contender.program, &files, admission)
+        };
         let mut processes = (0..count).map(start).collect::<io::Result<Vec<_>>>()?;
         for (process, ports) in processes.iter_mut().zip(&ports) {
             let rtsp = cases::address(ports, "rtsp");
@@ -67,21 +110,31 @@ impl LocalServers {
                 process.wait_until(is_formed, "it does not form a cluster")?;
             }
         }
-        let (publish_url, read_url) = (setup.publish_url(&ports[0]), setup.read_url(&ports[count - 1]));
+        let publish_url = setup.publish_url(&ports[0]).parse().map_err(io::Error::other)?;
+        let mut read_url: Url = setup.read_url(&ports[count - 1]).parse().map_err(io::Error::other)?;
+        read_url.tls = read_url.tls.and(Trust::of_pem(&certificate));
         Ok(Self { publish_url, read_url, processes, _ports: ports })
     }
 
-    pub(super) fn pids(&self) -> Vec<u32> {
-        self.processes.iter().map(|process| process.child.id()).collect()
+    /// Returns the arguments that put a load on these servers.
+    pub(super) fn aim(&self, args: &LoadArgs) -> LoadArgs {
+        let pid = self.processes.iter().map(|process| process.child.id()).collect();
+        LoadArgs {
+            publish: self.publish_url.clone(),
+            read: vec![self.read_url.clone()],
+            pid,
+            quiet: true,
+            ..args.clone()
+        }
     }
 }
 
 impl ServerProcess {
     /// Starts a program in a folder of its own.
-    fn start(program: &Path, config: &Value, secret: &str) -> io::Result<Self> {
+    fn start(program: &Path, files: &ServerFiles<'_>, admission: ViewerAdmission) -> io::Result<Self> {
         let folder = std::env::temp_dir().join(format!("weft-chaos-load-{:08x}", rand::random::<u32>()));
         process::create_private_folder(&folder)?;
-        let child = spawn(program, &folder, config, secret).inspect_err(|_| drop(fs::remove_dir_all(&folder)))?;
+        let child = spawn(program, &folder, files, admission).inspect_err(|_| drop(fs::remove_dir_all(&folder)))?;
         Ok(Self { child, folder })
     }
 
@@ -118,14 +171,16 @@ impl Drop for ServerProcess {
     }
 }
 
-fn spawn(program: &Path, folder: &Path, config: &Value, secret: &str) -> io::Result<Child> {
-    fs::write(folder.join("server.yml"), format!("{config:#}"))?;
-    fs::write(folder.join(cases::SECRET_FILE), secret)?;
+fn spawn(program: &Path, folder: &Path, files: &ServerFiles<'_>, admission: ViewerAdmission) -> io::Result<Child> {
+    files.iter().try_for_each(|(name, text)| fs::write(folder.join(name), text))?;
     let (mut command, log) = (Command::new(program), File::create(folder.join("log"))?);
-    command.arg("server.yml").current_dir(folder).stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log);
+    command.arg(CONFIG_FILE).current_dir(folder).stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log);
     // Weft's default data folder may be that of a real node.
     command.env("WEFT_DATADIR", folder.join("data"));
     // MediaMTX listens for MoQ on all addresses. Its older releases would refuse the key in the file.
     command.env("MTX_MOQ", "no");
+    if admission == ViewerAdmission::Everybody {
+        command.env("WEFT_CAPACITYREADERS", "100000000");
+    }
     process::kill_with_parent(&mut command).spawn()
 }

@@ -2,6 +2,7 @@
 
 pub(crate) mod blocked_folder;
 pub mod clock;
+pub(crate) mod cores;
 pub(crate) mod disk;
 pub(crate) mod namespace;
 pub(crate) mod process;

@@ -63,6 +63,33 @@ fn whole_table_covers_every_protocol_and_prints_rows_early() {
 }
 
 #[test]
+fn capacity_reports_every_protocol_and_a_failing_server() {
+    let _limit = Deadline::seconds(200);
+    let mut chaos = load("--scenario capacity --viewers-max 5 --max-latency 10s --warmup 1s --duration 1s");
+    let report = tools::run(chaos.args(["--against", "false", "--weft"]).arg(tools::weft()));
+    let report: Value = serde_json::from_str(&report).unwrap();
+    let rows = report["rows"].as_array().unwrap();
+    assert_eq!(rows.len(), 10, "{report}");
+    for [weft, other] in rows.as_chunks().0 {
+        assert!(weft["viewers"] == 5 && weft["limit"] == "viewers_max", "{weft}");
+        assert!(weft["steps"][0]["latency_p99_ms"].as_f64() > Some(0.0), "{weft}");
+        assert!(other["limit"] == "error" && other["error"].as_str().unwrap().contains("does not listen"), "{other}");
+    }
+}
+
+#[test]
+fn capacity_of_a_running_server_ends_at_its_refusals() {
+    let _limit = Deadline::seconds(120);
+    let server = Server::with("capacityReaders: 3");
+    let url = server.rtmp("live/load");
+    let words = "--scenario capacity --viewers-max 9 --max-latency 10s --warmup 1s --duration 1s";
+    let report: Value =
+        serde_json::from_str(&tools::run(load(words).args(["--publish", &url, "--read", &url]))).unwrap();
+    let row = &report["rows"][0];
+    assert!(row["viewers"] == 3 && row["limit"] == "refusal", "{report}");
+}
+
+#[test]
 fn scenario_turns_off_the_moq_listener_of_mediamtx() {
     let _limit = Deadline::seconds(60);
     let folder = tempfile::tempdir().unwrap();
