@@ -12,7 +12,7 @@ use std::rc::Rc;
 use std::task::{Context, Poll};
 
 use bytes::Bytes;
-use quinn_udp::{RecvMeta, Transmit, UdpSockRef, UdpSocketState};
+use quinn_udp::{BATCH_SIZE, RecvMeta, Transmit, UdpSockRef, UdpSocketState};
 use tokio::io::Interest;
 use tokio::net::UdpSocket;
 use weft_base::sys;
@@ -20,13 +20,20 @@ use weft_base::sys::ports::IpProtocol;
 use weft_cluster::Clock;
 use weft_cluster::mesh::faults::Faults;
 
+use self::router::INBOX_MAX;
 pub use self::router::{Datagram, UdpInbox, UdpRouter};
 use super::faults::UdpFaults;
 use super::send_errors::SendErrors;
 use super::turns::SocketTurns;
 
-/// Reads from the socket before the worker's other tasks get a turn.
-const READS_PER_TURN: usize = 64;
+/// Datagrams that are read before the worker's other tasks get a turn. A turn comes only after all readers had theirs, so
+/// this must cover their feedback. It leaves space in the inbox of a session that gets all of them.
+const DATAGRAMS_PER_TURN: usize = INBOX_MAX * 3 / 4;
+
+thread_local! {
+    /// The receive buffers that all ports of a thread share. Only the pages that datagrams have reached are resident.
+    static RECEIVE_BUFFERS: RefCell<Vec<u8>> = RefCell::new(vec![0; BATCH_SIZE * RECEIVE_BYTES]);
+}
 
 /// One worker's socket of a port.
 #[derive(Debug)]
@@ -190,7 +197,6 @@ impl UdpPort {
     /// was sent to.
     pub async fn receive(&self, mut route: impl FnMut(SocketAddr, Option<IpAddr>, &[u8])) {
         let _turn = self.turns.take().await;
-        let mut buffer = vec![0; RECEIVE_BYTES];
         loop {
             let delayed = async {
                 match &self.faulty {
@@ -200,7 +206,7 @@ impl UdpPort {
             };
             tokio::select! {
                 readable = self.own.socket.readable() => match readable {
-                    Ok(()) => self.read_burst(&mut buffer, &mut route),
+                    Ok(()) => RECEIVE_BUFFERS.with_borrow_mut(|buffers| self.read_burst(buffers, &mut route)),
                     Err(_) => return,
                 },
                 (from, to, bytes) = delayed => {
@@ -212,30 +218,35 @@ impl UdpPort {
         }
     }
 
-    fn read_burst(&self, buffer: &mut [u8], route: &mut impl FnMut(SocketAddr, Option<IpAddr>, &[u8])) {
+    fn read_burst(&self, buffers: &mut [u8], route: &mut impl FnMut(SocketAddr, Option<IpAddr>, &[u8])) {
         let faulty = self.faulty.as_ref().filter(|faulty| faulty.is_any());
-        for _ in 0..READS_PER_TURN {
-            let mut meta = [RecvMeta::default()];
-            let received = self.own.socket.try_io(Interest::READABLE, || {
-                self.own.state.recv(UdpSockRef::from(&self.own.socket), &mut [IoSliceMut::new(buffer)], &mut meta)
-            });
-            match received {
-                Ok(_) => {}
+        let mut buffers = buffers.chunks_mut(RECEIVE_BYTES);
+        let mut buffers: [_; BATCH_SIZE] = std::array::from_fn(|_| IoSliceMut::new(buffers.next().unwrap_or_default()));
+        let mut metas = [RecvMeta::default(); BATCH_SIZE];
+        let mut handled = 0;
+        while handled < DATAGRAMS_PER_TURN {
+            let receive = || self.own.state.recv(UdpSockRef::from(&self.own.socket), &mut buffers, &mut metas);
+            let count = match self.own.socket.try_io(Interest::READABLE, receive) {
+                Ok(count) => count,
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => return,
                 // An ICMP error for an earlier datagram says nothing about the next one.
-                Err(_) => continue,
-            }
-            let [RecvMeta { addr, len, stride, dst_ip, .. }] = meta;
-            let (from, to) = (canonical(addr), dst_ip.map(|to| to.to_canonical()));
-            // The kernel may have coalesced several datagrams of one sender (GRO).
-            for bytes in buffer[..len.min(RECEIVE_BYTES)].chunks(stride.max(1)) {
-                match faulty {
-                    Some(faulty) => {
-                        faulty.receive((from, to, Bytes::copy_from_slice(bytes)), &mut |from, to, bytes| {
-                            route(from, to, &bytes);
-                        });
+                Err(_) => 0,
+            };
+            handled += usize::from(count == 0);
+            for (RecvMeta { addr, len, stride, dst_ip, .. }, buffer) in metas.into_iter().zip(&buffers).take(count) {
+                let (from, to) = (canonical(addr), dst_ip.map(|to| to.to_canonical()));
+                // The kernel may have coalesced several datagrams of one sender (GRO).
+                let datagrams = buffer[..len.min(RECEIVE_BYTES)].chunks(stride.max(1));
+                handled += datagrams.len().max(1);
+                for bytes in datagrams {
+                    match faulty {
+                        Some(faulty) => {
+                            faulty.receive((from, to, Bytes::copy_from_slice(bytes)), &mut |from, to, bytes| {
+                                route(from, to, &bytes);
+                            });
+                        }
+                        None => route(from, to, bytes),
                     }
-                    None => route(from, to, bytes),
                 }
             }
         }
@@ -278,6 +289,8 @@ pub fn canonical(address: SocketAddr) -> SocketAddr {
 
 #[cfg(test)]
 mod tests {
+    use futures_util::FutureExt as _;
+
     use super::*;
 
     /// Receives up to `count` datagrams, waiting at most a second for each.
@@ -334,6 +347,17 @@ mod tests {
             () = receiver.receive(|_, _, bytes| sizes.send(bytes.len()).unwrap()) => panic!("the socket failed"),
             () = async { for size in [100, 100, 40] { assert_eq!(received.recv().await, Some(size)) } } => {}
         }
+    }
+
+    #[tokio::test]
+    async fn one_turn_reads_the_feedback_of_many_readers() {
+        let port = UdpPort::new(std::net::UdpSocket::bind("127.0.0.1:0").unwrap()).unwrap();
+        let sender = std::net::UdpSocket::bind("127.0.0.1:0").unwrap();
+        (0..200).for_each(|number| drop(sender.send_to(&[number], port.local_addr().unwrap())));
+        port.own.socket.readable().await.unwrap();
+        let mut received = Vec::new();
+        port.receive(|_, _, bytes| received.push(bytes[0])).now_or_never();
+        assert!(received.into_iter().eq(0..200));
     }
 
     #[test]

@@ -146,7 +146,7 @@ impl<T> Default for UdpInbox<T> {
 }
 
 /// Datagrams that can wait for a session. A publisher of 50 Mbit/s sends 4,500 a second, so this is half a second.
-const INBOX_MAX: usize = 2048;
+pub(super) const INBOX_MAX: usize = 2048;
 
 /// The size of a jumbo frame. Larger datagrams are dropped.
 const DATAGRAM_BYTES_MAX: usize = 9216;
