@@ -129,7 +129,7 @@ apiPrivilegedIPs: []
 ###############################################
 # Capacity and rebalancing
 
-# The node is full at this many viewers; 0 is no limit.
+# The node is full at this many viewers; 0 is no limit. Without any capacity, it is full while it falls behind.
 capacityReaders: 0
 # The node is full while it sends this many Mbit/s to viewers and other nodes; 0 is no limit.
 capacityEgressMbps: 0

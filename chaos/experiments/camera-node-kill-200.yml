@@ -3,6 +3,9 @@ metadata:
   name: camera-node-kill-200
   description: A node that pulls a third of 200 cameras is killed. All streams recover.
   labels: {rule: dead-node}
+cluster:
+  # Otherwise a node that other runs slow down would be full.
+  config: {capacityReaders: 1000}
 workload:
   streams:
     - {path: cam, pulled: true, count: 200, fps: 5, bitrate: 20k, audio: false, read: [rtsp], readOn: {role: raft-leader}}

@@ -2,6 +2,9 @@ kind: Experiment
 metadata:
   name: reader-storm
   description: 200 readers join within a second on a node that already has the stream.
+cluster:
+  # Otherwise a node that other runs slow down would be full.
+  config: {capacityReaders: 1000}
 workload:
   streams:
     - {path: cam, bitrate: 200k, audio: false}

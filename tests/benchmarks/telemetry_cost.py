@@ -44,7 +44,7 @@ class LoadedServer:
         self.is_on = is_on
         traces = {"OTEL_EXPORTER_OTLP_ENDPOINT": collector} if is_on else {}
         program = ["taskset", "-c", str(SERVER_CORE), WEFT]
-        node = start_node(processes, program, ["metrics"], env=traces, metrics=bool(is_on))
+        node = start_node(processes, program, ["metrics"], env=traces, metrics=bool(is_on), capacityReaders=2 * READERS)
         self.node = node.process
         # Reuse one connection for all scrapes, as Prometheus does.
         self.scraper = processes.enter_context(contextlib.closing(http.client.HTTPConnection(node.address("metrics"))))

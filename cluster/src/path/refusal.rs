@@ -57,7 +57,7 @@ pub enum SubscribeError {
     /// The node is draining and accepts no new sessions.
     #[error("the node is being drained")]
     Draining,
-    /// The node has reached its configured capacity.
+    /// The node has reached its capacity.
     #[error("the node is full: try again later")]
     NodeFull,
     /// Another node has the stream, but no relay to it can be opened.

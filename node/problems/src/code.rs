@@ -91,6 +91,8 @@ codes! {
     NoQuorum = "noQuorum", Error, Local, 3, "No quorum";
     NodeSilent = "nodeSilent", Warning, Shared, 5, "Problems unknown";
     NodeStalling = "nodeStalling", Warning, Local, 0, "Node keeps stalling";
+    NodeOverloaded = "nodeOverloaded", Error, Local, 0, "Node too slow for its viewers";
+    NodeFull = "nodeFull", Warning, Local, 0, "Node full";
     NodeLagging = "nodeLagging", Warning, Local, 4, "Node lagging";
     NodeDraining = "nodeDraining", Note, Shared, 0, "Node draining";
     SingleVoter = "singleVoter", Warning, Shared, 7, "Single voter";

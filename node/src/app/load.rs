@@ -10,6 +10,7 @@ use weft_cluster::task::spawn_local;
 use weft_config::Config;
 use weft_config::section::viewer_urls;
 use weft_proto::wire::load::{LoadReport, PathFilter, ViewerPort};
+use weft_serve::io::worker::WorkerPool;
 use weft_serve::session::Services;
 
 use super::api::NodeApi;
@@ -44,8 +45,9 @@ impl LoadWindow {
     }
 }
 
-/// Starts measuring on this thread.
-pub(super) fn start(services: Arc<Services>, cluster: Cluster, api: Arc<NodeApi>) {
+/// Starts measuring on this thread and on the workers.
+pub(super) fn start(services: Arc<Services>, cluster: Cluster, api: Arc<NodeApi>, pool: &WorkerPool) {
+    pool.run(vec![services.clone(); pool.len()], |worker, services| drop(spawn_local(services.measure_worker(worker))));
     services.capacity.set_cluster(&cluster);
     let cores = std::thread::available_parallelism().map_or(1, usize::from) as f64;
     let count = |count: usize| u32::try_from(count).unwrap_or(u32::MAX);

@@ -175,7 +175,7 @@ impl Node {
             collections,
         ));
         moves::start_transcoders(services.transcoders.clone(), moves.clone());
-        load::start(services.clone(), cluster.clone(), api.clone());
+        load::start(services.clone(), cluster.clone(), api.clone(), &pool);
         api.report_readiness(&services.probes);
         acme.start(config, &cluster);
         let label = cluster::name(config);

@@ -27,7 +27,7 @@ pub struct LoadReport {
     pub publishers: u32,
     /// The configured limit on viewers, if any.
     pub readers_max: Option<u32>,
-    /// The used share of the tightest configured capacity, in thousandths; `None` without one.
+    /// The used share of the tightest capacity, in thousandths; `None` without one.
     pub capacity_permille: Option<u32>,
     /// Whether a drain has begun, even if it is not committed yet.
     pub is_draining: bool,
@@ -79,7 +79,7 @@ pub struct ViewerPort {
 pub struct PathFilter(Vec<u8>);
 
 impl LoadReport {
-    /// Whether the node has reached a configured capacity.
+    /// Whether the node has reached its capacity.
     pub fn is_full(&self) -> bool {
         self.capacity_permille.is_some_and(|used| used >= 1000)
     }

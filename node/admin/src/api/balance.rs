@@ -37,7 +37,7 @@ pub struct LoadView {
     readers: u32,
     /// The number of publishers, sources included.
     publishers: u32,
-    /// The used share of its tightest capacity; null if it has none.
+    /// The used share of its tightest capacity; null if none is configured and it has under 100 viewers.
     capacity_percent: Option<f64>,
     /// Whether it turns new viewers away.
     full: bool,

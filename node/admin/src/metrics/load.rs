@@ -16,6 +16,8 @@ pub(super) fn write(page: &mut MetricsPage, sources: &MetricSources) {
     page.gauge("weft_load_readers", "Viewers that count towards the capacity.").value(services.fabric.viewers());
     page.gauge("weft_load_capacity_ratio", "Used share of the tightest capacity; 0 without one.")
         .value(ratio(services.capacity_permille().unwrap_or(0)));
+    page.gauge("weft_load_worker_delay_seconds", "Average wait of the tasks on the slowest worker.")
+        .value(services.capacity.worker_delay().as_secs_f64());
     page.counter("weft_viewers_turned_away_total", "Requests of new viewers while this node was full.").by(
         "result",
         [("redirected", count(&services.capacity.redirected)), ("refused", count(&services.capacity.refused))],

@@ -28,6 +28,11 @@ impl BalanceConfig {
         }
     }
 
+    /// Whether any capacity is configured.
+    pub fn has_capacity(&self) -> bool {
+        self.used_permille(0, 0, 0).is_some()
+    }
+
     /// The used share of the tightest capacity in thousandths, or `None` if none is configured.
     pub fn used_permille(&self, readers: u32, egress_bits_per_second: u64, cpu_permille: u32) -> Option<u32> {
         let shares = [

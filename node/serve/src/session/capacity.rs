@@ -3,9 +3,12 @@
 //! The decision needs no credentials and makes no request, so protocols take it before they authenticate a client.
 
 use std::borrow::Cow;
+use std::rc::Rc;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
+use parking_lot::RwLock;
 use tracing::debug;
 use weft_cluster::SubscribeError;
 use weft_cluster::membership::{Cluster, RouteScope};
@@ -13,9 +16,21 @@ use weft_proto::id::PathName;
 use weft_proto::wire::load::{LoadReport, ViewerPort};
 
 use super::Services;
+use crate::io::worker::Worker;
+use crate::io::worker::delay::WorkerDelay;
 
 /// The query parameter that marks a redirected request, which is never redirected again.
 const MARK: &str = "weftRedirect=1";
+
+/// A node without a configured capacity is full while a worker's delay is this long. Readers skip from 500 ms on.
+const DELAY_MAX: Duration = Duration::from_millis(100);
+
+/// The delay limits only this many viewers or more. With fewer, they are not its cause, and refusing one would not help.
+const AUDIENCE_MIN: usize = 100;
+
+/// The pause between two probes of a worker's delay: with an audience, and when only long stalls matter.
+const PROBE_INTERVAL: Duration = Duration::from_millis(25);
+const IDLE_PROBE_INTERVAL: Duration = Duration::from_millis(250);
 
 /// This node's measured load, and the viewers that it has turned away.
 #[derive(Default)]
@@ -23,12 +38,15 @@ pub struct NodeCapacity {
     cluster: OnceLock<Cluster>,
     egress_bits_per_second: AtomicU64,
     cpu_permille: AtomicU32,
+    workers: RwLock<Vec<Arc<WorkerDelay>>>,
     /// Each [`ViewerBooking`] holds a reference.
     bookings: Arc<()>,
     /// The number of viewers redirected to other nodes.
     pub redirected: AtomicU64,
     /// The number of viewers refused.
     pub refused: AtomicU64,
+    /// The number of units that readers have skipped while the node was behind.
+    pub skipped: AtomicU64,
 }
 
 /// A viewer that has not been turned away, and does not count yet. While it exists, others may be redirected for it, but
@@ -77,6 +95,16 @@ impl NodeCapacity {
         ViewerBooking { _counted: self.bookings.clone() }
     }
 
+    /// The average delay of the slowest worker.
+    pub fn worker_delay(&self) -> Duration {
+        self.workers.read().iter().map(|worker| worker.get()).max().unwrap_or_default()
+    }
+
+    /// Whether a worker is so late that the node itself may make readers skip.
+    pub fn is_behind(&self) -> bool {
+        self.worker_delay() >= DELAY_MAX
+    }
+
     /// Records the latest measurements.
     pub fn set_measured(&self, egress_bits_per_second: u64, cpu_permille: u32) {
         self.egress_bits_per_second.store(egress_bits_per_second, Ordering::Relaxed);
@@ -97,7 +125,20 @@ impl NewViewer<'_> {
 }
 
 impl Services {
-    /// The used share of this node's tightest capacity in thousandths, if it has one.
+    /// Measures a worker's delay. Never returns.
+    pub async fn measure_worker(self: Arc<Self>, worker: Rc<Worker>) {
+        let delay = Arc::<WorkerDelay>::default();
+        self.capacity.workers.write().push(delay.clone());
+        delay.measure(&worker, || if self.has_audience() { PROBE_INTERVAL } else { IDLE_PROBE_INTERVAL }).await;
+    }
+
+    /// Whether the node has so many viewers that they may be what limits it.
+    pub fn has_audience(&self) -> bool {
+        self.fabric.viewers() >= AUDIENCE_MIN
+    }
+
+    /// The used share of this node's tightest capacity in thousandths. Without a configured one, that is the delay
+    /// that its workers may have, once it has an audience.
     pub fn capacity_permille(&self) -> Option<u32> {
         self.permille_with(0)
     }
@@ -105,13 +146,16 @@ impl Services {
     fn permille_with(&self, booked: usize) -> Option<u32> {
         let readers = u32::try_from(self.fabric.viewers() + booked).unwrap_or(u32::MAX);
         let egress = self.capacity.egress_bits_per_second.load(Ordering::Relaxed);
-        self.config.load().balance.used_permille(readers, egress, self.capacity.cpu_permille.load(Ordering::Relaxed))
+        let cpu_permille = self.capacity.cpu_permille.load(Ordering::Relaxed);
+        let of_delay = || (self.capacity.worker_delay().div_duration_f64(DELAY_MAX) * 1000.0) as u32;
+        let configured = self.config.load().balance.used_permille(readers, egress, cpu_permille);
+        configured.or_else(|| self.has_audience().then(of_delay))
     }
 
     /// Refuses a new viewer if this node is full. Call it again after authentication, because many viewers can pass
     /// the first check together.
     pub fn check_capacity(&self) -> Result<(), SubscribeError> {
-        if !self.is_full_with(0) {
+        if !self.is_full() {
             return Ok(());
         }
         self.capacity.refused.fetch_add(1, Ordering::Relaxed);
@@ -131,6 +175,11 @@ impl Services {
         let port = viewer.port_at(cluster.load_of(cluster.id()).as_deref(), &route.load);
         let separator = if viewer.query.is_empty() { "" } else { "&" };
         Some(ViewerRedirect { host: route.host, port, query: format!("{}{separator}{MARK}", viewer.query) })
+    }
+
+    /// Whether new viewers are turned away for lack of capacity.
+    pub fn is_full(&self) -> bool {
+        self.is_full_with(0)
     }
 
     /// A draining node turns viewers away by its own rules.

@@ -10,6 +10,7 @@ use weft_cluster::Subscription;
 use weft_cluster::stream::Delivery;
 use weft_proto::time::Now;
 
+use super::capacity::NodeCapacity;
 use super::registry::SessionRecord;
 use crate::io::worker::{ReaderWaker, WakerRegistration, Worker};
 
@@ -70,7 +71,12 @@ impl Reading {
 
     /// Lets the worker delay this reader's units, to send several in one write.
     pub fn allow_delay(&mut self, merge_write: Duration) {
-        self.waker_registration.allow_delay(self.subscription.stream(), merge_write);
+        self.waker_registration.set_patient(self.subscription.stream(), merge_write, true);
+    }
+
+    /// Lets a busy worker hold audio for the next video frame, but never for `merge_write`, which would replace that.
+    pub fn allow_audio_delay(&mut self, merge_write: Duration) {
+        self.waker_registration.set_patient(self.subscription.stream(), merge_write, merge_write.is_zero());
     }
 
     /// Resumes reading if `resume_at` has passed.
@@ -130,11 +136,17 @@ impl Reading {
     }
 
     /// Counts and logs what was skipped since the last report. Call it once a second.
-    pub fn report_skips(&mut self, record: &SessionRecord) {
+    pub fn report_skips(&mut self, record: &SessionRecord, capacity: &NodeCapacity) {
         self.note_skips();
         let skipped = std::mem::take(&mut self.skipped);
-        if skipped > 0 {
-            record.counters.outbound_discarded.fetch_add(skipped, Ordering::Relaxed);
+        if skipped == 0 {
+            return;
+        }
+        record.counters.outbound_discarded.fetch_add(skipped, Ordering::Relaxed);
+        if capacity.is_behind() {
+            // This hits all readers, so the node reports one problem instead.
+            capacity.skipped.fetch_add(skipped, Ordering::Relaxed);
+        } else {
             warn!(path = %record.status().path, session = %record.id, peer = %record.peer, skipped, "reader is too slow, units skipped");
         }
     }

@@ -8,6 +8,7 @@
 //! | `voters` | How many more voters the cluster can lose |
 //! | `unconnected` | How the address of an absent member responds |
 //! | `machine` | The data folder's disk and files, and certificates |
+//! | `load` | Viewers that are turned away, or skip frames because of this node |
 //! | `settings`, `file_access`, `file_edits` | The configuration and its file; the users of that file; its overridden edits |
 //! | `sources`, `placement` | The sources on this node; those that no node runs |
 //! | `publishers` | The named paths whose publisher is absent, and stalled video |
@@ -23,6 +24,7 @@ mod file_access;
 mod file_edits;
 mod inputs;
 pub(super) mod links;
+mod load;
 pub(super) mod machine;
 pub(super) mod members;
 mod outputs;
@@ -55,6 +57,7 @@ use weft_serve::session::Services;
 
 use self::announcer::Announcer;
 use self::dark_paths::DarkPaths;
+use self::load::LoadCheck;
 use self::members::Members;
 use self::placement::PlacementCheck;
 use self::publishers::PublisherCheck;
@@ -111,6 +114,7 @@ struct Checker {
     settings: SettingsCheck,
     placement: PlacementCheck,
     publishers: PublisherCheck,
+    load: LoadCheck,
     /// Whether this node speaks for the cluster.
     is_reporter: Arc<AtomicBool>,
     announcer: Announcer,
@@ -127,6 +131,7 @@ pub(super) fn start(parts: CheckedParts) {
         settings: SettingsCheck::new(&parts.cluster, &parts.services.data_folder),
         placement: PlacementCheck::default(),
         publishers: PublisherCheck::default(),
+        load: LoadCheck::default(),
         is_reporter: Arc::default(),
         announcer: Announcer::default(),
         parts,
@@ -191,6 +196,7 @@ impl Checker {
         findings.extend(self.parts.bootstrap.notice().map(|notice| peers::describe_notice(node, notice)));
         findings.extend(self.parts.reload.get());
         findings.extend(self.parts.standbys.get());
+        findings.extend(self.load.check(services, Instant::now()));
         findings.extend(members.clock());
         findings.extend(links::check(&members));
         findings.extend(sources::check(&self.parts, status.quorum));

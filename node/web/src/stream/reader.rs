@@ -87,7 +87,7 @@ impl StreamReader {
     }
 
     fn check(&mut self, is_started: bool) {
-        self.reading.report_skips(&**self.record);
+        self.reading.report_skips(&**self.record, &self.port.services.capacity);
         if is_started {
             self.reading.allow_delay(self.port.services.config.load().merge_write);
         }

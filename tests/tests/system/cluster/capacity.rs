@@ -2,14 +2,18 @@
 
 use std::io::{BufRead, BufReader, Write};
 use std::net::{SocketAddr, TcpStream};
+use std::thread;
+use std::time::Duration;
 
 use serde_json::{Value, json};
 use weft_tests::cluster::{Cluster, Node, Setup};
 use weft_tests::deadline::Deadline;
+use weft_tests::problems::{wait_end, wait_start};
 use weft_tests::publisher::Publisher;
 use weft_tests::rtsp::{BackgroundPlayer, Player};
 use weft_tests::server::Server;
-use weft_tests::{decoded, rtmp, srt, wait};
+use weft_tests::sys::Signal;
+use weft_tests::{crowd, decoded, rtmp, srt, wait};
 
 /// Anybody may read `cam` and `slate`, but nobody `private`.
 const USERS: &str = "authInternalUsers:\n- {user: any, permissions: [{action: publish}, {action: api}, \
@@ -125,6 +129,43 @@ fn viewers_that_arrive_together_are_redirected() {
     cluster.wait("the place to be free", |_| first_requests(addresses(a), "cam", "a=1")[0] == "200");
 }
 
+/// Stops the server for long enough to make its workers late and its readers skip.
+fn stall(server: &Server) {
+    server.process.signal(Signal::Stop);
+    thread::sleep(Duration::from_millis(1200));
+    server.process.signal(Signal::Continue);
+}
+
+#[test]
+fn node_that_falls_behind_is_full() {
+    let _limit = Deadline::seconds(120);
+    // Media that waits for a merged write is still unsent when the server stops.
+    let server = Server::with("mergeWrite: 300ms");
+    let addresses = [server.rtsp_address(), server.hls_address(), server.webrtc_address()];
+    let describe = || ask(addresses[0], &format!("DESCRIBE {} RTSP/1.0\r\nCSeq: 1\r\n\r\n", server.rtsp(crowd::PATH)));
+    let _crowd = crowd::start(&server, 99);
+    stall(&server);
+    assert_eq!(describe(), "200", "a few viewers are never the cause");
+
+    let _hundredth = Player::start(server.rtsp_address(), &server.rtsp(crowd::PATH)).in_background();
+    wait::until("refusals, and skipped frames", 60, || {
+        stall(&server);
+        let is_full = first_requests(addresses, crowd::PATH, "") == ["453", "503", "503"];
+        (is_full && server.api("/cluster/problems").body.contains("nodeOverloaded")).then_some(())
+    });
+    wait_start(server.api_address(), "nodeOverloaded", &["skipped frames"]);
+    wait_start(server.api_address(), "nodeFull", &["fall behind"]);
+    assert_eq!(server.path(crowd::PATH).unwrap()["readers"].as_array().unwrap().len(), 100);
+    wait::until("capacity for another viewer", 60, || (describe() == "200").then_some(()));
+
+    server.rewrite(&server.ports().configuration("capacityReaders: 1000"));
+    server.wait_log(&["configuration reloaded", "capacityReaders"]);
+    wait_end(server.api_address(), "nodeOverloaded");
+    wait_end(server.api_address(), "nodeFull");
+    stall(&server);
+    assert_eq!(describe(), "200", "a configured capacity replaces the measured one");
+}
+
 #[test]
 fn full_node_refuses_every_protocol() {
     let _limit = Deadline::seconds(120);
@@ -137,6 +178,7 @@ fn full_node_refuses_every_protocol() {
     assert_eq!(reader.wait_accepted(), Err("NetStream.Play.InsufficientBW".to_owned()));
     let _caller = srt::transmit(&srt::url(server.ports().srt, "read:cam"), "file://con");
     server.wait_log(&["SRT", "the node is full"]);
+    wait_start(server.api_address(), "nodeFull", &["configured capacity"]);
     assert!(Publisher::start(server.rtsp_address(), "other").is_ok(), "publishers are not limited");
     assert_eq!(["cam", "a//b"].map(|path| server.api(&format!("/cluster/route?path={path}")).status), [409, 400]);
 

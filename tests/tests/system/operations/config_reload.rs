@@ -41,13 +41,14 @@ fn read_in_background(mut player: Player) -> mpsc::Receiver<()> {
 #[test]
 fn unrelated_changes_leave_readers_undisturbed() {
     let _limit = Deadline::seconds(120);
-    let server = Server::start();
+    // Without a capacity, a busy machine would make it refuse some of the readers.
+    let server = Server::with("capacityReaders: 1000");
     let mut load = load(&server, 200, 6);
     wait::until("200 readers", 30, || (server.path("load")?["readers"].as_array()?.len() == 200).then_some(()));
     // Disable RTSPS, add a path, and change the log level, a timeout, the multicast port, the API origin and the path
     // defaults.
     let ports = Ports { multicast: ports::udp_pair(), ..server.ports() };
-    let more = "writeTimeout: 7s\napiAllowOrigins: ['https://a.example']\npathDefaults: {readerHold: 3s}";
+    let more = "capacityReaders: 1000\nwriteTimeout: 7s\napiAllowOrigins: ['https://a.example']\npathDefaults: {readerHold: 3s}";
     let changed = ports.configuration(more).replace("rtspEncryption: optional", "rtspEncryption: no");
     server.rewrite(&(changed.replace("logLevel: debug", "logLevel: info") + "  other: {maxReaders: 1}\n"));
     server.wait_log(&[RELOADED, "logLevel", "writeTimeout", "paths.other", "rtspEncryption"]);

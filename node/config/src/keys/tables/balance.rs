@@ -3,8 +3,13 @@
 use crate::keys::{DAY, Key, Kind, key};
 
 pub(crate) static KEYS: &[Key] = &[
-    key("capacityReaders", Kind::Int(0, 100_000_000), "0", "The node is full at this many viewers; 0 is no limit.")
-        .since("0.2.0"),
+    key(
+        "capacityReaders",
+        Kind::Int(0, 100_000_000),
+        "0",
+        "The node is full at this many viewers; 0 is no limit. Without any capacity, it is full while it falls behind.",
+    )
+    .since("0.2.0"),
     key(
         "capacityEgressMbps",
         Kind::Int(0, 100_000_000),

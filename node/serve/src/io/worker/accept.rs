@@ -4,7 +4,7 @@ use std::future::Future;
 use std::io;
 use std::net::{SocketAddr, TcpListener as StdListener};
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use futures_util::future::LocalBoxFuture;
 use tokio::net::{TcpListener, TcpStream};
@@ -23,6 +23,10 @@ use crate::limits::HANDSHAKE_TIMEOUT;
 
 /// Pause after `accept` fails for lack of descriptors or memory. Retrying immediately would spin.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
+
+/// A busy worker accepts one connection for each such time that its other tasks take. A handshake costs about a
+/// millisecond, so a crowd that arrives at once waits in the socket's queue, and does not delay those that are there.
+const ACCEPT_INTERVAL: Duration = Duration::from_millis(4);
 
 /// A listening socket that is served until a reload.
 pub struct ListenSocket {
@@ -64,7 +68,14 @@ where
             Err(error) => debug!(%peer, "connection closed at once: {error}"),
         }
     };
+    let mut allowance = 1;
     let fate = loop {
+        if allowance == 0 {
+            let yielded_at = Instant::now();
+            tokio::task::yield_now().await;
+            allowance = 1 + yielded_at.elapsed().as_micros() / ACCEPT_INTERVAL.as_micros();
+        }
+        allowance -= 1;
         let accept = async {
             let _turn = turns.take().await;
             listener.accept().await

@@ -3,6 +3,7 @@
 pub mod accept;
 pub mod admission;
 pub mod bind;
+pub mod delay;
 mod faults;
 mod pool;
 pub(crate) mod proxy_protocol;

@@ -12,7 +12,7 @@ use weft_base::rate::has_busy_input;
 use weft_cluster::stream::{Stream, StreamKey, WorkerReaders, WorkerWaker};
 use weft_cluster::task::spawn_local;
 
-use super::ReaderWaker;
+use super::waker::{QueuedReader, ReaderQueue, ReaderWaker};
 
 /// A worker with many publishers collects events for this long when it runs out of work, instead of waking for each.
 const COLLECT_TIME: Duration = Duration::from_millis(1);
@@ -28,7 +28,8 @@ pub struct WorkerPool {
 pub struct Worker {
     index: usize,
     gate: Arc<WorkerWaker>,
-    audience: RefCell<WorkerReaders<ReaderWaker>>,
+    audience: RefCell<WorkerReaders<QueuedReader>>,
+    queue: Rc<ReaderQueue>,
 }
 
 thread_local!(static WORKER: OnceCell<Rc<Worker>> = const { OnceCell::new() });
@@ -111,7 +112,9 @@ impl Worker {
 
     /// A worker on the current thread.
     pub(crate) fn start(index: usize) -> Rc<Self> {
-        let worker = Rc::new(Self { index, gate: WorkerWaker::new(), audience: RefCell::default() });
+        let worker =
+            Rc::new(Self { index, gate: WorkerWaker::new(), audience: RefCell::default(), queue: Rc::default() });
+        spawn_local(worker.queue.clone().run());
         spawn_local(worker.clone().pump());
         worker
     }
@@ -128,8 +131,14 @@ impl Worker {
 
     /// Wakes `waker` whenever the stream has more, until the returned guard is dropped.
     pub fn listen(self: &Rc<Self>, key: StreamKey, waker: &Rc<ReaderWaker>) -> WakerRegistration {
-        self.audience.borrow_mut().add(key, waker);
-        WakerRegistration { worker: self.clone(), key, waker: waker.clone(), is_patient: false }
+        let reader = self.queue.reader(waker.clone());
+        self.audience.borrow_mut().add(key, &reader);
+        WakerRegistration { worker: self.clone(), key, reader, is_patient: false }
+    }
+
+    /// Waits as long as a reader would whose stream has data now.
+    pub(super) async fn take_turn(&self) {
+        self.queue.take_turn().await;
     }
 
     /// Passes the wake-ups of streams on to the sessions that read them.
@@ -143,24 +152,30 @@ impl Worker {
 pub struct WakerRegistration {
     worker: Rc<Worker>,
     key: StreamKey,
-    waker: Rc<ReaderWaker>,
+    reader: Rc<QueuedReader>,
     is_patient: bool,
 }
 
 impl WakerRegistration {
-    /// Lets the worker wake this reader late, to save writes. `merge_write` applies to all such readers on the worker.
-    pub(crate) fn allow_delay(&mut self, stream: &Arc<Stream>, merge_write: Duration) {
+    /// Sets whether the worker may wake this reader late, to save writes. `merge_write` applies to all such readers on it.
+    pub(crate) fn set_patient(&mut self, stream: &Arc<Stream>, merge_write: Duration, is_patient: bool) {
         let mut audience = self.worker.audience.borrow_mut();
         audience.set_merge_write(merge_write);
-        if !std::mem::replace(&mut self.is_patient, true) {
-            audience.allow_delay(self.key, &self.waker, stream);
+        match (std::mem::replace(&mut self.is_patient, is_patient), is_patient) {
+            (false, true) => audience.allow_delay(self.key, &self.reader, stream),
+            (true, false) => {
+                audience.remove(self.key, &self.reader);
+                audience.add(self.key, &self.reader);
+                self.reader.waker.wake();
+            }
+            _ => {}
         }
     }
 }
 
 impl Drop for WakerRegistration {
     fn drop(&mut self) {
-        self.worker.audience.borrow_mut().remove(self.key, &self.waker);
+        self.worker.audience.borrow_mut().remove(self.key, &self.reader);
     }
 }
 

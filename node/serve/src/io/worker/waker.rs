@@ -1,16 +1,40 @@
 //! Lets a worker's pump wake a session when its stream has data. Both run on one thread, so no atomics are needed.
+//!
+//! Readers are woken a few at a time. If a thousand were woken at once, every other task would wait behind them, and each
+//! step of a publisher, a relay or a handshake would take as long as serving them all.
 
 use std::cell::{Cell, RefCell};
-use std::rc::Rc;
-use std::task::{Context, Waker};
+use std::collections::VecDeque;
+use std::future::poll_fn;
+use std::rc::{Rc, Weak};
+use std::task::{Context, Poll, Waker};
 
 use weft_cluster::stream::WakeReader;
+
+/// This many readers take about a millisecond. The worker polls its sockets between two such turns.
+const READERS_PER_TURN: usize = 32;
 
 /// Woken by the pump, polled by one session.
 #[derive(Debug, Default)]
 pub struct ReaderWaker {
     woken: Cell<bool>,
     waker: RefCell<Option<Waker>>,
+}
+
+/// The readers of one worker that wait for their turn.
+#[derive(Debug, Default)]
+pub(super) struct ReaderQueue {
+    waiting: RefCell<VecDeque<Weak<QueuedReader>>>,
+    has_readers: ReaderWaker,
+}
+
+/// Wakes a reader through the queue.
+#[derive(Debug)]
+pub(super) struct QueuedReader {
+    this: Weak<Self>,
+    queue: Rc<ReaderQueue>,
+    pub(super) waker: Rc<ReaderWaker>,
+    is_waiting: Cell<bool>,
 }
 
 impl ReaderWaker {
@@ -39,10 +63,85 @@ impl ReaderWaker {
         }
         false
     }
+
+    async fn woken(&self) {
+        poll_fn(|cx| if self.poll(cx) { Poll::Ready(()) } else { Poll::Pending }).await;
+    }
 }
 
-impl WakeReader for ReaderWaker {
+impl ReaderQueue {
+    /// Makes a reader wait in this queue whenever its stream has data.
+    pub(super) fn reader(self: &Rc<Self>, waker: Rc<ReaderWaker>) -> Rc<QueuedReader> {
+        Rc::new_cyclic(|this| QueuedReader {
+            this: this.clone(),
+            queue: self.clone(),
+            waker,
+            is_waiting: Cell::new(false),
+        })
+    }
+
+    /// Waits like a reader whose stream has data now.
+    pub(super) async fn take_turn(self: &Rc<Self>) {
+        let reader = self.reader(ReaderWaker::new());
+        WakeReader::wake(&*reader);
+        reader.waker.woken().await;
+    }
+
+    /// Wakes the waiting readers in order. Never returns.
+    pub(super) async fn run(self: Rc<Self>) {
+        loop {
+            self.has_readers.woken().await;
+            while self.wake_some() {
+                tokio::task::yield_now().await;
+            }
+        }
+    }
+
+    /// Returns whether more readers wait.
+    fn wake_some(&self) -> bool {
+        let mut waiting = self.waiting.borrow_mut();
+        let count = waiting.len().min(READERS_PER_TURN);
+        for reader in waiting.drain(..count).filter_map(|reader| reader.upgrade()) {
+            reader.is_waiting.set(false);
+            reader.waker.wake();
+        }
+        !waiting.is_empty()
+    }
+}
+
+impl WakeReader for QueuedReader {
     fn wake(&self) {
-        Self::wake(self);
+        if self.is_waiting.replace(true) {
+            return;
+        }
+        let mut waiting = self.queue.waiting.borrow_mut();
+        waiting.push_back(self.this.clone());
+        if waiting.len() == 1 {
+            self.queue.has_readers.wake();
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use weft_cluster::task::spawn_local;
+
+    use super::*;
+
+    #[actix::test]
+    async fn other_tasks_do_not_wait_for_all_readers() {
+        let queue = Rc::<ReaderQueue>::default();
+        spawn_local(queue.clone().run());
+        let readers: Vec<_> = (0..1000).map(|_| queue.reader(ReaderWaker::new())).collect();
+        let woken = || readers.iter().filter(|reader| reader.waker.woken.get()).count();
+        // A reader that waits already keeps its place.
+        readers.iter().chain(&readers).for_each(|reader| reader.wake());
+        assert_eq!(queue.waiting.borrow().len(), 1000);
+        while woken() == 0 {
+            tokio::task::yield_now().await;
+        }
+        assert!(woken() <= 2 * READERS_PER_TURN);
+        queue.take_turn().await;
+        assert_eq!(woken(), 1000);
     }
 }

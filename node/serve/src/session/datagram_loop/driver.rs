@@ -89,8 +89,9 @@ impl<S: DatagramSession> DatagramLoop<S> {
             return Err(SessionEnd::TimedOut("nothing can be sent to the client"));
         }
         let record = flow.record.clone();
+        let services = flow.services.clone();
         if let Some(reading) = self.session.reading() {
-            reading.report_skips(&record);
+            reading.report_skips(&record, &services.capacity);
         }
         self.session.check_idle(now)
     }

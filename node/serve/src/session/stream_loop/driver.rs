@@ -327,8 +327,9 @@ impl<S: StreamSession, R: AsyncRead + Unpin, W: AsyncWrite + Unpin> StreamLoop<S
         record.counters.inbound_bytes.fetch_add(read - self.counted.0, Ordering::Relaxed);
         record.counters.outbound_bytes.fetch_add(written - self.counted.1, Ordering::Relaxed);
         self.counted = (read, written);
+        let services = self.session.connection().services.clone();
         if let Some(reading) = self.session.reading() {
-            reading.report_skips(&record);
+            reading.report_skips(&record, &services.capacity);
         }
     }
 }
