@@ -31,6 +31,9 @@ const KEPT_UNITS_FORGOTTEN: usize = 10;
 /// Maximum playout delay of video without audio. The player should show each frame as soon as it can, and never fall far behind.
 const PLAYOUT_DELAY_MAX: Duration = Duration::from_millis(300);
 
+/// The most padding that a packet gets, so that it does not end a GSO send.
+const PADDING_MAX: u8 = 32;
+
 /// An outgoing track.
 pub(super) struct OutboundTrack {
     format: RtpParams,
@@ -57,6 +60,8 @@ pub(super) struct HeaderRewrite {
     pub(super) transport_sequence: u16,
     /// The unit is a random access point.
     pub(super) random_access: bool,
+    /// Packets that are slightly smaller than this are padded to it. Zero pads none.
+    pub(super) padded_bytes: u16,
 }
 
 /// A retransmitted packet.
@@ -199,20 +204,17 @@ impl OutboundTrack {
         transport_sequence: u16,
         (dtls, out): (&mut DtlsTransport, &mut Transmitter),
     ) -> Option<usize> {
-        const PADDING_BIT: u8 = 0x20;
         let (payload_type, id) = self.format.rtx_payload_type.zip(self.format.extensions.transport_sequence)?;
         let (mut head, mut block) = ([0; HEADER_BYTES], ExtensionBlock::new());
         Header { payload_type, sequence: self.rtx_next.sequence(), ssrc: self.rtx_ssrc, ..Header::default() }
             .write(&mut head);
         Header::set_extension(&mut head);
-        head[0] |= PADDING_BIT;
         block.transport_sequence(id, transport_sequence);
         let size = out.protect(dtls, self.rtx_next, |buffer| {
+            let start = buffer.len();
             buffer.extend_from_slice(&head);
             buffer.extend_from_slice(block.finish());
-            // The last byte counts the padding, including itself (RFC 3550 section 5.1).
-            buffer.resize(buffer.len() + usize::from(u8::MAX) - 1, 0);
-            buffer.push(u8::MAX);
+            Header::add_padding(buffer, start, u8::MAX);
         })?;
         self.rtx_next = self.rtx_next.after(1);
         Some(size)
@@ -239,9 +241,12 @@ impl OutboundTrack {
         if !block.is_empty() {
             Header::set_extension(&mut head);
         }
+        let start = out.len();
         out.extend_from_slice(&head);
         out.extend_from_slice(block);
         out.extend_from_slice(payload);
+        let missing = usize::from(rewrite.padded_bytes).saturating_sub(plain.len());
+        Header::add_padding(out, start, u8::try_from(missing).ok().filter(|count| *count <= PADDING_MAX).unwrap_or(0));
     }
 }
 
@@ -261,7 +266,8 @@ mod tests {
     use super::*;
 
     const TRANSPORT_ID: u8 = 3;
-    const REWRITE: HeaderRewrite = HeaderRewrite { shift: 7, transport_sequence: 500, random_access: true };
+    const REWRITE: HeaderRewrite =
+        HeaderRewrite { shift: 7, transport_sequence: 500, random_access: true, padded_bytes: 0 };
 
     /// A new track whose sequence numbers start at 0x7f80.
     fn output(rtx_payload_type: Option<u8>, nack: bool) -> OutboundTrack {

@@ -125,6 +125,12 @@ impl Player {
         ended.is_none_or(|(switcher, end)| !switcher.outlasts(end)).then_some(&mut self.feed.reading)
     }
 
+    /// Lets audio wait for the next frame, and share its send. A browser's jitter buffer grows by that delay.
+    pub(super) fn save_sends(&mut self, merge_write: Duration) {
+        self.feed.reading.allow_audio_delay(merge_write);
+        self.send_queue.saves_sends = true;
+    }
+
     /// When [`Self::adapt`] is due.
     pub(super) fn next_timeout(&self) -> Option<Now> {
         self.switcher.as_ref()?.next_timeout()
@@ -150,7 +156,7 @@ impl Player {
         self.send_queue.discard_held();
         (self.repair, self.is_repairing) = (KeyframeRepair::default(), false);
         self.data.iter_mut().for_each(|(_, message)| message.clear());
-        backlog.iter().try_for_each(|delivery| self.deliver(delivery, (dtls, out), counters, now))
+        self.deliver_all(&backlog, (dtls, out), counters, now)
     }
 
     /// Whether to [`pump`](Self::pump) now. If not, `cx` is woken for new units.
@@ -174,6 +180,7 @@ impl Player {
         }
         let numbered: Vec<_> = batch.iter().filter_map(|unit| Some((audio.reader.number(unit)?, unit))).collect();
         numbered.into_iter().for_each(|(numbered, unit)| self.send(numbered, unit, (dtls, out), counters, now));
+        self.end_batch((dtls, out), counters, now);
         true
     }
 
@@ -202,9 +209,7 @@ impl Player {
             // A skip invalidates partial messages.
             self.data.iter_mut().filter(|_| !data_is_ahead).for_each(|(_, message)| message.clear());
         }
-        for delivery in batch.drain(..) {
-            self.deliver(&delivery, (dtls, out), counters, now)?;
-        }
+        self.deliver_all(&batch, (dtls, out), counters, now)?;
         self.feed.reading.recycle(batch);
         self.pass_latency_sample(out);
         let full = self.send_queue.pacer.full_until(now);
@@ -214,6 +219,24 @@ impl Player {
             self.feed.reading.wake();
         }
         Some(())
+    }
+
+    /// Sends a batch of the current rendition. Returns `None` like [`Self::pump`].
+    fn deliver_all(
+        &mut self,
+        batch: &[Delivery],
+        (dtls, out): (&mut DtlsTransport, &mut Transmitter),
+        counters: &SessionCounters,
+        now: Now,
+    ) -> Option<()> {
+        batch.iter().try_for_each(|delivery| self.deliver(delivery, (dtls, out), counters, now))?;
+        self.end_batch((dtls, out), counters, now);
+        Some(())
+    }
+
+    fn end_batch(&mut self, transport: (&mut DtlsTransport, &mut Transmitter), counters: &SessionCounters, now: Now) {
+        let sent = self.send_queue.end_batch(transport, now);
+        self.count(sent, counters, now);
     }
 
     /// Sends one unit of the current rendition. Returns `None` like [`Self::pump`].

@@ -31,6 +31,11 @@ pub(super) struct SendQueue {
     /// Video frames that are unsent or partly sent, in order, each with its next packet.
     held: VecDeque<(QueuedUnit, u16)>,
     rtx_bytes: usize,
+    /// Whether to arrange packets for few sends. A GSO send has packets of one size, and then at most one smaller packet.
+    /// So the last packet of a frame is padded, and audio follows the video.
+    pub(super) saves_sends: bool,
+    /// Audio that waits for [`Self::end_batch`].
+    trailing: Vec<QueuedUnit>,
 }
 
 /// A unit on its way to a reader.
@@ -68,10 +73,19 @@ impl SendOutcome {
 
 impl SendQueue {
     pub(super) const fn new(outputs: Vec<Option<OutboundTrack>>, pacer: Pacer) -> Self {
-        Self { outputs, transport_sequence: 0, pacer, held: VecDeque::new(), rtx_bytes: RTX_BYTES_MAX }
+        Self {
+            outputs,
+            transport_sequence: 0,
+            pacer,
+            held: VecDeque::new(),
+            rtx_bytes: RTX_BYTES_MAX,
+            saves_sends: false,
+            trailing: Vec::new(),
+        }
     }
 
-    /// Sends as much of a unit as the budget allows. Video that is already queued goes first.
+    /// Sends as much of a unit as the budget allows. Video that is already queued goes first. Call
+    /// [`Self::end_batch`] after the last unit.
     pub(super) fn send(
         &mut self,
         unit: QueuedUnit,
@@ -83,7 +97,22 @@ impl SendQueue {
             self.held.push_back((unit, 0));
             return self.send_held(transport, now);
         }
+        if self.saves_sends && !unit.is_video {
+            self.trailing.push(unit);
+            return SendOutcome::default();
+        }
         self.send_part(&unit, 0..unit.packed.count(), transport, now)
+    }
+
+    /// Sends the audio that was put behind the video.
+    pub(super) fn end_batch(&mut self, (dtls, out): (&mut DtlsTransport, &mut Transmitter), now: Now) -> SendOutcome {
+        let mut sent = SendOutcome::default();
+        let mut trailing = std::mem::take(&mut self.trailing);
+        for unit in trailing.drain(..) {
+            sent.add(self.send_part(&unit, 0..unit.packed.count(), (dtls, out), now));
+        }
+        self.trailing = trailing;
+        sent
     }
 
     /// Whether video is waiting for budget.
@@ -118,7 +147,10 @@ impl SendQueue {
             return SendOutcome::default();
         };
         let (transport_sequence, has_twcc) = (self.transport_sequence, output.has_twcc());
-        let rewrite = HeaderRewrite { shift: unit.shift, transport_sequence, random_access: unit.random_access };
+        let largest = self.saves_sends.then(|| unit.packed.packets().map(<[u8]>::len).max()).flatten();
+        let padded_bytes = largest.unwrap_or(0) as u16;
+        let rewrite =
+            HeaderRewrite { shift: unit.shift, transport_sequence, random_access: unit.random_access, padded_bytes };
         let (mut bytes, pacer, packets, is_begin) = (0, &mut self.pacer, part.len(), part.start == 0);
         if is_begin {
             output.keep(&unit.packed, unit.only_here);
@@ -225,6 +257,7 @@ mod tests {
 
     use weft_proto::rtp::{HEADER_BYTES, Header, Packet};
     use weft_proto::webrtc::negotiate::RtpParams;
+    use weft_serve::io::worker::udp::gso_runs;
 
     use super::super::dtls::testing::agreed;
     use super::*;
@@ -317,6 +350,27 @@ mod tests {
             assert_eq!(out.take(), std::slice::from_ref(packet));
         }
         assert_eq!(send_queue.retransmit(VIDEO, 40, (&mut here, &mut out), at(2000)), None);
+    }
+
+    #[test]
+    fn padded_frame_and_audio_are_one_send() {
+        let ((mut here, mut there), mut out) = (agreed(), Transmitter::new(None, Arc::default()));
+        let mut send_queue = send_queue(None);
+        send_queue.saves_sends = true;
+        let packets = |sizes: &[usize]| PackedUnit::of(&sizes.iter().map(|size| vec![0x80; *size]).collect::<Vec<_>>());
+        let frame = QueuedUnit { packed: packets(&[900, 900, 897]), ..unit(1, 0) };
+        let _kept = frame.packed.clone();
+        send_queue.send(QueuedUnit { packed: packets(&[100]), ..unit(0, 0) }, (&mut here, &mut out), at(0));
+        send_queue.send(frame, (&mut here, &mut out), at(0));
+        assert_eq!(send_queue.end_batch((&mut here, &mut out), at(0)).packets, 1);
+        let sent = out.take();
+        assert_eq!(gso_runs(sent.iter().map(Vec::len)).count(), 1);
+        let payload_bytes = |packet: &Vec<u8>| Packet::parse(there.open_rtp(packet).unwrap()).unwrap().payload.len();
+        assert_eq!(sent.iter().map(payload_bytes).collect::<Vec<_>>(), [888, 888, 885, 88]);
+        // Without RTX, a packet must be repeated byte for byte.
+        send_queue.saves_sends = false;
+        send_queue.retransmit(VIDEO, 2, (&mut here, &mut out), at(0)).unwrap();
+        assert_eq!(out.take(), sent[2..3]);
     }
 
     #[test]

@@ -88,7 +88,7 @@ impl ProtocolServer for WebrtcServer {
             certificate: Arc::new(certificate),
             mux: Arc::default(),
             ice_servers: IceServers::default(),
-            egresses: RtpEgresses::new(PacketRetention::RETRANSMISSION),
+            egresses: RtpEgresses::new(PacketRetention::RETRANSMISSION).with_even_packets(),
             transport_streams: Arc::default(),
             cluster: OnceLock::new(),
         };

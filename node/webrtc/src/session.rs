@@ -384,9 +384,14 @@ impl DatagramSession for Session {
         if !self.pairs.expire(now) {
             return Err(SessionEnd::TimedOut("the client stopped responding"));
         }
-        let read_timeout = self.flow.services.config.load().read_timeout;
-        if self.activity.received_at().is_some_and(|received_at| now.since(received_at) > read_timeout) {
+        let config = self.flow.services.config.load();
+        if self.activity.received_at().is_some_and(|received_at| now.since(received_at) > config.read_timeout) {
             return Err(SessionEnd::TimedOut("no data from the publisher"));
+        }
+        if let Activity::Playing(player) = &mut self.activity
+            && self.flow.services.has_audience()
+        {
+            player.save_sends(config.merge_write);
         }
         Ok(())
     }

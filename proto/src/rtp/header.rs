@@ -122,6 +122,16 @@ impl Header {
         header[0] |= EXTENSION;
     }
 
+    /// Appends `count` bytes of padding to the packet that starts at `start`, unless that is zero. The last of them has
+    /// their number (RFC 3550 section 5.1).
+    pub fn add_padding(buffer: &mut Vec<u8>, start: usize, count: u8) {
+        if let Some(first) = buffer.get_mut(start).filter(|_| count > 0) {
+            *first |= PADDING;
+            buffer.resize(buffer.len() + usize::from(count) - 1, 0);
+            buffer.push(count);
+        }
+    }
+
     /// Clears the padding bit of a written header.
     pub(super) const fn clear_padding(header: &mut [u8; HEADER_BYTES]) {
         header[0] &= !PADDING;

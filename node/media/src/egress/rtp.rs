@@ -16,7 +16,7 @@ use weft_cluster::stream::{Entry, Stream, StreamKey};
 use weft_proto::id::Position;
 use weft_proto::limits::TRACKS_MAX;
 use weft_proto::media::{Track, TrackId, TrackTags, Tracks};
-use weft_proto::rtp::pack::{PacketSink, pack};
+use weft_proto::rtp::pack::{PacketSink, even_payload_bytes, pack};
 use weft_proto::rtp::{HEADER_BYTES, Header};
 use weft_proto::sdp::payload_type;
 
@@ -135,6 +135,8 @@ pub struct RtpStream {
 pub struct RtpEgress {
     id: EgressId,
     packet_bytes_max: usize,
+    /// Whether a frame's fragments have nearly equal sizes, instead of the largest.
+    is_even: bool,
     state: Mutex<State>,
 }
 
@@ -183,7 +185,7 @@ impl RtpEgress {
         };
         tracks.iter().for_each(|(id, track)| state.set_rtp_stream(id, track, tracks.tags(id)));
         state.map = tracks.iter().map(|(id, _)| id).collect();
-        Self { id: EgressId::default(), packet_bytes_max, state: Mutex::new(state) }
+        Self { id: EgressId::default(), packet_bytes_max, is_even: false, state: Mutex::new(state) }
     }
 
     /// Returns the RTP stream for each track that a reader joined with.
@@ -217,6 +219,12 @@ impl RtpEgress {
         self.pack_with(entry, false)
     }
 
+    fn payload_bytes_max(&self, entry: &Entry) -> usize {
+        let max = self.packet_bytes_max - HEADER_BYTES;
+        let track = entry.tracks.get(entry.unit.track).filter(|_| self.is_even);
+        track.map_or(max, |track| even_payload_bytes(&track.codec, &entry.unit, max))
+    }
+
     fn pack_with(&self, entry: &Entry, is_shared: bool) -> Arc<PackedUnit> {
         let mut state = self.state.lock();
         if !entry.tracks.is_same_list(&state.tracks) {
@@ -231,7 +239,7 @@ impl RtpEgress {
             // This unit was skipped when the numbers were assigned, so its reader renumbers the packets.
             CacheLookup::Never => (next_sequence, false),
         };
-        let packed = Arc::new(state.make(self.packet_bytes_max, entry, rtp_stream, first_sequence));
+        let packed = Arc::new(state.make(self.payload_bytes_max(entry), entry, rtp_stream, first_sequence));
         if is_newest {
             state.remember(entry, &packed);
         }
@@ -311,11 +319,11 @@ impl State {
         }
     }
 
-    fn make(&self, packet_bytes_max: usize, entry: &Entry, rtp_stream: TrackId, first_sequence: u16) -> PackedUnit {
+    fn make(&self, payload_bytes_max: usize, entry: &Entry, rtp_stream: TrackId, first_sequence: u16) -> PackedUnit {
         let RtpStream { ssrc, payload_type, offset } = self.rtp_streams[usize::from(rtp_stream.0)].rtp_stream;
         let timestamp = (entry.unit.pts as u32).wrapping_add(offset);
         let header = Header { marker: false, payload_type, sequence: first_sequence, timestamp, ssrc };
-        let packets = entry.unit.payload.len() / (packet_bytes_max - HEADER_BYTES) + 2;
+        let packets = entry.unit.payload.len() / payload_bytes_max + 2;
         let buffer = Vec::with_capacity(entry.unit.payload.len() + packets * (FRAME_BYTES + HEADER_BYTES + 4));
         let mut sink = PacketWriter {
             header,
@@ -326,7 +334,7 @@ impl State {
             start: 0,
         };
         if let Some(track) = entry.tracks.get(entry.unit.track) {
-            pack(&track.codec, &entry.unit, packet_bytes_max - HEADER_BYTES, &mut sink);
+            pack(&track.codec, &entry.unit, payload_bytes_max, &mut sink);
         }
         let (framed, ends) = (sink.buffer.into(), sink.ends.into());
         let shared = self.rtp_streams[usize::from(rtp_stream.0)].rtp_stream;
@@ -407,12 +415,19 @@ impl PacketSink for PacketWriter {
 pub struct RtpEgresses {
     streams: Mutex<HashMap<StreamKey, Weak<RtpEgress>>>,
     retention: PacketRetention,
+    is_even: bool,
 }
 
 impl RtpEgresses {
     /// Creates an empty set.
     pub fn new(retention: PacketRetention) -> Self {
-        Self { streams: Mutex::default(), retention }
+        Self { streams: Mutex::default(), retention, is_even: false }
+    }
+
+    /// Splits frames into packets of nearly equal size, so that a further packet can join their GSO send.
+    #[must_use]
+    pub fn with_even_packets(self) -> Self {
+        Self { is_even: true, ..self }
     }
 
     /// Returns the stream's egress, creating it for the first reader.
@@ -422,7 +437,8 @@ impl RtpEgresses {
             return egress;
         }
         streams.retain(|_, egress| egress.strong_count() > 0);
-        let egress = Arc::new(RtpEgress::new(tracks, packet_bytes_max, self.retention));
+        let egress =
+            Arc::new(RtpEgress { is_even: self.is_even, ..RtpEgress::new(tracks, packet_bytes_max, self.retention) });
         streams.insert(stream.key(), Arc::downgrade(&egress));
         egress
     }

@@ -9,7 +9,7 @@ const STAP_SIZE: usize = 2;
 
 /// The FU-A packet type (section 5.8) and the combined size of the FU indicator and FU header.
 const FU_A: u8 = 28;
-const FU_HEAD: usize = 2;
+pub(super) const FU_HEAD: usize = 2;
 
 pub(super) fn pack(unit: &Unit, max: usize, sink: &mut impl PacketSink) {
     let mut rest = unit.payload.frames();
@@ -68,6 +68,7 @@ fn put_fragments(frame: Frame<'_>, last: bool, max: usize, sink: &mut impl Packe
 
 #[cfg(test)]
 mod tests {
+    use super::super::even_payload_bytes;
     use super::super::testing::{packets, unit};
     use crate::media::{Codec, H264Config};
 
@@ -91,6 +92,20 @@ mod tests {
         assert_eq!(packets[0][..5], [0x7c, 0x85, 0x65, 0x65, 7]);
         assert_eq!(packets[1][..3], [0x7c, 0x05, 7]);
         assert_eq!(packets[2][..3], [0x7c, 0x45, 7]);
+    }
+
+    #[test]
+    fn even_limit_keeps_the_number_of_fragments() {
+        let codec = Codec::H264(H264Config::default());
+        for length in 1201..6000 {
+            let unit = unit(&[&[&[0x06; 20]], &[&vec![0x41; length]]]);
+            let even = even_payload_bytes(&codec, &unit, 1200);
+            let sizes: Vec<_> = packets(&codec, &unit, even).iter().skip(1).map(|packet| packet.bytes.len()).collect();
+            assert_eq!(sizes.len(), packets(&codec, &unit, 1200).len() - 1);
+            assert!(even <= 1200 && sizes.iter().all(|size| even - size < sizes.len()), "{sizes:?}");
+        }
+        let slices = unit(&[&[&[0x41; 1250]], &[&[0x41; 1100]]]);
+        assert_eq!(even_payload_bytes(&codec, &slices, 1200), 1200);
     }
 
     #[test]

@@ -10,10 +10,10 @@ const AP_SIZE: usize = 2;
 
 /// The fragmentation unit type (section 4.4.3) and the combined size of the payload header and FU header.
 const FU: u8 = 49;
-const FU_HEAD: usize = 3;
+pub(super) const FU_HEAD: usize = 3;
 
 /// Size of a NAL unit header.
-const HEADER: usize = 2;
+pub(super) const HEADER: usize = 2;
 
 pub(super) fn pack(unit: &Unit, max: usize, sink: &mut impl PacketSink) {
     let mut rest = unit.payload.frames();

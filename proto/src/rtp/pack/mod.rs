@@ -61,6 +61,21 @@ pub fn pack(codec: &Codec, unit: &Unit, payload_bytes_max: usize, sink: &mut imp
     }
 }
 
+/// Returns a limit for [`pack`] that splits the unit into as many packets as `payload_bytes_max` does, but of nearly equal
+/// size. That works for H.264 and H.265 if only one NAL unit is fragmented; otherwise the limit stays as it is.
+pub fn even_payload_bytes(codec: &Codec, unit: &Unit, payload_bytes_max: usize) -> usize {
+    let (header, fragment_header) = match codec {
+        Codec::H264(_) => (1, h264::FU_HEAD),
+        Codec::H265(_) => (h265::HEADER, h265::FU_HEAD),
+        _ => return payload_bytes_max,
+    };
+    let max = payload_bytes_max.max(PAYLOAD_BYTES_MIN);
+    let lengths = || unit.payload.frames().map(|frame| frame.len());
+    let Some(body) = lengths().find(|length| *length > max).map(|length| length - header) else { return max };
+    let even = body.div_ceil(body.div_ceil(max - fragment_header)) + fragment_header;
+    if lengths().filter(|length| *length > even).count() == 1 { even } else { max }
+}
+
 /// Writes an entire frame to `sink`.
 fn put_frame(frame: Frame<'_>, sink: &mut impl PacketSink) {
     frame.slices().iter().for_each(|slice| sink.put(slice));

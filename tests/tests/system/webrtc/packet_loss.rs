@@ -7,19 +7,29 @@ use weft_tests::assert_timing;
 use weft_tests::browser::{Browser, Role, number, screenshot};
 use weft_tests::deadline::Deadline;
 use weft_tests::figures::print_figure;
+use weft_tests::process::Process;
 use weft_tests::rtc::Aiortc;
 use weft_tests::server::Server;
 use weft_tests::urls::Urls as _;
-use weft_tests::{ffmpeg, http};
+use weft_tests::{crowd, ffmpeg, http};
 
 const PATH: &str = "live/cam";
 
 /// The fraction of audio that may be concealed when the link is too slow for the video.
 const CONCEALED_MAX: f64 = 0.1;
 
+/// On a busy machine a browser may send audio long after video, and a late track is dropped permanently.
+const CONFIGURATION: &str = "chaos: yes\nwebrtcTrackGatherTimeout: 10s\n";
+
 fn start_server() -> Server {
-    // On a busy machine a browser may send audio long after video, and a late track is dropped permanently.
-    Server::with("chaos: yes\nwebrtcTrackGatherTimeout: 10s\n")
+    Server::with(CONFIGURATION)
+}
+
+/// A server with so many viewers that it pads packets, and sends audio with the video.
+fn start_crowded_server() -> (Server, Process) {
+    let server = Server::with(&format!("{CONFIGURATION}capacityReaders: 1000\n"));
+    let crowd = crowd::start(&server, 100);
+    (server, crowd)
 }
 
 /// Injects a fault that affects all WebRTC packets.
@@ -67,18 +77,28 @@ fn count(server: &Server, state: &str, counter: &str) -> u64 {
 #[test]
 fn camera_video_survives_packet_loss() {
     let _limit = Deadline::seconds(150);
-    let server = start_server();
+    play_camera_with_loss(&start_server());
+}
+
+#[test]
+fn crowded_camera_video_survives_packet_loss() {
+    let _limit = Deadline::seconds(150);
+    let (server, _crowd) = start_crowded_server();
+    play_camera_with_loss(&server);
+}
+
+fn play_camera_with_loss(server: &Server) {
     // A browser that starts late would get most of the long group at once, and rightly skip a part of it.
-    let reader = reader(&server);
+    let reader = reader(server);
     reader.wait_for("the page to open", 60, |_| true);
-    let _publisher = ffmpeg::publish_rtmp(&server, PATH, 25);
+    let _publisher = ffmpeg::publish_rtmp(server, PATH, 25);
     wait_frames(&reader, 25.0, 60);
-    inject(&server, json!({"loss": 0.05, "durationSeconds": 120}));
+    inject(server, json!({"loss": 0.05, "durationSeconds": 120}));
     let state = wait_frames(&reader, 150.0, 60);
     print_freezes(&state);
-    assert!(count(&server, "read", "outboundRTPPacketsRepeated") > 0, "{:?}", server.webrtc_sessions());
-    assert_eq!(count(&server, "read", "outboundFramesDiscarded"), 0);
-    clear_faults(&server);
+    assert!(count(server, "read", "outboundRTPPacketsRepeated") > 0, "{:?}", server.webrtc_sessions());
+    assert_eq!(count(server, "read", "outboundFramesDiscarded"), 0);
+    clear_faults(server);
     wait_frames(&reader, 25.0, 20);
 }
 
@@ -117,26 +137,36 @@ fn video_resumes_after_short_outage() {
     assert_eq!(server.webrtc_sessions().len(), 2, "no session should have reconnected");
 }
 
-/// The stream's bitrate is twice the link's capacity.
 #[test]
 fn slow_link_skips_and_stays_live() {
     let _limit = Deadline::seconds(150);
-    let server = start_server();
+    play_over_slow_link(&start_server());
+}
+
+#[test]
+fn crowded_slow_link_skips_and_stays_live() {
+    let _limit = Deadline::seconds(150);
+    let (server, _crowd) = start_crowded_server();
+    play_over_slow_link(&server);
+}
+
+/// The stream's bitrate is twice the link's capacity.
+fn play_over_slow_link(server: &Server) {
     let page = format!("{}/{PATH}/publish", server.webrtc());
     // The frames show a clock, so the reader can measure latency.
     let publisher = open(Role::Clock, &page, "webrtc-narrow-publisher");
     publisher.wait_sending();
     server.wait_ready(PATH);
-    let reader = reader(&server);
+    let reader = reader(server);
     wait_frames(&reader, 50.0, 60);
-    let before = count(&server, "publish", "inboundBytes");
-    publisher.wait_for("a second of video", 20, |_| count(&server, "publish", "inboundBytes") > before);
+    let before = count(server, "publish", "inboundBytes");
+    publisher.wait_for("a second of video", 20, |_| count(server, "publish", "inboundBytes") > before);
     inject(
-        &server,
+        server,
         json!({"direction": "out", "bandwidth": {"bitsPerSecond": 150_000, "queueBytes": 40_000}, "durationSeconds": 120}),
     );
     reader.wait_for("skipped frames and playback near the live edge", 90, |state| {
-        count(&server, "read", "outboundFramesDiscarded") > 0
+        count(server, "read", "outboundFramesDiscarded") > 0
             && state["latency"].as_f64().is_some_and(|latency| latency < 3_000.0)
     });
     // A browser that stalls for half a second also stops sending audio, so take the best of three measurements.
@@ -147,7 +177,7 @@ fn slow_link_skips_and_stays_live() {
         }
     }
     assert!(fraction < CONCEALED_MAX, "too much audio was concealed: {fraction}");
-    clear_faults(&server);
+    clear_faults(server);
     wait_frames(&reader, 50.0, 30);
 }
 
