@@ -99,7 +99,6 @@ async fn subscription(
         framing::write(&mut send, message).await.ok()?;
     }
     let stream = handle.stream().clone();
-    let _history = stream.hold_history();
     let mut departures = handle.departures();
     let left_at = *departures.borrow_and_update();
     if let Some(end) = left_at {

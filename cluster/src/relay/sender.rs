@@ -21,7 +21,7 @@ use weft_proto::wire::relay::{DroppedGroup, ToChild};
 use super::scheduler::{SendPriority, SendScheduler};
 use super::track_sender::{ConnectionClosed, SendProgress, TrackSender, TrackSink};
 use crate::clock::Clock;
-use crate::stream::WakeReader;
+use crate::stream::{Bookmark, WakeReader};
 use crate::subscription::ReaderHandle;
 
 /// A child's subscriptions on one connection.
@@ -65,6 +65,8 @@ type OpenStreamFuture = Pin<Box<dyn Future<Output = Result<SendStream, Connectio
 struct ChildSubscription {
     /// The child's registration as a reader of the path.
     handle: ReaderHandle,
+    /// Keeps the units that have not been sent.
+    bookmark: Bookmark,
     ended: bool,
     senders: BTreeMap<TrackId, TrackSender>,
     /// The log index at which new track senders start.
@@ -86,6 +88,9 @@ const SLACK: Duration = Duration::from_millis(50);
 const SLACK_MIN: u64 = 64 << 10;
 const SLACK_MAX: u64 = 1 << 20;
 
+/// How often the child's progress is checked. A log keeps at least a second, which covers two checks and a round trip.
+const PROGRESS_INTERVAL: Duration = Duration::from_millis(250);
+
 /// The smallest send window while media yields to the Raft log.
 const YIELDING_WINDOW_MIN: u64 = 8 << 10;
 
@@ -106,7 +111,10 @@ impl RelaySender {
 
     /// Starts sending a stream from log index `from`. `messages` go to the child on the subscription's control stream.
     pub(super) fn add(&self, id: u64, handle: ReaderHandle, from: u64, messages: mpsc::Sender<ToChild>) {
-        let subscription = ChildSubscription { handle, ended: false, senders: BTreeMap::new(), from, messages };
+        let bookmark = handle.stream().bookmark();
+        bookmark.set(from);
+        let subscription =
+            ChildSubscription { handle, bookmark, ended: false, senders: BTreeMap::new(), from, messages };
         self.inner.borrow_mut().subscriptions.insert(id, subscription);
         self.wake(id);
     }
@@ -125,6 +133,7 @@ impl RelaySender {
         inner.scheduler.forget(id);
         if let Some(mut subscription) = inner.subscriptions.remove(&id) {
             subscription.senders.values_mut().for_each(TrackSender::finish);
+            subscription.handle.stream().restore_history();
         }
     }
 
@@ -154,7 +163,30 @@ impl RelaySender {
     pub(super) async fn run(&self) {
         let mut rechecks = interval(RECHECK_INTERVAL);
         rechecks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        poll_fn(|cx| self.poll(&mut rechecks, cx)).await;
+        tokio::select! {
+            () = poll_fn(|cx| self.poll(&mut rechecks, cx)) => {}
+            () = self.watch_progress() => {}
+        }
+    }
+
+    /// Releases what has been sent, unless the child is silent or behind. It may then reconnect and resume where it was,
+    /// so its streams keep their whole history. Never returns.
+    async fn watch_progress(&self) {
+        let mut acks = 0;
+        loop {
+            tokio::time::sleep(PROGRESS_INTERVAL).await;
+            let stats = self.connection.stats();
+            let is_silent = core::mem::replace(&mut acks, stats.frame_rx.acks) == acks;
+            let (_, longest_wait) = self.waiting();
+            let may_reconnect = is_silent || stats.path.rtt + longest_wait > PROGRESS_INTERVAL;
+            for ChildSubscription { handle, bookmark, senders, from, .. } in self.inner.borrow().subscriptions.values()
+            {
+                bookmark.set(senders.values().map(TrackSender::next_index).min().unwrap_or(*from));
+                if may_reconnect {
+                    handle.stream().restore_history();
+                }
+            }
+        }
     }
 
     fn poll(&self, rechecks: &mut Interval, cx: &mut Context<'_>) -> Poll<()> {

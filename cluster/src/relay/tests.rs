@@ -181,6 +181,27 @@ async fn relayed_units_match_the_original() {
 }
 
 #[actix::test]
+async fn history_is_held_only_for_a_silent_child() {
+    let (a, b, ..) = two();
+    let mut publication = a.fabric.publish(cam(), info(), tracks()).await.unwrap();
+    let stream = publication.stream().clone();
+    let is_held = || stream.was_held_within(Duration::from_millis(1500), a.fabric.clock().now());
+    push(&mut publication, 0..1);
+    let _reader = subscribe(&b).await;
+    let mut frames = 1..;
+    // Without media, the child has nothing to acknowledge.
+    for (is_publishing, expected) in [(false, true), (true, false), (false, true)] {
+        let changed = async {
+            while is_held() != expected {
+                frames.by_ref().take(is_publishing.into()).for_each(|n| push(&mut publication, n..n + 1));
+                tokio::time::sleep(Duration::from_millis(40)).await;
+            }
+        };
+        timeout(TIMEOUT, changed).await.unwrap_or_else(|_| panic!("held should become {expected}"));
+    }
+}
+
+#[actix::test]
 async fn readers_share_one_relay() {
     let (a, b, ..) = two();
     let mut publication = a.fabric.publish(cam(), info(), tracks()).await.unwrap();

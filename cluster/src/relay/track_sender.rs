@@ -149,6 +149,11 @@ impl TrackSender {
         self.next_unit().is_some_and(|entry| now.since(entry.arrived.max(self.begun)) > wait_max)
     }
 
+    /// The log index of the next unit to read.
+    pub(super) const fn next_index(&self) -> u64 {
+        self.next
+    }
+
     /// Returns the total bytes written to the connection.
     pub(super) const fn written(&self) -> u64 {
         self.written

@@ -57,9 +57,20 @@ impl Stream {
         HistoryHold { _counted: demand.holds.clone(), _extension: None }
     }
 
+    /// Stops shortening the history for [`HOLD_LINGER`].
+    pub(crate) fn restore_history(&self) {
+        drop(self.hold_history());
+    }
+
     /// Like [`Self::hold_history`], and keeps at least this much, even if the log's own time limit is shorter.
     pub fn extend_history(&self, length: Duration) -> HistoryHold {
         HistoryHold { _extension: Some(self.holding_bookmark(length)), ..self.hold_history() }
+    }
+
+    /// Whether the history has been held within this time, as far as the reviews show.
+    #[cfg(test)]
+    pub(crate) fn was_held_within(&self, time: Duration, now: Now) -> bool {
+        self.history_demand.lock().held_at.is_some_and(|at| now.since(at) < time)
     }
 
     /// Sets how much history remains without a share of the budget. With `None`, all of it does.
@@ -71,19 +82,22 @@ impl Stream {
     }
 }
 
-/// Decides which streams keep their optional history: first those that were held most recently, then those that were
-/// watched most recently, then the oldest. Each stream comes with whether it has a viewer.
+/// Decides which streams keep their optional history. If not all fit, those that were held most recently come first, then
+/// those that were watched most recently, and the others get none. Each stream comes with whether it has a viewer.
 pub(crate) fn share_history_budget<'a>(streams: impl Iterator<Item = (&'a Stream, bool)>, now: Now) {
     let mut candidates: Vec<_> = streams
         .filter_map(|(stream, has_viewer)| Some((stream.history_demand.lock().review(has_viewer, now)?, stream)))
         .collect();
     candidates.sort_unstable_by_key(|(priority, stream)| (Reverse(*priority), stream.key));
+    // The last stream may exceed the budget, so that a node's only stream fits at any bitrate.
+    let costs = candidates.iter().rev().skip(1).map(|(_, stream)| stream.log.read().history_cost());
+    let all_fit = costs.fold(0, usize::saturating_add) < BUDGET_BYTES;
     let mut spent = 0_usize;
-    for (_, stream) in candidates {
+    for (priority, stream) in candidates {
         let demand = stream.history_demand.lock();
         let mut log = stream.log.write();
-        // The last stream may exceed the budget, so that a node's only stream fits at any bitrate.
-        let stays_whole = spent < BUDGET_BYTES || demand.has_new_hold;
+        let was_used = priority != (None, None);
+        let stays_whole = all_fit || was_used && spent < BUDGET_BYTES || demand.has_new_hold;
         log.shorten_history(if stays_whole { None } else { demand.min });
         spent = spent.saturating_add(log.history_cost());
     }
@@ -138,13 +152,14 @@ mod tests {
     #[test]
     fn small_node_keeps_all_history() {
         assert_eq!(Node::new(4.0).run(&[]), [0, 1, 2, 3]);
-        assert_eq!(Node::new(0.9).run(&[]), [0]);
+        assert_eq!(Node::new(0.9).run(&[1, 2]), [1]);
     }
 
     #[test]
     fn recently_watched_streams_come_first() {
         let mut node = Node::new(2.0);
-        assert_eq!(node.run(&[]), [0, 1]);
+        assert!(node.run(&[]).is_empty());
+        assert_eq!(node.run(&[0, 1]), [0, 1]);
         assert_eq!(node.run(&[3]), [0, 3]);
         assert_eq!(node.run(&[2]), [2, 3]);
         assert_eq!(node.run(&[]), [2, 3]);
@@ -153,7 +168,7 @@ mod tests {
     #[test]
     fn held_and_configured_history_is_outside_the_budget() {
         let mut node = Node::new(1.0);
-        assert_eq!(node.run(&[]), [0]);
+        assert_eq!(node.run(&[0]), [0]);
         node.streams[2].set_history_min(None);
         let hold = node.streams[3].hold_history();
         assert_eq!(node.run(&[0]), [0, 2, 3]);

@@ -73,8 +73,8 @@ pub struct Log {
     short_history: Option<Duration>,
     /// The estimated size of the log with its whole history, from the last complete group.
     history_cost: usize,
-    /// When the present publisher's first entry arrived.
-    publisher_since: Now,
+    /// When the present publisher's first entry arrived, unless a relay joined that publisher later.
+    publisher_since: Option<Now>,
     bookmarks: Bookmarks,
     /// The readers whose unread entries are kept for `hold`.
     holders: Bookmarks,
@@ -138,7 +138,7 @@ impl Log {
             history: History::Everything,
             short_history: None,
             history_cost: 0,
-            publisher_since: Now::from_micros(0),
+            publisher_since: None,
             bookmarks: Bookmarks::new(),
             holders: Bookmarks::new(),
             hold: Duration::ZERO,
@@ -215,8 +215,8 @@ impl Log {
 
     fn append(&mut self, entry: Arc<Entry>, now: Now) {
         let weight = entry.weight();
-        if self.entries.back().is_none_or(|last| last.generation != entry.generation) {
-            self.publisher_since = now;
+        if self.entries.back().map_or(!entry.is_relayed, |last| last.generation != entry.generation) {
+            self.publisher_since = Some(now);
         }
         if entry.group_start {
             let before = self.newest_group.filter(|group| !group.overgrown && !self.limits.keep.is_zero());
@@ -401,7 +401,8 @@ impl Log {
     /// be older than the newest group.
     fn cut_age(&self, now: Now) -> Option<Duration> {
         let age_max = self.short_history?;
-        let is_catching_up = self.history == History::Everything && now.since(self.publisher_since) <= self.limits.keep;
+        let is_new = self.publisher_since.is_some_and(|since| now.since(since) <= self.limits.keep);
+        let is_catching_up = self.history == History::Everything && is_new;
         let has_second_video = self.entries.back()?.tracks.video().nth(1).is_some();
         (!is_catching_up && !has_second_video).then_some(age_max)
     }
@@ -498,6 +499,16 @@ mod tests {
         assert_eq!([60, 90].map(|count| push(&mut log, count, 2)), [100, 250]);
         let _recorder = log.bookmark();
         assert_eq!(push(&mut log, 60, 2), 250);
+    }
+
+    #[test]
+    fn start_of_a_relay_is_no_new_publisher() {
+        let mut log = Log::new(limits(4));
+        log.shorten_history(Some(Duration::from_secs(1)));
+        for n in 0..100 {
+            log.push(Arc::new(Entry { is_relayed: true, ..Arc::into_inner(entry(n, n % 50 == 0, 10)).unwrap() }));
+        }
+        assert_eq!(log.first(), 50);
     }
 
     #[test]

@@ -73,7 +73,7 @@ impl MaybeTlsStream {
     }
 }
 
-/// Reads available bytes into `buffer`; 0 means EOF. Allocates `chunk` more bytes when there is no space for a packet,
+/// Reads available bytes into `buffer`; 0 means EOF. Allocates another `chunk` when there is no space for a packet,
 /// so consecutive packets share one allocation.
 pub(crate) fn poll_read_chunk(
     reader: &mut (impl AsyncRead + Unpin),
@@ -82,7 +82,8 @@ pub(crate) fn poll_read_chunk(
     chunk: usize,
 ) -> Poll<io::Result<usize>> {
     if buffer.capacity() - buffer.len() < chunk.min(SPARE_BYTES_MIN) {
-        buffer.reserve(chunk);
+        // An allocator would round a chunk and the start of a packet up to its next size, which is a quarter more.
+        buffer.reserve(if buffer.len() < chunk / 4 { chunk - buffer.len() } else { chunk });
     }
     let mut target = ReadBuf::uninit(buffer.spare_capacity_mut());
     let start = target.filled().as_ptr();
