@@ -19,6 +19,7 @@ mod inspect_url;
 mod key_holders;
 mod load;
 mod lone_node;
+mod memory;
 mod moves;
 mod node_plan;
 mod offers;

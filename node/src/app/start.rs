@@ -44,8 +44,8 @@ use super::configuration::{self, CommitObserver, ConfigManager, DeferredOwnershi
 use super::servers::PROTOCOLS;
 use super::storage::NodeStorage;
 use super::{
-    Node, StartError, access, api, cameras, cluster, cluster_api, control, faults, hooks, load, lone_node, moves,
-    offers, peer_queries, problems, routing, sources, storage,
+    Node, StartError, access, api, cameras, cluster, cluster_api, control, faults, hooks, load, lone_node, memory,
+    moves, offers, peer_queries, problems, routing, sources, storage,
 };
 
 impl Node {
@@ -176,6 +176,7 @@ impl Node {
         ));
         moves::start_transcoders(services.transcoders.clone(), moves.clone());
         load::start(services.clone(), cluster.clone(), api.clone(), &pool);
+        memory::start(&pool);
         api.report_readiness(&services.probes);
         acme.start(config, &cluster);
         let label = cluster::name(config);
