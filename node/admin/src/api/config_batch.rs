@@ -1,6 +1,6 @@
-//! `/v3/config/paths/batch`: adds, changes and deletes many paths in one revision, either all or none.
+//! `/v3/config/paths/batch`: adds, changes, renames and deletes many paths in one revision, either all or none.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
 
@@ -19,7 +19,7 @@ use super::openapi::{Routes, Schema, post};
 
 /// Builds the route.
 pub(super) fn routes() -> Routes<Arc<dyn ConfigSource>> {
-    let operation = conditional(post("/v3/config/paths/batch", "Add, change and delete many paths at once"));
+    let operation = conditional(post("/v3/config/paths/batch", "Add, change, rename and delete many paths at once"));
     Routes::default().route(operation.takes(Schema::of::<BatchRequest>()).returns(Schema::of::<ChangedBody>()), batch)
 }
 
@@ -28,14 +28,16 @@ pub(super) fn routes() -> Routes<Arc<dyn ConfigSource>> {
 #[serde(default, deny_unknown_fields)]
 struct BatchRequest {
     /// The keys of new paths, by name.
-    #[schema(value_type = std::collections::BTreeMap<String, Object>)]
+    #[schema(value_type = BTreeMap<String, Object>)]
     add: NamedFields,
     /// The keys to change, by name.
-    #[schema(value_type = std::collections::BTreeMap<String, Object>)]
+    #[schema(value_type = BTreeMap<String, Object>)]
     patch: NamedFields,
     /// All keys of paths that are replaced or added, by name.
-    #[schema(value_type = std::collections::BTreeMap<String, Object>)]
+    #[schema(value_type = BTreeMap<String, Object>)]
     replace: NamedFields,
+    /// The new names, by the present ones.
+    rename: BTreeMap<String, String>,
     /// The names of the paths to delete.
     delete: Vec<String>,
 }
@@ -80,21 +82,22 @@ async fn batch(source: ConfigState, caller: RequestUser, head: ChangeHead, body:
 }
 
 fn parse(body: &[u8], ignores_null: bool) -> Result<Edit, EditError> {
-    let expected = "expected an object with `add`, `patch`, `replace` or `delete`";
-    // serde would also take an array of the four fields.
+    let expected = "expected an object with `add`, `patch`, `replace`, `rename` or `delete`";
+    // serde would also take an array of the fields.
     if !body.trim_ascii_start().starts_with(b"{") {
         return Err(EditError::Invalid(expected.into()));
     }
-    let BatchRequest { add, patch, replace, delete } =
+    let BatchRequest { add, patch, replace, rename, delete } =
         serde_json::from_slice(body).map_err(|error| EditError::Invalid(format!("{expected}: {error}")))?;
     let patched = |fields| if ignores_null { without_nulls(&keys::PATH, fields) } else { fields };
     let edits: Vec<Edit> = (add.0.into_iter().map(|(name, fields)| Edit::AddPath(name, fields)))
         .chain(patch.0.into_iter().map(|(name, fields)| Edit::PatchPath(name, patched(fields))))
         .chain(replace.0.into_iter().map(|(name, fields)| Edit::ReplacePath(name, fields)))
+        .chain(rename.into_iter().map(|(from, to)| Edit::RenamePath(from, to)))
         .chain(delete.into_iter().map(Edit::DeletePath))
         .collect();
     let mut seen = BTreeSet::new();
-    match edits.iter().filter_map(Edit::path).find(|name| !seen.insert(*name)) {
+    match edits.iter().filter_map(Edit::paths).flatten().find(|name| !seen.insert(*name)) {
         Some(name) => Err(EditError::Invalid(format!("path `{}` appears twice", sanitize(name)))),
         None => Ok(Edit::Batch(edits)),
     }

@@ -79,17 +79,18 @@ impl Draft {
             touched.extend(document.edits.agreed_paths(&local.shared, &before.shared));
         }
         names::clear_reused_names(&mut wanted, |_| edit.paths().is_some())?;
-        if let Some((from, to)) = edit.renamed() {
+        let renames = edit.renames();
+        for (from, to) in &renames {
             touched.extend(names::follow_rename(&mut wanted, from, to)?);
         }
         if let Edit::Rollback(_, target) = edit {
             names::end_links_to_other_sources(&before.shared, &mut wanted, target);
         }
-        names::end_orphaned_links(before, &mut wanted, edit.renamed());
+        names::end_orphaned_links(before, &mut wanted, &renames);
         if edit.paths().is_none() {
             wanted.records.reverse_undone_renames(&before.records.renames(&before.shared), &wanted.shared);
         }
-        wanted.records.update_renames(&wanted.shared, edit.renamed());
+        wanted.records.update_renames(&wanted.shared, &renames);
         Ok(DraftEdit { wanted, touched })
     }
 

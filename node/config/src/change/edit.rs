@@ -148,7 +148,7 @@ impl Edit {
     /// The paths that the change names; `None` if it replaces the whole configuration.
     pub fn paths(&self) -> Option<Vec<&str>> {
         match self {
-            Self::Batch(edits) => Some(edits.iter().filter_map(Self::path).collect()),
+            Self::Batch(edits) => Some(edits.iter().filter_map(Self::paths).flatten().collect()),
             Self::RenamePath(from, to) => Some(vec![from, to]),
             Self::Import(..) | Self::Rollback(..) | Self::Restore(_) => None,
             _ => Some(self.path().into_iter().collect()),
@@ -164,9 +164,13 @@ impl Edit {
         }
     }
 
-    /// The old and the new name, if it is a rename.
-    pub(crate) fn renamed(&self) -> Option<(&str, &str)> {
-        if let Self::RenamePath(from, to) = self { Some((from, to)) } else { None }
+    /// The old and the new name of each path that it renames.
+    pub(crate) fn renames(&self) -> Vec<(&str, &str)> {
+        match self {
+            Self::RenamePath(from, to) => vec![(from, to)],
+            Self::Batch(edits) => edits.iter().flat_map(Self::renames).collect(),
+            _ => Vec::new(),
+        }
     }
 
     /// The path of a change to a single path.
@@ -229,7 +233,7 @@ impl Edit {
             Self::DeletePath(name) => config.paths.remove_mut(name).then_some(()).ok_or(EditError::NotFound)?,
             Self::Batch(edits) => {
                 for edit in edits {
-                    let name = edit.path().unwrap_or_default();
+                    let name = edit.paths().and_then(|paths| paths.first().copied()).unwrap_or_default();
                     let named = |error| EditError::Invalid(format!("path `{}`: {error}", sanitize(name)));
                     edit.apply(contents, file).map_err(named)?;
                 }

@@ -33,9 +33,10 @@ pub(crate) fn mark_new_paths(
         return;
     }
     let names_paths = edit.paths().is_some();
+    let renames = edit.renames();
     for name in touched {
         let Some(mut keys) = after.paths.get(name).map(StoredKeys::values) else { continue };
-        let earlier = before.paths.get(edit.renamed().map_or(name.as_str(), |(from, _)| from));
+        let earlier = before.paths.get(name_before(&renames, name));
         let is_new = names_paths && !before.paths.contains_key(name);
         let needs_mark = is_new && (may_delete(&keys) || may_delete(&after.path_defaults));
         let mark =
@@ -45,6 +46,16 @@ pub(crate) fn mark_new_paths(
             after.paths.insert_mut(name.clone(), StoredKeys::of(&keys));
         }
     }
+}
+
+/// The name that a path had before these renames.
+pub(crate) fn name_before<'a>(renames: &[(&'a str, &'a str)], name: &'a str) -> &'a str {
+    renames.iter().find(|(_, to)| *to == name).map_or(name, |(from, _)| from)
+}
+
+/// The name that a path has after these renames.
+pub(crate) fn name_after<'a>(renames: &[(&'a str, &'a str)], name: &'a str) -> &'a str {
+    renames.iter().find(|(from, _)| *from == name).map_or(name, |(_, to)| to)
 }
 
 /// Moves the permissions, links and references of a path that has been renamed. Returns the other paths that it changes.
@@ -92,12 +103,12 @@ pub(crate) fn clear_reused_names(contents: &mut Contents, may_edit: impl Fn(&str
 }
 
 /// Ends the links of deleted paths, and of former names that a rollback has forgotten.
-pub(crate) fn end_orphaned_links(before: &Contents, after: &mut Contents, renamed: Option<(&str, &str)>) {
+pub(crate) fn end_orphaned_links(before: &Contents, after: &mut Contents, renames: &[(&str, &str)]) {
     let forgotten = &before.records.former_paths - &after.records.former_paths;
     after.records.links.retain(|link| {
         let name = link.path.as_str();
         let is_deleted = before.shared.paths.contains_key(name) && !after.shared.paths.contains_key(name);
-        let is_renamed = renamed.is_some_and(|(from, to)| name == to || name == from && plain_name(to).is_some());
+        let is_renamed = renames.iter().any(|&(from, to)| name == to || name == from && plain_name(to).is_some());
         is_renamed || !is_deleted && !forgotten.contains(name)
     });
 }

@@ -42,9 +42,9 @@ impl Records {
         }
     }
 
-    /// Updates the renames after an edit, which may have `renamed` a path.
-    pub(crate) fn update_renames(&mut self, shared: &SharedConfig, renamed: Option<(&str, &str)>) {
-        if let Some((from, to)) = renamed {
+    /// Updates the renames after an edit, which may have `renamed` paths.
+    pub(crate) fn update_renames(&mut self, shared: &SharedConfig, renamed: &[(&str, &str)]) {
+        for &(from, to) in renamed {
             for earlier in self.renames.iter_mut().filter(|earlier| earlier.to == from) {
                 to.clone_into(&mut earlier.to);
             }

@@ -8,6 +8,7 @@ use weft_proto::id::PathName;
 
 use super::{ChangeEffect, EffectKind};
 use crate::change::edit::Edit;
+use crate::change::names::name_before;
 use crate::change::users::{self, name_of};
 use crate::keys::shared::{KeyValues, SharedConfig};
 use crate::keys::{self, json, key_set};
@@ -40,14 +41,18 @@ pub(super) fn effects(before: &SharedConfig, after: &SharedConfig, edit: Option<
     if added.is_empty() {
         return effects;
     }
-    let former = edit.and_then(Edit::renamed).and_then(|(from, _)| plain_name(from));
+    let renames = edit.map(Edit::renames).unwrap_or_default();
     let mut covered = BTreeSet::new();
     let mut uncovered = BTreeSet::new();
     // It is no news that a permission for all paths covers a new one.
     for one in old.intersection(&new).filter(|one| one.path.as_ref().is_some_and(|path| !path.is_empty())) {
         let Ok(permission) = Permission::parse(&json!({"action": one.action, "path": one.path})) else { continue };
-        let was_covered = former.as_ref().is_some_and(|former| permission.covers(former));
-        for path in added.iter().filter(|path| permission.covers(path) != was_covered) {
+        for path in &added {
+            let former = Some(name_before(&renames, path.as_str())).filter(|former| *former != path.as_str());
+            let was_covered = former.and_then(plain_name).is_some_and(|former| permission.covers(&former));
+            if permission.covers(path) == was_covered {
+                continue;
+            }
             let exact = UserPermission { path: Some(path.to_string()), ..one.clone() };
             if !was_covered {
                 covered.insert(exact);

@@ -323,6 +323,17 @@ fn rendition_that_stays_visible_is_named() {
 }
 
 #[test]
+fn camera_and_sub_stream_are_renamed_together() {
+    let mut node = TestNode::new(SHOP);
+    node.apply(&node.share("any", Action::Read, "shop/till")).unwrap();
+    let rename = |end| Edit::RenamePath(format!("shop/till{end}"), format!("office/till{end}"));
+    let plan = node.apply(&Edit::Batch(["", "-sub"].map(rename).into())).unwrap();
+    let kinds: Vec<_> = plan.iter().map(|effect| (effect.kind, effect.path.as_deref().unwrap())).collect();
+    let lost = ["office/till", "office/till-sub"].map(|path| (EffectKind::PathUncovered, path));
+    assert_eq!(kinds, [lost[0], lost[1], (EffectKind::LinkMoved, "office/till")]);
+}
+
+#[test]
 fn video_that_a_rendition_opens_is_named() {
     let mut node = TestNode::new(SHOP);
     node.apply(&node.share("ann", Action::Read, "shop/till")).unwrap();

@@ -8,6 +8,7 @@ use weft_proto::id::PathName;
 
 use super::{ChangeEffect, EffectKind, PlanSide};
 use crate::change::edit::Edit;
+use crate::change::names::{name_after, name_before};
 use crate::settings::auth::{Access, AccessRule, Action};
 use crate::settings::paths::plain_name;
 use crate::syntax::network::UNKNOWN_CLIENT;
@@ -34,7 +35,7 @@ pub(super) fn rendition_effects(sides: [PlanSide<'_>; 2], edit: Option<&Edit>) -
         return Vec::new();
     }
     let [before, after] = sides.map(VideoAccess::of);
-    let renamed = edit.and_then(Edit::renamed);
+    let renames = edit.map(Edit::renames).unwrap_or_default();
     let affected = edit.and_then(Edit::affected_paths);
     let all = || sides.iter().flat_map(|side| side.config.paths.rendition_paths().keys()).map(String::as_str);
     let mut found = BTreeMap::<_, BTreeSet<&PathName>>::new();
@@ -47,19 +48,23 @@ pub(super) fn rendition_effects(sides: [PlanSide<'_>; 2], edit: Option<&Edit>) -
             _ => all().collect(),
         };
         for entry in entries {
-            let old_name = renamed.filter(|(_, to)| *to == entry).map_or(entry, |(from, _)| from);
-            let new_name = renamed.filter(|(from, _)| *from == entry).map_or(entry, |(_, to)| to);
+            let old_name = name_before(&renames, entry);
+            let new_name = name_after(&renames, entry);
             let had = before.through(viewer, old_name);
             let has = after.through(viewer, new_name);
             let is_gained = |target: &&PathName| {
-                !after.reads(viewer, target) && (!had.contains(target) || before.reads(viewer, target))
+                let earlier = had.iter().find(|it| name_after(&renames, it.as_str()) == target.as_str());
+                !after.reads(viewer, target) && earlier.is_none_or(|earlier| before.reads(viewer, earlier))
             };
             let is_moved_link = matches!(viewer, VideoViewer::Link(_)) && old_name != new_name;
             for target in has.iter().filter(is_gained).filter(|_| !is_moved_link) {
                 found.entry((EffectKind::RenditionOpened, viewer, new_name)).or_default().insert(target);
             }
             if !after.sees(viewer, new_name) {
-                let is_left = |target: &&PathName| after.is_served(target) && after.permits(viewer, target);
+                let is_left = |target: &&PathName| {
+                    let is_renamed = name_after(&renames, target.as_str()) != target.as_str();
+                    !is_renamed && after.is_served(target) && after.permits(viewer, target)
+                };
                 for target in had.iter().filter(is_left) {
                     found.entry((EffectKind::RenditionLeft, viewer, old_name)).or_default().insert(target);
                 }
