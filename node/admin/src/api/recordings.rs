@@ -261,7 +261,7 @@ pub(super) fn configured(archive: &Archive, name: &str) -> Result<PathName, ApiE
     if archive.is_configured(&path) { Ok(path) } else { Err(not_configured(&path)) }
 }
 
-fn path_name(name: &str) -> Result<PathName, ApiError> {
+pub(super) fn path_name(name: &str) -> Result<PathName, ApiError> {
     PathName::new(name).map_err(|error| ApiError::BadRequest(error.to_string()))
 }
 

@@ -162,6 +162,16 @@ impl Snapshots {
         self.of_search(search, request.format).await
     }
 
+    /// Makes a JPEG image of a path's recorded keyframe, which is the content of a fragmented MP4 file with one track.
+    pub async fn of_recorded(&self, path: &PathName, file: Vec<u8>, size: [u16; 2]) -> Result<Bytes, SnapshotError> {
+        self.queue(async {
+            let turn = self.turn(path).await;
+            let render = move || (render::first_frame(&file, size.map(usize::from)), turn);
+            self.threads.reserve().await?.run(path.clone(), render).await?.0
+        })
+        .await
+    }
+
     /// Takes a snapshot from this node's own keyframes. Waits for the next if the newest is too old or incomplete.
     async fn of_search(
         self: &Arc<Self>,

@@ -45,6 +45,23 @@ fn file(
     }
 }
 
+/// Makes a JPEG image of the first frame in a fragmented MP4 file.
+#[cfg(feature = "snapshot-jpeg")]
+pub(super) fn first_frame(file: &[u8], size: [usize; 2]) -> Result<Bytes, SnapshotError> {
+    let mut demuxer = weft_proto::mp4::Mp4Demuxer::new();
+    demuxer.push(file).map_err(SnapshotError::undecodable)?;
+    let Some(frame) = demuxer.take() else {
+        return Err(demuxer.take_foreign().map_or_else(SnapshotError::incomplete, SnapshotError::NoDecoder));
+    };
+    let track = demuxer.tracks().next().flatten().ok_or_else(SnapshotError::incomplete)?;
+    super::jpeg::render_once(&track.codec, &frame.unit, size)
+}
+
+#[cfg(not(feature = "snapshot-jpeg"))]
+pub(super) const fn first_frame(_: &[u8], _: [usize; 2]) -> Result<Bytes, SnapshotError> {
+    Err(SnapshotError::NotBuilt)
+}
+
 /// Reports a decoder's panic as a failure of this keyframe.
 pub(super) fn catch_panic<T>(work: impl FnOnce() -> Result<T, SnapshotError>) -> Result<T, SnapshotError> {
     catch_unwind(AssertUnwindSafe(work)).unwrap_or_else(|_| Err(SnapshotError::panicked()))

@@ -7,6 +7,7 @@ use axum::response::{IntoResponse, Response};
 use hyper::StatusCode;
 use hyper::header::{ALLOW, CONTENT_RANGE, HeaderValue, RETRY_AFTER};
 use serde_json::json;
+use weft_media::snapshot::SnapshotError;
 use weft_serve::auth::AuthError;
 use weft_serve::http::ErrorCode;
 
@@ -45,6 +46,8 @@ pub(super) enum PlaybackError {
     OutOfRange(u64),
     #[error("too many downloads at a time: try again")]
     Busy,
+    #[error(transparent)]
+    Snapshot(#[from] SnapshotError),
     /// The cause names files, so it is only logged.
     #[error("the recordings cannot be read now: try again, or see the node's log")]
     Archive(#[from] ArchiveError),
@@ -71,6 +74,7 @@ impl IntoResponse for PlaybackError {
             | Self::PlaylistTooLong => (StatusCode::BAD_REQUEST, None),
             Self::Auth(error) => error.http_status(),
             Self::Off | Self::NoRoute | Self::NoSegments => (StatusCode::NOT_FOUND, None),
+            Self::Snapshot(error) => (error.status(), None),
             Self::WrongMethod => (StatusCode::METHOD_NOT_ALLOWED, Some((ALLOW, "GET, HEAD, OPTIONS"))),
             Self::OutOfRange(_) => (StatusCode::RANGE_NOT_SATISFIABLE, None),
             Self::NodesMissing(_) | Self::Busy | Self::Archive(_) => {

@@ -12,6 +12,7 @@
 //! | `query`, `error` | Parse the parameters; report errors |
 //! | `timeline`, `list` | Find the spans of an interval; `GET /list` |
 //! | `fragmented`, `plain` | `GET /get` as fragmented and as plain MP4 |
+//! | `snapshot` | `GET /snapshot.jpg` |
 //! | `plan` | Lays out a plain MP4, so that any range of it can be served |
 //! | `playlist`, `chunk` | `GET /get` as HLS: the playlists; their media |
 //! | `scan`, `session` | Find the chunks of a file; admit a playlist's requests by a token |
@@ -34,6 +35,7 @@ mod query;
 mod request;
 mod scan;
 mod session;
+mod snapshot;
 mod state;
 mod timeline;
 

@@ -11,6 +11,8 @@ use weft_proto::time::parse_iso8601;
 use super::error::PlaybackError;
 use super::timeline::date;
 
+const SNAPSHOT_MICROS: i64 = 2_000_000;
+
 /// The kind of file that is downloaded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum DownloadFormat {
@@ -43,6 +45,12 @@ pub(super) fn download_interval(query: &str) -> Result<Range<i64>, PlaybackError
     let duration = text.parse().map_or_else(|_| parse_duration(&text), |secs| Duration::try_from_secs_f64(secs).ok());
     let duration = duration.ok_or_else(|| PlaybackError::BadRequest("invalid duration: expected seconds".into()))?;
     Ok(start..start.saturating_add(i64::try_from((duration.as_nanos() + 500) / 1000).unwrap_or(i64::MAX)))
+}
+
+/// `start` of `/snapshot.jpg`, as an interval that has a frame at any usual rate.
+pub(super) fn snapshot_interval(query: &str) -> Result<Range<i64>, PlaybackError> {
+    let start = time(query, "start")?.ok_or_else(|| invalid_time("start"))?;
+    Ok(start..start.saturating_add(SNAPSHOT_MICROS))
 }
 
 /// The same for a playlist, which has no end without `duration`.

@@ -1,6 +1,7 @@
 //! Routes a request, checks its permission, and adds the common response headers.
 
 use std::net::SocketAddr;
+use std::ops::Range;
 use std::rc::Rc;
 use std::sync::Arc;
 
@@ -18,7 +19,7 @@ use weft_config::section::Declaration;
 use weft_proto::credentials::ClientCredentials;
 use weft_proto::id::PathName;
 use weft_proto::query::query_value;
-use weft_proto::recording::{RecordingFormat, Span};
+use weft_proto::recording::{GapPolicy, RecordingFormat, Span};
 use weft_serve::audit::AuditResult;
 use weft_serve::auth::{Action, Credentials};
 use weft_serve::http::{self, Arrival, HttpHandler};
@@ -35,7 +36,7 @@ use super::query::{DownloadFormat, PlaybackAudio};
 use super::session::PlaylistSession;
 use super::state::PlaybackState;
 use super::timeline::{EXPOSED_HEADERS, PathTimeline, date, interval_headers, name_missing};
-use super::{audit, fragmented, list, plain, query};
+use super::{audit, fragmented, list, plain, query, snapshot};
 use crate::archive::{Archive, ArchiveError, LocatedSegment};
 use crate::holder::OverlapQuery;
 
@@ -110,6 +111,7 @@ impl PlaybackHandler {
             (&Method::GET | &Method::HEAD, route) => match route {
                 "/list" => self.list(request, false).await,
                 "/get" => self.get(request, self.permit(request).await?).await,
+                "/snapshot.jpg" => self.snapshot(request).await,
                 "/playlist.m3u8" => self.playlist(request, self.session(request).await?, PlaylistKind::Media).await,
                 "/init.mp4" => self.chunk(request, ChunkContent::Init).await,
                 "/chunk.mp4" => self.chunk(request, ChunkContent::Fragments).await,
@@ -156,22 +158,50 @@ impl PlaybackHandler {
             return self.playlist(request, session, PlaylistKind::Multivariant).await;
         }
         let interval = query::download_interval(request.query())?;
-        self.check_known(&permit.path).await?;
-        around_damage(async || {
-            let query = OverlapQuery::new(&permit.path, interval.clone());
-            let timeline = PathTimeline::load(&self.state.archive, query).await?;
-            let spans = timeline.spans(policy);
-            let span = spans.first().ok_or_else(|| PlaybackError::not_found(&timeline.missing))?;
-            if span.first().format() == RecordingFormat::Mpegts {
-                return Err(not_mp4(&spans));
-            }
+        self.with_first_span(&permit.path, interval, policy, async |span| {
             let mut response = if format == DownloadFormat::Mp4 {
                 plain::respond(&self.state, span, request, permit.clone()).await?
             } else {
                 fragmented::respond(&self.state, span, request, permit.clone()).await?
             };
             response.headers_mut().extend(interval_headers(&span.interval(), span.gaps()));
-            Ok(name_missing(&timeline.missing, response))
+            Ok(response)
+        })
+        .await
+    }
+
+    async fn snapshot(&self, request: &PlaybackRequest) -> Result<Response, PlaybackError> {
+        let permit = self.permit(request).await?;
+        let interval = query::snapshot_interval(request.query())?;
+        let sources = (&*self.state, &*self.services.snapshots);
+        let respond = async |span: &Span<'_, LocatedSegment>| {
+            snapshot::respond(sources, span, &permit.path, request.query()).await
+        };
+        let response = self.with_first_span(&permit.path, interval, GapPolicy::Stop, respond).await?;
+        let mut event = audit::chunk_event(request, &permit);
+        event.result = AuditResult::Done;
+        event.detail = "snapshot".to_owned();
+        self.services.audit.record(&event);
+        Ok(response)
+    }
+
+    /// Responds with the first MP4 footage in an interval.
+    async fn with_first_span(
+        &self,
+        path: &PathName,
+        interval: Range<i64>,
+        policy: GapPolicy,
+        respond: impl AsyncFn(&Span<'_, LocatedSegment>) -> Result<Response, PlaybackError>,
+    ) -> Result<Response, PlaybackError> {
+        self.check_known(path).await?;
+        around_damage(async || {
+            let timeline = PathTimeline::load(&self.state.archive, OverlapQuery::new(path, interval.clone())).await?;
+            let spans = timeline.spans(policy);
+            let span = spans.first().ok_or_else(|| PlaybackError::not_found(&timeline.missing))?;
+            if span.first().format() == RecordingFormat::Mpegts {
+                return Err(not_mp4(&spans));
+            }
+            Ok(name_missing(&timeline.missing, respond(span).await?))
         })
         .await
     }

@@ -29,7 +29,7 @@ use crate::evacuation::Evacuations;
 use crate::local::{LocalFiles, LocalHolder};
 use crate::metrics::RecordMetrics;
 use crate::problems::{self, ProblemChange, RecordingProblem};
-use crate::retention::{PlannedChange, Retention};
+use crate::retention::{DiskStatus, PlannedChange, Retention};
 use crate::status::{RecorderStatus, RecordingStatus, StatusReporter};
 use crate::write::{Recorders, SavedEvents, WriteContext, report_unwritable};
 
@@ -174,6 +174,11 @@ impl Recording {
     /// The state of all recordings.
     pub async fn status(&self, scope: ArchiveScope) -> Result<RecordingStatus, ArchiveError> {
         self.status.gather(scope).await
+    }
+
+    /// The disk on which this node would record a path, which need not exist yet. Blocks.
+    pub fn disk_for(&self, path: &PathName) -> Option<DiskStatus> {
+        DiskStatus::of_path(path, self.archive.config().record(path))
     }
 
     /// Whether a path is being recorded, if its publisher is on this node or it has none. `None` if it need not be.

@@ -76,6 +76,11 @@ pub(super) fn render(
     encode::encode(&frame, [width, height])
 }
 
+/// Like [`render`], for a frame that no other request shares.
+pub(super) fn render_once(codec: &Codec, unit: &Unit, size: [usize; 2]) -> Result<Bytes, SnapshotError> {
+    catch_panic(|| encode::encode(&decode(codec, unit)?, size))
+}
+
 fn decode(codec: &Codec, unit: &Unit) -> Result<DecodedFrame, SnapshotError> {
     match codec {
         Codec::H264(_) => h264::decode(nal_units(unit)).and_then(check_coverage),

@@ -76,6 +76,16 @@ impl DiskStatus {
     pub(crate) const REMEDY: &str = "set `recordWhenFull: deleteOldest` in `pathDefaults`, lower `recordDeleteAfter`, \
                                      or free the space of footage that is protected or awaits its upload";
 
+    /// Measures the disk on which this node would record a path. It has no forecast.
+    pub(crate) fn of_path(path: &PathName, record: &RecordConfig) -> Option<Self> {
+        let mut disks = BTreeMap::new();
+        let device =
+            measure(&mut disks, &record.template.as_ref().ok()?.format(path, WallClock::from_unix_micros(0), 0))?;
+        let MeasuredDisk { folder, total_bytes, free_bytes } = disks.remove(&device)?;
+        let min_free_bytes = record.min_free_bytes(total_bytes);
+        Some(Self { folder: folder.display().to_string(), total_bytes, free_bytes, min_free_bytes, ..Self::default() })
+    }
+
     /// Describes the expected stop.
     pub(crate) fn stop_cause(&self) -> Option<String> {
         let seconds = self.stops_in_seconds?;
