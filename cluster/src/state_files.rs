@@ -103,6 +103,7 @@ table! {
     RUNNING_EVENTS = "running-events.json", Useful, Synced, Omitted, "The events that a restart resumes.";
     UPLOADS = "uploads", Useful, Synced, Omitted, "The confirmed uploads. Records are appended without a sync.";
     EVENTS = "events", Useful, Unsynced, Omitted, "A folder with the times of past events.";
+    AUDIT = "audit", Useful, Unsynced, Omitted, "A folder with the audit trail.";
     OPEN_SEGMENTS = "open-segments", Useful, Unsynced, Omitted, "A folder that names the segments being recorded.";
 
     API_ADDRESS = "api.address", Scratch, Unsynced, Omitted, "The only address to which admin commands send the token.";

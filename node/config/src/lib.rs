@@ -31,6 +31,7 @@ pub use self::change::overrides::OverriddenKey;
 pub use self::change::plan::{ChangeEffect, EffectKind};
 pub use self::change::recording::RecordingChange;
 pub use self::change::supplied::SuppliedSetting;
+pub use self::change::viewers::VideoPermission;
 pub use self::change::{edge, formation, protected, users};
 pub use self::keys::compatibility::Compatibility;
 pub use self::keys::flat::ChangedKey;

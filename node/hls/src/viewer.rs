@@ -236,7 +236,7 @@ impl RequestHead {
         let target = self.target(server, &permit.path)?;
         let handle = server.services.viewer(&permit, record.info()).attend_shared(&target).await.map_err(refusal)?;
         let attending = Attending::at(handle, record.clone());
-        record.attach_hooks(&server.services.hooks);
+        record.attach_hooks(&server.services);
         Ok(server.sessions.add(record, attending))
     }
 

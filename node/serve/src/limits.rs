@@ -105,8 +105,14 @@ pub(crate) const HTTP_IDLE: Duration = Duration::from_secs(30);
 /// Concurrent requests on one HTTP/2 connection.
 pub(crate) const HTTP2_STREAMS_MAX: u32 = 64;
 
-/// Audit entries of one class that a node keeps.
+/// Audit entries of one class that a node keeps in memory while it cannot store them.
 pub(crate) const AUDIT_ENTRIES_MAX: usize = 1000;
+
+/// The size of a file of the audit trail. Each of the five classes has two.
+pub(crate) const AUDIT_FILE_BYTES_MAX: u64 = 2_000_000;
+
+/// The counts of anonymous viewers that are open at once.
+pub(crate) const AUDIT_COUNTS_MAX: usize = 500;
 
 /// Audit entries of one class in a list.
 pub const AUDIT_LISTED_MAX: usize = 100;

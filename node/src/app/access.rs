@@ -32,6 +32,9 @@ pub(super) async fn offer_setup(config: &Config, api: &Sockets, setup: &SetupLin
         if address.ip().is_unspecified() { format!("localhost:{}", address.port()) } else { address.to_string() };
     let (link, minutes) = (setup.renew().await, SETUP_LINK_LIFETIME.as_secs() / 60);
     let _ = writeln!(stderr(), "To create an administrator, open {scheme}://{host}/{link} within {minutes} minutes.");
+    if address.ip().is_unspecified() {
+        let _ = writeln!(stderr(), "On another computer, replace localhost with this machine's address.");
+    }
 }
 
 /// Summarizes the access rules in one line.

@@ -59,6 +59,7 @@ use weft_config::policy::ConfigPolicy;
 use weft_config::{EffectiveConfig, LoadSource, LoadedConfig, Mode};
 use weft_recording::Recording;
 use weft_recording::playback::PlaybackServer;
+use weft_serve::audit::AuditTrail;
 use weft_serve::auth::AuthManager;
 use weft_serve::forward::Forwarder;
 use weft_serve::hooks::Hooks;
@@ -180,6 +181,7 @@ struct Node {
     sources: sources::SourceManager,
     forwarder: Forwarder,
     hooks: Arc<Hooks>,
+    audit: Arc<AuditTrail>,
     cluster: Cluster,
     /// Fires when the node stops being a member of its cluster.
     ended: tokio::sync::oneshot::Receiver<MemberExit>,
@@ -261,6 +263,7 @@ impl Node {
         self.cluster.leave().await;
         self.pool.stop();
         self.recording.finish().await;
+        self.audit.finish().await;
         self.hooks.finish().await;
         self.traces.finish().await;
         info!("stopped");

@@ -113,7 +113,7 @@ impl Node {
             let mut event = AuditEvent::new(AuditAct::Change, "", None, &keys.join(", "));
             event.detail = "reload of the file".to_owned();
             event.result = AuditResult::Done;
-            self.control.node().services.audit.record(&event);
+            self.audit.record(&event);
         }
     }
 

@@ -115,7 +115,7 @@ impl Node {
         }
         let config = &effective.config;
         configuration::report_overrides(&effective);
-        access::report_change(&loaded.config, config);
+        tracing::info!("{}", access::summary(config));
         access::warn_of_compatibility(config);
         access::warn_if_exposed(config);
         let own_problems = Arc::new(Problems::new(fabric.node()));
@@ -265,6 +265,7 @@ impl Node {
             sources,
             forwarder,
             hooks: services.hooks.clone(),
+            audit: services.audit.clone(),
             cluster,
             ended,
         })
@@ -308,8 +309,10 @@ fn start_services(
     let uplink = Uplink::new(cluster.clone());
     let auth = Arc::new(AuthManager::with_uplink(config.auth.clone(), Arc::clone(&admission), local_token, uplink));
     let hooks = hooks::start(policy.config.clone(), &fabric, cluster);
+    let audit = AuditTrail::new(fabric.node(), hooks.clone(), data_folder.clone());
+    spawn_local(audit.clone().run());
     let services = Services {
-        audit: AuditTrail::new(fabric.node(), hooks.clone()),
+        audit,
         transcoders: Transcoders::new(fabric.clone(), policy.config.clone()),
         fabric,
         authenticator: Arc::new(HookAuthenticator::new(hooks.clone(), auth.clone())),

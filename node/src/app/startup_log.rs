@@ -1,4 +1,4 @@
-//! The first lines of the log: the version, the configuration file and the access rules.
+//! The first lines of the log: the version and the configuration file.
 
 use std::path::absolute;
 
@@ -21,7 +21,6 @@ pub fn greet(loaded: &LoadedConfig) {
     if let Some(limitations) = machine::LIMITATIONS {
         info!("{limitations}");
     }
-    info!("{}", super::access::summary(&loaded.config));
     if loaded.file.is_some() && !loaded.file_has_paths() {
         info!("the configuration has no `paths`: any path name is allowed");
     }

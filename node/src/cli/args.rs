@@ -75,7 +75,13 @@ pub(super) enum CliCommand {
     #[command(subcommand)]
     Cameras(CamerasCommand),
     /// Print a link that creates the first administrator in a browser
-    Setup(ApiArgs),
+    Setup {
+        /// Print a link that sets a new password for this user instead
+        #[arg(long, value_name = "USER")]
+        reset: Option<String>,
+        #[command(flatten)]
+        ask: ApiArgs,
+    },
     /// Check this machine for problems that keep a node from starting or working well
     Doctor(ApiArgs),
     /// Install and control Weft as a service of systemd or Windows

@@ -92,7 +92,7 @@ where
         Some(CliCommand::Top { args, ask }) => finish(top::run(args, api(ask))),
         Some(CliCommand::Inspect { args, ask }) => inspect::run(&args, &api(ask), &source),
         Some(CliCommand::Cameras(command)) => cameras::run(command, &source),
-        Some(CliCommand::Setup(ask)) => setup::run(&api(ask)),
+        Some(CliCommand::Setup { reset, ask }) => setup::run(&api(ask), reset),
         Some(CliCommand::Doctor(ask)) => doctor::run(ask, &source),
         Some(CliCommand::Completions { shell }) => generate::completions(shell),
         Some(CliCommand::Man { folder }) => generate::man_pages(&folder),

@@ -1,14 +1,17 @@
 //! `weft setup`: prints a new setup link. The node gives one to the holder of its `api.token`.
 
 use hyper::Method;
+use serde_json::json;
 use weft_base::exit::Exit;
 
 use super::client::ApiClient;
 use super::cluster::change;
 use super::table::text;
 
-pub(super) fn run(client: &ApiClient) -> Exit {
-    change(client, Method::POST, "/v3/setup/link", None, |answer| {
+/// With `reset`, the link sets that user's password.
+pub(super) fn run(client: &ApiClient, reset: Option<String>) -> Exit {
+    let route = if reset.is_some() { "/v3/setup/reset" } else { "/v3/setup/link" };
+    change(client, Method::POST, route, reset.map(|user| json!({"user": user})), |answer| {
         let base = client.url().map(String::from).unwrap_or_default();
         format!("{}/{}", base.trim_end_matches('/'), text(&answer["link"]))
     })

@@ -37,6 +37,8 @@ pub enum WebRoute {
     PeerConnection,
     /// `/weft-player.js`.
     Script,
+    /// `/weft-player.d.ts`.
+    Declarations,
 }
 
 impl WebRoute {
@@ -50,6 +52,7 @@ impl WebRoute {
             Some(route) => Some(route),
             None if is_peer_connection => Some(Self::PeerConnection),
             None if path.strip_prefix('/') == Some(PLAYER_SCRIPT) => Some(Self::Script),
+            None if path == "/weft-player.d.ts" => Some(Self::Declarations),
             None => playback::target(uri).map(Self::Playback),
         }
     }
@@ -109,6 +112,7 @@ impl WebPort {
             WebRoute::Stream(path, format) => stream::answer(&self, &rules, &mut head, request, (path, format)).await,
             _ if let Some(url) = head.elsewhere(services) => redirect(&url),
             WebRoute::Snapshot(path, file) => self.snapshot(&head, &request, &path, file).await,
+            WebRoute::Declarations => Ok(ok("text/plain; charset=utf-8", http::Body::from(assets::PLAYER_TYPES))),
             WebRoute::Script => {
                 Ok(ok("text/javascript; charset=utf-8", http::Body::from(assets::script(PLAYER_SCRIPT))))
             }
@@ -132,7 +136,9 @@ impl WebPort {
     ) -> Result<WebResponse, WebError> {
         let permit = head.read_permit(&self.services, path, None).await?;
         let etags = snapshot::if_none_match(request.headers());
-        Ok(snapshot::answer(&self.services, permit, &head.query, file, etags.as_deref()).await?.map(ResponseBody::Live))
+        Ok(snapshot::answer(&self.services, (permit, head.peer.ip()), &head.query, file, etags.as_deref())
+            .await?
+            .map(ResponseBody::Live))
     }
 }
 

@@ -3,12 +3,15 @@
 //! A snapshot needs the permission to read, but is no session: it is not listed, and counts neither towards
 //! `maxReaders` nor towards the node's capacity.
 
+use std::net::IpAddr;
+
 use axum::http::header::{CACHE_CONTROL, CONTENT_TYPE, ETAG, IF_NONE_MATCH, LAST_MODIFIED, RETRY_AFTER};
 use axum::http::{HeaderMap, HeaderValue, Response, StatusCode};
 use weft_base::clock::from_unix_micros;
 use weft_cluster::path::{Identity, SessionInfo};
 use weft_media::snapshot::{Snapshot, SnapshotError, SnapshotFormat, SnapshotRequest};
 use weft_proto::query::parameter;
+use weft_serve::audit::{AuditAct, AuditEvent};
 use weft_serve::http::{Body, ErrorCode};
 use weft_serve::session::Services;
 use weft_serve::session::permit::{Permit, Refusal};
@@ -51,7 +54,7 @@ pub fn if_none_match(headers: &HeaderMap) -> Option<Box<str>> {
 /// endpoint does not spend a single-use ticket on it.
 pub async fn answer(
     services: &Services,
-    permit: Permit,
+    (permit, client): (Permit, IpAddr),
     query: &str,
     file: SnapshotFile,
     if_none_match: Option<&str>,
@@ -66,6 +69,9 @@ pub async fn answer(
         Err(error) => return Ok(failure(&error)),
     };
     let snapshot = take_snapshot(services, &permit, request).await?;
+    if snapshot.is_ok() {
+        services.audit.record(&AuditEvent::viewing(AuditAct::Snapshot, &permit.user, client, permit.path.as_str()));
+    }
     Ok(snapshot.map_or_else(|error| failure(&error), |snapshot| success(snapshot, request.format, if_none_match)))
 }
 

@@ -208,7 +208,7 @@ impl RequestHead {
             Route::Snapshot(path, file) if is_get => {
                 let (server, etags) = (&local_server.server, self.if_none_match.as_deref());
                 let permit = self.permit(server, &path, Role::Reader).await?;
-                Ok(snapshot::answer(&server.services, permit, &self.query, file, etags).await?)
+                Ok(snapshot::answer(&server.services, (permit, self.peer.ip()), &self.query, file, etags).await?)
             }
             Route::Bare if is_get => Ok(located(StatusCode::FOUND, &http::folder(&self.path, &self.query))),
             Route::Reader(path) if is_get => self.page(&local_server.server, &path, Role::Reader).await,

@@ -87,6 +87,11 @@ pub(super) fn set_object(object: String) {
     update(|request| request.event.object = object);
 }
 
+/// Describes the act in place of its route.
+pub(super) fn set_detail(detail: &str) {
+    update(|request| detail.clone_into(&mut request.event.detail));
+}
+
 /// Names the object of an edit.
 pub(super) fn set_edit(edit: &Edit, before: &EffectiveConfig) {
     set_object(edit.subject(before));
@@ -133,7 +138,7 @@ impl AuditedRequest {
             (_, StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN) if self.is_act => {
                 AuditResult::Refused(AuthError::Forbidden)
             }
-            _ => AuditResult::of(status.is_success()),
+            _ => AuditResult::of(status.is_success() || status == StatusCode::NOT_MODIFIED),
         };
     }
 }

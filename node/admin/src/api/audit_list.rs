@@ -1,4 +1,4 @@
-//! `/cluster/audit`: the recent audit entries of all nodes.
+//! `/cluster/audit`: the audit entries of all nodes.
 
 use std::sync::Arc;
 
@@ -6,12 +6,16 @@ use axum::Json;
 use axum::extract::{Query, State};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
+use weft_base::clock::{from_unix_micros, rfc3339_millis};
 use weft_base::query::{Callers, PeerQuery, QueryRouter};
-use weft_serve::audit::{AuditEntry, AuditTrail};
+use weft_proto::time::parse_iso8601;
+use weft_serve::audit::{AuditEntry, AuditFilter, AuditTrail};
 use weft_serve::limits::AUDIT_LISTED_MAX;
 
 use super::openapi::{Routes, Schema, get};
 use super::peers::{PEER_TIMEOUT, PeerNodes};
+use super::recordings::path_name;
+use super::{ApiError, ConfigSource};
 
 /// Asks a peer for its newest entries that contain a text, by class.
 #[derive(Serialize, Deserialize)]
@@ -23,10 +27,22 @@ impl PeerQuery for AuditSearch {
     type Response = Vec<Vec<AuditEntry>>;
 }
 
+/// Like [`AuditSearch`], with the filters that older releases lack.
+#[derive(Serialize, Deserialize)]
+struct AuditSelection(AuditFilter);
+
+impl PeerQuery for AuditSelection {
+    const NAME: &str = "auditSelection";
+    const CALLERS: Callers = Callers::Core;
+    type Response = Vec<Vec<AuditEntry>>;
+}
+
 #[derive(Deserialize)]
 struct AuditQuery {
     #[serde(default)]
     search: String,
+    path: Option<String>,
+    before: Option<String>,
 }
 
 #[derive(Serialize, ToSchema)]
@@ -38,25 +54,61 @@ struct AuditView {
     missing_nodes: Vec<String>,
 }
 
-type AuditState = State<(Arc<AuditTrail>, Option<Arc<dyn PeerNodes>>)>;
+/// The sources of the route.
+pub(super) struct AuditList {
+    pub(super) trail: Arc<AuditTrail>,
+    pub(super) config: Arc<dyn ConfigSource>,
+    pub(super) others: Option<Arc<dyn PeerNodes>>,
+}
 
 pub(super) fn add_queries(trail: &Arc<AuditTrail>, router: &mut QueryRouter) {
-    router.add(trail, async |trail, _, AuditSearch(text)| Some(trail.newest(&text).into()));
+    router.add(trail, async |trail, _, AuditSearch(search)| {
+        trail.newest(AuditFilter { search, ..AuditFilter::default() }).await.ok()
+    });
+    router.add(trail, async |trail, _, AuditSelection(filter)| trail.newest(filter).await.ok());
 }
 
-pub(super) fn routes<S>(trail: Arc<AuditTrail>, others: Option<Arc<dyn PeerNodes>>) -> Routes<S> {
-    let operation = get("/cluster/audit", "The newest entries of the audit trail")
-        .query("search", "string", "Only entries that contain this text, in any case")
-        .returns(Schema::of::<AuditView>());
-    Routes::default().route(operation, list).with_state((trail, others))
+impl AuditList {
+    pub(super) fn routes<S>(self) -> Routes<S> {
+        let operation = get("/cluster/audit", "The newest entries of the audit trail")
+            .query("search", "string", "Only entries that contain this text, in any case")
+            .query("path", "string", "Only who saw this camera, also through its renditions and earlier names")
+            .query("before", "string", "Only entries before this time, in RFC 3339")
+            .returns(Schema::of::<AuditView>());
+        Routes::default().route(operation, list).with_state(Arc::new(self))
+    }
+
+    fn filter(&self, AuditQuery { search, path, before }: AuditQuery) -> Result<AuditFilter, ApiError> {
+        let mut filter = AuditFilter { search, ..AuditFilter::default() };
+        if let Some(path) = path {
+            let path = path_name(&path)?;
+            filter.paths = self.config.in_force().paths_with_video_of(&path).iter().map(ToString::to_string).collect();
+        }
+        if let Some(before) = before {
+            let invalid = || ApiError::BadRequest("`before` expects a time such as 2027-01-04T09:00:00Z".into());
+            let time = parse_iso8601(&before).ok_or_else(invalid)?;
+            filter.before = rfc3339_millis(from_unix_micros(time.unix_micros()));
+        }
+        Ok(filter)
+    }
 }
 
-async fn list(State((trail, others)): AuditState, Query(AuditQuery { search }): Query<AuditQuery>) -> Json<AuditView> {
-    let mut classes = trail.newest(&search);
+async fn list(
+    State(list): State<Arc<AuditList>>,
+    Query(query): Query<AuditQuery>,
+) -> Result<Json<AuditView>, ApiError> {
+    let filter = list.filter(query)?;
+    let unreadable =
+        |error| ApiError::Unavailable(format!("cannot read the folder `audit` in the data folder: {error}"));
+    let mut classes = list.trail.newest(filter.clone()).await.map_err(unreadable)?;
     let mut missing_nodes = Vec::new();
     // An edge may list only its own entries.
-    if let Some(others) = others.filter(|others| others.referral().is_none()) {
-        let responses = others.ask_all(&AuditSearch(search), PEER_TIMEOUT).await;
+    if let Some(others) = list.others.as_ref().filter(|others| others.referral().is_none()) {
+        let responses = if filter.paths.is_empty() && filter.before.is_empty() {
+            others.ask_all(&AuditSearch(filter.search), PEER_TIMEOUT).await
+        } else {
+            others.ask_all(&AuditSelection(filter), PEER_TIMEOUT).await
+        };
         missing_nodes = responses.missing;
         for part in responses.parts {
             for (class, entries) in classes.iter_mut().zip(part.answer) {
@@ -66,7 +118,7 @@ async fn list(State((trail, others)): AuditState, Query(AuditQuery { search }): 
         }
     }
     let items = classes.into_iter().flat_map(|class| newest_first(class).into_iter().take(AUDIT_LISTED_MAX));
-    Json(AuditView { items: newest_first(items.collect()), missing_nodes })
+    Ok(Json(AuditView { items: newest_first(items.collect()), missing_nodes }))
 }
 
 fn newest_first(mut entries: Vec<AuditEntry>) -> Vec<AuditEntry> {

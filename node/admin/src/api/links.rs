@@ -46,7 +46,7 @@ struct LinkRequest {
 
 #[derive(Serialize, ToSchema)]
 #[schema(as = AccessLink)]
-struct AccessLinkView {
+pub(super) struct AccessLinkView {
     id: String,
     path: String,
     action: &'static str,
@@ -156,7 +156,7 @@ impl LinkRequest {
 }
 
 impl AccessLinkView {
-    fn of(link: &AccessLink) -> Self {
+    pub(super) fn of(link: &AccessLink) -> Self {
         Self {
             id: link.id.to_string(),
             path: link.path.to_string(),

@@ -33,6 +33,8 @@ mod logins;
 mod move_path;
 mod node_plan;
 mod openapi;
+mod password;
+mod path_access;
 mod paths;
 mod peers;
 #[cfg(test)]
@@ -240,12 +242,15 @@ fn routes_for_administrators(source: &Arc<dyn ApiSource>, access: RouterOptions)
     let auth = access.auth.clone().map(|manager| auth::AuthRoutes { node, manager, others }.routes());
     let aggregator = aggregate::Aggregator::new(source.clone(), access.others.clone());
     let snapshots = access.services.as_ref().map(|it| snapshot::routes(it.fabric.clone(), it.snapshots.clone()));
-    let audit = access.services.as_ref().map(|it| audit_list::routes(it.audit.clone(), access.others.clone()));
+    let audit = access.services.as_ref().zip(access.config.clone()).map(|(services, config)| {
+        audit_list::AuditList { trail: services.audit.clone(), config, others: access.others.clone() }.routes()
+    });
     let protection =
         access.recordings.as_ref().map(|it| recording_protection::routes(it.archive().clone(), access.config.clone()));
     v3::routes(source.clone(), &access)
         .merge(protection.unwrap_or_default())
         .merge(audit.unwrap_or_default())
+        .merge(access.config.clone().map(path_access::routes).unwrap_or_default())
         .merge(auth.unwrap_or_default())
         .merge(cluster.unwrap_or_default())
         .merge(access.problems.map(problems::routes).unwrap_or_default())
@@ -278,6 +283,7 @@ fn routes_for_others(
     let mut routes = viewer::routes(catalog)
         .merge(links::routes(config.clone()))
         .merge(logins::routes(config.clone()))
+        .merge(password::routes(config.clone()))
         .merge(controls.unwrap_or_default());
     routes.router =
         routes.router.route_layer(from_fn_with_state((rules.clone(), options.auth.clone()?), access::identify));

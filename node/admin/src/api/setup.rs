@@ -1,4 +1,4 @@
-//! `/v3/setup`: the first administrator of a cluster that has none.
+//! `/v3/setup`: the first administrator of a cluster that has none, and a new password for a user who has lost theirs.
 //!
 //! An administrator can run commands, so an address is not enough to become one. The token of a setup link proves access to
 //! the node's terminal or its data folder. It is kept in memory, is valid on this node only, and works once.
@@ -17,29 +17,52 @@ use tokio::sync::Mutex;
 use tokio::time::Instant;
 use utoipa::ToSchema;
 use uuid::Uuid;
+use weft_base::text::sanitize;
+use weft_config::auth::UserConfig;
 use weft_config::users::{self, UserEdit};
-use weft_config::{Edit, EditError, EditFields, EffectiveConfig};
-use weft_serve::auth::constant_time_eq;
+use weft_config::{Edit, EditError, EffectiveConfig};
+use weft_serve::audit::AuditAct;
+use weft_serve::auth::{Action, constant_time_eq};
 
 use super::config::{ConfigResult, RequestUser, is_privileged};
 use super::openapi::{Routes, Schema, post};
+use super::password::new_password;
 use super::revisions::request;
-use super::users::hash_password;
-use super::{ConfigSource, OK, OkBody, WriteRequest, audit, failure, needs_credentials};
+use super::{ConfigError, ConfigSource, OK, OkBody, WriteRequest, audit, failure, needs_credentials};
 
 /// How long a setup link is valid.
 pub const SETUP_LINK_LIFETIME: Duration = Duration::from_secs(30 * 60);
 
-const PASSWORD_CHARS_MIN: usize = 8;
+const HAS_ADMINISTRATOR: &str =
+    "there is an administrator already: log in, or run `weft setup --reset USER` if the password is lost";
 
-const HAS_ADMINISTRATOR: &str = "there is an administrator already: log in";
+const NEEDS_CREDENTIALS: &str = "a setup link needs credentials";
 
 const LINK_OVER: &str =
     "this setup link has expired or has been used: run `weft setup` on the node's machine for a new one";
 
 /// This node's current setup link. It outlives reloads.
 #[derive(Default)]
-pub struct SetupLink(Mutex<Option<(String, Instant)>>);
+pub struct SetupLink(Mutex<Option<OpenLink>>);
+
+struct OpenLink {
+    token: String,
+    until: Instant,
+    /// The user whose password it sets. Otherwise it creates the first administrator.
+    resets: Option<ResetUser>,
+}
+
+/// A user's entries when the link was made. It does not apply to a later user of that name, or after a change of password.
+struct ResetUser {
+    name: String,
+    entries: Vec<UserConfig>,
+}
+
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct ResetRequest {
+    user: String,
+}
 
 type SetupState = State<(Arc<SetupLink>, Arc<dyn ConfigSource>)>;
 
@@ -70,21 +93,31 @@ struct SetupView {
     /// The entries of `authInternalUsers` that need no credentials.
     #[schema(value_type = Vec<Object>)]
     anonymous: Vec<Value>,
+    /// The user whose password the link sets, if it is such a link.
+    resets: Option<String>,
 }
 
 impl SetupLink {
     /// Returns a new link, relative to the API's address. An earlier one ends.
     pub async fn renew(&self) -> String {
+        self.open(None).await
+    }
+
+    async fn open(&self, resets: Option<ResetUser>) -> String {
         let token = Uuid::new_v4().simple().to_string();
         let link = format!("console/#setup?token={token}");
-        *self.0.lock().await = Some((token, Instant::now() + SETUP_LINK_LIFETIME));
+        *self.0.lock().await = Some(OpenLink { token, until: Instant::now() + SETUP_LINK_LIFETIME, resets });
         link
     }
 
-    /// The route for callers with credentials.
+    /// The routes for callers with credentials.
     pub(super) fn routes<S>(self: Arc<Self>, config: Arc<dyn ConfigSource>) -> Routes<S> {
-        let operation = post("/v3/setup/link", "Make a link that creates the first administrator");
-        Routes::default().route(operation.returns(Schema::of::<SetupLinkView>()), renew).with_state((self, config))
+        let operation = |path, summary| post(path, summary).returns(Schema::of::<SetupLinkView>());
+        let resets = operation("/v3/setup/reset", "Make a link that sets a user's password");
+        Routes::default()
+            .route(operation("/v3/setup/link", "Make a link that creates the first administrator"), renew)
+            .route(resets.takes(Schema::of::<ResetRequest>()), renew_for_reset)
+            .with_state((self, config))
     }
 
     /// The routes for the holder of the link.
@@ -92,7 +125,10 @@ impl SetupLink {
         let operation = |path, summary| post(path, summary).public().takes(Schema::of::<SetupRequest>());
         let checks = operation("/v3/setup/check", "Check a setup link, and list the anonymous access").unaudited();
         let creates = operation("/v3/setup/administrator", "Create the first administrator with a setup link");
+        let resets =
+            operation("/v3/setup/password", "Set a user's password with a reset link").audited_as(AuditAct::Password);
         Routes::default()
+            .route(resets.returns(Schema::of::<OkBody>()), reset)
             .route(checks.returns(Schema::of::<SetupView>()), check)
             .route(creates.returns(Schema::of::<OkBody>()), create)
             .with_state((self, config))
@@ -101,21 +137,47 @@ impl SetupLink {
 
 async fn renew(State((link, config)): SetupState, caller: RequestUser) -> Response {
     if !is_privileged(&caller) {
-        needs_credentials("a setup link needs credentials")
+        needs_credentials(NEEDS_CREDENTIALS)
     } else if config.in_force().config.auth.has_administrator() {
         failure(StatusCode::CONFLICT, HAS_ADMINISTRATOR)
     } else {
-        Json(SetupLinkView { link: link.renew().await, valid_for_seconds: SETUP_LINK_LIFETIME.as_secs() })
-            .into_response()
+        show(link.renew().await)
     }
+}
+
+async fn renew_for_reset(State((link, config)): SetupState, caller: RequestUser, body: Bytes) -> ConfigResult {
+    if !is_privileged(&caller) {
+        return Ok(needs_credentials(NEEDS_CREDENTIALS));
+    }
+    let ResetRequest { user: name } = request(&body, "{\"user\": …}")?;
+    audit::set_object(users::describe(&name));
+    let in_force = config.in_force();
+    let all = in_force.config.auth.users();
+    let entries = Vec::from_iter(all.iter().filter(|user| user.name.plain() == Some(&name)).cloned());
+    if users::ids_of(&in_force, &entries).is_empty() {
+        let administrators = all.iter().filter(|user| user.rule.mentions(Action::Api));
+        let names = Vec::from_iter(administrators.filter_map(|user| user.name.plain()).take(10)).join(", ");
+        let hint = if names.is_empty() { names } else { format!("; the administrators are: {}", sanitize(&names)) };
+        return Ok(failure(StatusCode::NOT_FOUND, &format!("{} does not exist{hint}", users::describe(&name))));
+    }
+    Ok(show(link.open(Some(ResetUser { name, entries })).await))
+}
+
+fn show(link: String) -> Response {
+    Json(SetupLinkView { link, valid_for_seconds: SETUP_LINK_LIFETIME.as_secs() }).into_response()
 }
 
 async fn check(State((link, config)): SetupState, body: Bytes) -> ConfigResult {
     let request = parse(&body)?;
     let in_force = config.in_force();
-    Ok(refusal(link.0.lock().await.as_ref(), &request, &in_force).unwrap_or_else(|| {
+    let link = link.0.lock().await;
+    if let Some((name, _)) = user_to_reset(link.as_ref(), &request, &in_force) {
+        return Ok(Json(SetupView { anonymous: Vec::new(), resets: Some(name) }).into_response());
+    }
+    Ok(refusal(link.as_ref(), &request, &in_force).unwrap_or_else(|| {
         let users = users::shown(&in_force).into_iter().map(|(_, user)| user);
-        Json(SetupView { anonymous: users.filter(|user| user["user"] == "any").collect() }).into_response()
+        Json(SetupView { anonymous: users.filter(|user| user["user"] == "any").collect(), resets: None })
+            .into_response()
     }))
 }
 
@@ -127,41 +189,70 @@ async fn create(State((link, config)): SetupState, body: Bytes) -> ConfigResult 
         return Ok(refusal);
     }
     let SetupRequest { user, pass, keep, .. } = request;
-    audit::admit(Some(&user));
-    audit::set_object(users::describe(&user));
-    if pass.chars().count() < PASSWORD_CHARS_MIN || user.contains(':') {
-        let message =
-            format!("the password needs {PASSWORD_CHARS_MIN} characters or more, and the name can have no `:`");
-        return Err(EditError::Invalid(message).into());
+    name_in_audit(&user);
+    if user.contains(':') {
+        return Err(EditError::Invalid("the name can have no `:`".into()).into());
     }
-    let permissions = ["api", "publish", "read", "playback", "metrics"].map(|action| json!({"action": action}));
-    let fields = [("user", json!(user)), ("pass", json!(pass)), ("permissions", json!(permissions))];
-    let fields =
-        hash_password(EditFields::from_iter(fields.map(|(name, value)| (name.to_owned(), value))), &in_force).await?;
-    // The revision keeps a link of another node from creating a second one.
-    let write = WriteRequest {
-        expected: Some(in_force.revision),
-        user: Some(user),
-        is_privileged: true,
-        ..WriteRequest::default()
-    };
-    config.write(Edit::User(UserEdit::Setup(Uuid::new_v4(), fields, keep)), write).await?;
+    let permissions = ["api", "publish", "read", "playback", "ptz", "talk", "metrics"];
+    let mut fields = new_password(pass, &in_force).await?;
+    fields.insert("user".into(), json!(user));
+    fields.insert("permissions".into(), json!(permissions.map(|action| json!({"action": action}))));
+    write(&*config, UserEdit::Setup(Uuid::new_v4(), fields, keep), user, &in_force).await?;
     *link = None;
     Ok(Json(OK).into_response())
 }
 
-fn parse(body: &[u8]) -> Result<SetupRequest, super::ConfigError> {
+async fn reset(State((link, config)): SetupState, body: Bytes) -> ConfigResult {
+    let request = parse(&body)?;
+    let mut link = link.0.lock().await;
+    let in_force = config.in_force();
+    let Some((user, ids)) = user_to_reset(link.as_ref(), &request, &in_force) else {
+        return Ok(failure(StatusCode::FORBIDDEN, LINK_OVER));
+    };
+    name_in_audit(&user);
+    write(&*config, UserEdit::Password(ids, new_password(request.pass, &in_force).await?), user, &in_force).await?;
+    *link = None;
+    Ok(Json(OK).into_response())
+}
+
+fn name_in_audit(user: &str) {
+    audit::admit(Some(user));
+    audit::set_object(users::describe(user));
+}
+
+/// The revision keeps a link of another node from being used at the same time.
+async fn write(
+    config: &dyn ConfigSource,
+    edit: UserEdit,
+    user: String,
+    in_force: &EffectiveConfig,
+) -> Result<(), ConfigError> {
+    let expected = Some(in_force.revision);
+    let request = WriteRequest { expected, user: Some(user), is_privileged: true, ..WriteRequest::default() };
+    config.write(Edit::User(edit), request).await.map(drop)
+}
+
+fn parse(body: &[u8]) -> Result<SetupRequest, ConfigError> {
     request(body, "{\"token\": …, \"user\": …, \"pass\": …}")
 }
 
-fn is_current(link: Option<&(String, Instant)>, request: &SetupRequest) -> bool {
-    link.is_some_and(|(token, until)| {
-        Instant::now() < *until && constant_time_eq(token.as_bytes(), request.token.as_bytes())
-    })
+fn is_current(link: &OpenLink, request: &SetupRequest) -> bool {
+    Instant::now() < link.until && constant_time_eq(link.token.as_bytes(), request.token.as_bytes())
 }
 
-fn refusal(link: Option<&(String, Instant)>, request: &SetupRequest, in_force: &EffectiveConfig) -> Option<Response> {
-    if !is_current(link, request) {
+/// The user's name and entries, if the request has a reset link that still applies.
+fn user_to_reset(
+    link: Option<&OpenLink>,
+    request: &SetupRequest,
+    in_force: &EffectiveConfig,
+) -> Option<(String, Vec<Uuid>)> {
+    let ResetUser { name, entries } = link.filter(|link| is_current(link, request))?.resets.as_ref()?;
+    Some((name.clone(), users::ids_of(in_force, entries))).filter(|(_, ids)| !ids.is_empty())
+}
+
+/// Refuses a request that may not create the first administrator.
+fn refusal(link: Option<&OpenLink>, request: &SetupRequest, in_force: &EffectiveConfig) -> Option<Response> {
+    if !link.is_some_and(|link| is_current(link, request) && link.resets.is_none()) {
         return Some(failure(StatusCode::FORBIDDEN, LINK_OVER));
     }
     in_force.config.auth.has_administrator().then(|| failure(StatusCode::CONFLICT, HAS_ADMINISTRATOR))
@@ -177,8 +268,8 @@ mod tests {
         let token = link.renew().await.rsplit('=').next().unwrap().to_owned();
         let request = parse(json!({"token": token}).to_string().as_bytes()).unwrap();
         tokio::time::sleep(SETUP_LINK_LIFETIME - Duration::from_secs(1)).await;
-        assert!(is_current(link.0.lock().await.as_ref(), &request));
+        assert!(is_current(link.0.lock().await.as_ref().unwrap(), &request));
         tokio::time::sleep(Duration::from_secs(1)).await;
-        assert!(!is_current(link.0.lock().await.as_ref(), &request));
+        assert!(!is_current(link.0.lock().await.as_ref().unwrap(), &request));
     }
 }

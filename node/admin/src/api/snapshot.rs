@@ -11,11 +11,12 @@ use serde::Deserialize;
 use weft_cluster::Fabric;
 use weft_media::snapshot::{SnapshotError, SnapshotFormat, SnapshotRequest, Snapshots};
 use weft_proto::id::PathName;
+use weft_serve::audit::AuditAct;
 use weft_web::snapshot::{error_code, if_none_match, success};
 
 use super::access::{IMAGES_NEED_LOGIN, User};
 use super::openapi::{Routes, Schema, get};
-use super::{ApiError, failure_with_code, needs_credentials};
+use super::{ApiError, audit, failure_with_code, needs_credentials};
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -30,6 +31,7 @@ pub(super) fn routes<S>(fabric: Fabric, snapshots: Arc<Snapshots>) -> Routes<S> 
         .query("width", "integer", "The greatest width in pixels, from 16 to 8192")
         .query("height", "integer", "The greatest height in pixels, from 16 to 8192")
         .query("maxAge", "number", "The greatest age of the keyframe in seconds; 0 waits for the next one")
+        .audited_as(AuditAct::Snapshot)
         .returns(Schema::Jpeg);
     Routes::default().route(operation, snapshot).with_state((fabric, snapshots))
 }
@@ -41,6 +43,7 @@ async fn snapshot(
     Extension(user): Extension<User>,
     headers: HeaderMap,
 ) -> Result<Response, ApiError> {
+    audit::set_detail("API");
     if !user.may_see_images() {
         return Ok(needs_credentials(IMAGES_NEED_LOGIN));
     }

@@ -98,6 +98,14 @@ impl DataFolder {
         self.0.faults.lock().values().cloned().collect()
     }
 
+    /// Notes the result of a write by an entry's owner. A failure is a problem until the next success.
+    pub fn note_write(&self, entry: StateEntry, result: &io::Result<()>) {
+        match result {
+            Ok(()) => self.note_success(entry),
+            Err(error) => self.note_write_failure(entry, error),
+        }
+    }
+
     /// Where an entry is written; `None` if the write is to be discarded.
     pub(super) fn destination(&self, entry: StateEntry) -> io::Result<Option<PathBuf>> {
         match self.0.unwritable.get() {

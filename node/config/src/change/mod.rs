@@ -26,3 +26,4 @@ pub(crate) mod supplied;
 mod testing;
 pub(crate) mod user_merge;
 pub mod users;
+pub(crate) mod viewers;

@@ -21,6 +21,7 @@ use crate::keys::layers::KeyLevel;
 use crate::keys::shared::KeyValues;
 use crate::limits::LOGIN_BYTES_MAX;
 use crate::records::{Contents, Records};
+use crate::settings::auth::{UserConfig, login_revision};
 use crate::syntax::error::EditError;
 use crate::syntax::url_secrets::REDACTED;
 
@@ -37,6 +38,8 @@ pub enum UserEdit {
     Patch(Uuid, EditFields),
     /// Sets all fields.
     Replace(Uuid, EditFields),
+    /// Sets the field `pass` of several entries, which are one user's.
+    Password(Vec<Uuid>, EditFields),
     /// Removes the user.
     Delete(Uuid),
     /// Appends the first administrator, and ends anonymous access except for these actions.
@@ -50,6 +53,7 @@ impl UserEdit {
             Self::Add(..) => "add",
             Self::Patch(..) => "patch",
             Self::Replace(..) => "replace",
+            Self::Password(..) => "change the password of",
             Self::Delete(_) => "delete",
             Self::Setup(..) => return "add the first administrator".into(),
         };
@@ -64,16 +68,15 @@ impl UserEdit {
 
     /// The name of the user, or else its id.
     pub(crate) fn name(&self, before: &EffectiveConfig) -> String {
-        match self {
+        let id = match self {
             Self::Add(_, fields) | Self::Setup(_, fields, _) => {
-                fields.get("user").and_then(Json::as_str).unwrap_or_default().to_owned()
+                return fields.get("user").and_then(Json::as_str).unwrap_or_default().to_owned();
             }
-            Self::Patch(id, _) | Self::Replace(id, _) | Self::Delete(id) => {
-                let user =
-                    identified(&before.shared.global, &before.records).into_iter().find(|(known, _)| known == id);
-                user.map_or_else(|| id.to_string(), |(_, user)| name_of(&user).to_owned())
-            }
-        }
+            Self::Patch(id, _) | Self::Replace(id, _) | Self::Delete(id) => *id,
+            Self::Password(ids, _) => ids.first().copied().unwrap_or_default(),
+        };
+        let user = identified(&before.shared.global, &before.records).into_iter().find(|(known, _)| *known == id);
+        user.map_or_else(|| id.to_string(), |(_, user)| name_of(&user).to_owned())
     }
 
     pub(crate) fn apply(&self, contents: &mut Contents) -> Result<(), EditError> {
@@ -87,6 +90,11 @@ impl UserEdit {
                 let old = &users[at].1;
                 let base = if matches!(self, Self::Patch(..)) { old.clone() } else { json!({}) };
                 users[at].1 = changed(base, fields, &old["pass"])?;
+            }
+            Self::Password(ids, fields) => {
+                for at in ids.iter().map(position).collect::<Result<Vec<_>, _>>()? {
+                    users[at].1 = changed(users[at].1.take(), fields, &Json::Null)?;
+                }
             }
             Self::Delete(id) => drop(users.remove(position(id)?)),
             Self::Setup(id, fields, kept) => {
@@ -131,6 +139,16 @@ fn keep_actions(user: &mut Json, actions: &[String]) -> bool {
 pub fn shown(config: &EffectiveConfig) -> Vec<(Uuid, Json)> {
     let show = |record| GLOBAL.find(USERS).map_or(Json::Null, |key| json::shown(&key.kind, &json!([record]))[0].take());
     identified(&config.shared.global, &config.records).into_iter().map(|(id, record)| (id, show(record))).collect()
+}
+
+/// The ids of the entries that have the name and the password of one of these users.
+pub fn ids_of<'a>(config: &EffectiveConfig, users: impl IntoIterator<Item = &'a UserConfig>) -> Vec<Uuid> {
+    let logins: BTreeSet<u64> = users.into_iter().map(|user| user.revision).collect();
+    let entries = identified(&config.shared.global, &config.records).into_iter();
+    entries
+        .filter(|(_, entry)| login_revision(entry).is_some_and(|it| logins.contains(&it)))
+        .map(|(id, _)| id)
+        .collect()
 }
 
 /// Derives an id from a text.

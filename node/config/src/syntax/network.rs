@@ -1,5 +1,6 @@
 //! IP ranges, as used for users and trusted proxies.
 
+use std::fmt;
 use std::net::{IpAddr, Ipv4Addr};
 
 /// The address of a client that a proxy has not identified. No real host has it, so it inherits no host's permissions.
@@ -38,6 +39,16 @@ impl IpRange {
             (IpAddr::V4(own), IpAddr::V4(other)) => same(own.to_bits().into(), other.to_bits().into(), 32),
             (IpAddr::V6(own), IpAddr::V6(other)) => same(own.to_bits(), other.to_bits(), 128),
             _ => false,
+        }
+    }
+}
+
+impl fmt::Display for IpRange {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { address, bits } = self;
+        match (address, bits) {
+            (IpAddr::V4(_), 32) | (IpAddr::V6(_), 128) => write!(formatter, "{address}"),
+            _ => write!(formatter, "{address}/{bits}"),
         }
     }
 }

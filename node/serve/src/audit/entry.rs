@@ -35,6 +35,20 @@ pub struct AuditEntry {
     pub detail: String,
     /// The refusals before this one that got no entry, because there were too many.
     pub omitted: u64,
+    /// The number of sessions or snapshots without a login that this entry stands for. It is 0 in all other entries.
+    pub count: u64,
+}
+
+/// Selects entries. An empty field selects all.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct AuditFilter {
+    /// A text that some field contains, in any case.
+    pub search: String,
+    /// Selects the entries in which somebody got the video of one of these paths.
+    pub paths: Vec<String>,
+    /// Selects the entries that are older. It has the form of [`AuditEntry::time`].
+    pub before: String,
 }
 
 /// A kind of act.
@@ -44,6 +58,10 @@ pub enum AuditAct {
     Use(Action),
     /// Logs in to the console.
     Login,
+    /// Gets a snapshot.
+    Snapshot,
+    /// Changes their own password.
+    Password,
     /// Downloads a clip.
     Export,
     /// Deletes footage.
@@ -101,6 +119,8 @@ impl AuditAct {
         match self {
             Self::Use(action) => action.as_str(),
             Self::Login => "login",
+            Self::Snapshot => "snapshot",
+            Self::Password => "password",
             Self::Export => "export",
             Self::Delete => "delete",
             Self::Protection => "protection",
@@ -133,6 +153,13 @@ impl AuditEvent {
             detail: String::new(),
             series: None,
         }
+    }
+
+    /// Describes a client that gets live video or a snapshot of a path.
+    pub fn viewing(act: AuditAct, user: &str, address: IpAddr, path: &str) -> Self {
+        let mut event = Self { result: AuditResult::Done, ..Self::new(act, user, Some(address), path) };
+        event.set_series(());
+        event
     }
 
     /// Describes an attempt to get access. Attempts with the same secret form a series, so each guess has its own entry.
@@ -178,9 +205,26 @@ impl AuditEvent {
     }
 }
 
+impl AuditFilter {
+    /// Returns the test for an entry.
+    pub(super) fn predicate(&self) -> impl Fn(&AuditEntry) -> bool {
+        let search = self.search.to_lowercase();
+        move |entry| {
+            (self.before.is_empty() || entry.time < self.before)
+                && (self.paths.is_empty() || entry.shows_video() && self.paths.contains(&entry.object))
+                && (search.is_empty() || entry.contains(&search))
+        }
+    }
+}
+
 impl AuditEntry {
+    fn shows_video(&self) -> bool {
+        let acts = [AuditAct::Use(Action::Read), AuditAct::Use(Action::Playback), AuditAct::Snapshot, AuditAct::Export];
+        self.result == "ok" && acts.iter().any(|act| act.as_str() == self.act)
+    }
+
     /// Whether any field contains a text, which is in lower case.
-    pub(super) fn contains(&self, text: &str) -> bool {
+    fn contains(&self, text: &str) -> bool {
         let Self { node, act, result, reason, address, user, object, detail, .. } = self;
         [node, act, result, reason, address, user, object, detail].iter().any(|it| it.to_lowercase().contains(text))
     }

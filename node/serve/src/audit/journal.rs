@@ -1,13 +1,13 @@
-//! Decides which events get an entry, and keeps the recent entries. Performs no I/O.
+//! Decides which events get an entry, and keeps the entries until they are stored. Performs no I/O.
 
-use std::collections::{HashMap, VecDeque};
+use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::hash::{BuildHasher as _, RandomState};
 use std::net::IpAddr;
 use std::time::{Duration, Instant};
 
 use super::{AuditAct, AuditEntry, AuditEvent, AuditResult};
 use crate::auth::{Action, AuthError, RecentMap};
-use crate::limits::{AUDIT_ENTRIES_MAX, AUDIT_LISTED_MAX, AUDIT_REFUSALS_ADDRESS_MAX, AUDIT_REFUSALS_MAX};
+use crate::limits::{AUDIT_ENTRIES_MAX, AUDIT_REFUSALS_ADDRESS_MAX, AUDIT_REFUSALS_MAX};
 
 const MINUTE: Duration = Duration::from_secs(60);
 
@@ -15,15 +15,22 @@ const MINUTE: Duration = Duration::from_secs(60);
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum EntryClass {
     Administration,
-    Viewing,
+    /// The acts that need no permission `api`, apart from watching.
+    Staff,
     Refusal,
+    /// Live video and snapshots with a login.
+    Viewing,
+    /// The counts of those without one.
+    Anonymous,
 }
 
 #[derive(Default)]
 pub(super) struct AuditJournal {
     hasher: RandomState,
-    /// By class, oldest first.
-    entries: [VecDeque<AuditEntry>; 3],
+    /// The entries that have not been stored, by class, oldest first.
+    entries: [VecDeque<AuditEntry>; EntryClass::ALL.len()],
+    /// Anonymous viewing, by path and act.
+    counts: BTreeMap<(String, &'static str), AuditEntry>,
     series: RecentMap<u64, OpenSeries>,
     refusals: RefusalBudget,
 }
@@ -44,11 +51,29 @@ struct RefusalBudget {
 }
 
 impl EntryClass {
-    pub(super) const fn of(event: &AuditEvent) -> Self {
+    /// Peers list the classes in this order.
+    pub(super) const ALL: [Self; 5] =
+        [Self::Administration, Self::Staff, Self::Refusal, Self::Viewing, Self::Anonymous];
+
+    pub(super) fn of(event: &AuditEvent) -> Self {
+        use AuditAct::{Export, Link, Login, Password, Snapshot, Use};
         match (event.result, event.act) {
             (AuditResult::Refused(_), _) => Self::Refusal,
-            (_, AuditAct::Use(_) | AuditAct::Login | AuditAct::Export | AuditAct::Link) => Self::Viewing,
+            (_, Use(Action::Read) | Snapshot) if event.user.is_empty() => Self::Anonymous,
+            (_, Use(Action::Read) | Snapshot) => Self::Viewing,
+            (_, Use(_) | Login | Password | Export | Link) => Self::Staff,
             _ => Self::Administration,
+        }
+    }
+
+    /// Its name in the data folder.
+    pub(super) const fn name(self) -> &'static str {
+        match self {
+            Self::Administration => "administration",
+            Self::Staff => "staff",
+            Self::Refusal => "refusals",
+            Self::Viewing => "viewing",
+            Self::Anonymous => "anonymous",
         }
     }
 }
@@ -87,11 +112,35 @@ impl AuditJournal {
         entries.push_back(entry);
     }
 
-    pub(super) fn newest(&self, search: &str) -> [Vec<AuditEntry>; 3] {
-        let search = search.to_lowercase();
-        self.entries.each_ref().map(|entries| {
-            entries.iter().rev().filter(|entry| entry.contains(&search)).take(AUDIT_LISTED_MAX).cloned().collect()
-        })
+    /// Takes the entries that have not been stored, oldest first.
+    pub(super) fn take(&mut self, class: EntryClass) -> VecDeque<AuditEntry> {
+        std::mem::take(&mut self.entries[class as usize])
+    }
+
+    /// Puts back entries that could not be stored.
+    pub(super) fn restore(&mut self, class: EntryClass, older: VecDeque<AuditEntry>) {
+        let newer = std::mem::replace(&mut self.entries[class as usize], older);
+        newer.into_iter().for_each(|entry| self.keep(class, entry));
+    }
+
+    /// The entries that have not been stored, and the open counts, oldest first.
+    pub(super) fn unstored(&self, class: EntryClass) -> Vec<AuditEntry> {
+        let counts = self.counts.values().filter(|_| class == EntryClass::Anonymous);
+        self.entries[class as usize].iter().chain(counts).cloned().collect()
+    }
+
+    /// Counts an anonymous viewer, and returns the number of open counts. `stamp` completes the entry of a new one.
+    pub(super) fn count(&mut self, event: &AuditEvent, stamp: impl FnOnce(AuditEntry) -> AuditEntry) -> usize {
+        let new = || stamp(AuditEntry { address: String::new(), detail: String::new(), ..event.to_entry() });
+        self.counts.entry((event.object.clone(), event.act.as_str())).or_insert_with(new).count += 1;
+        self.counts.len()
+    }
+
+    /// Ends the open counts, and returns them, oldest first.
+    pub(super) fn end_counts(&mut self) -> Vec<AuditEntry> {
+        let mut counts = Vec::from_iter(std::mem::take(&mut self.counts).into_values());
+        counts.sort_by(|a, b| a.time.cmp(&b.time));
+        counts
     }
 
     /// The key of an event's series, the pause that ends it, and its longest duration.
@@ -100,7 +149,7 @@ impl AuditJournal {
         let (pause, length) = match (result, act) {
             (AuditResult::Refused(_), _) => (10 * MINUTE, 10 * MINUTE),
             (_, AuditAct::Login) => (30 * MINUTE, 24 * 60 * MINUTE),
-            (_, AuditAct::Use(Action::Playback)) => (5 * MINUTE, 60 * MINUTE),
+            (_, AuditAct::Use(Action::Read | Action::Playback) | AuditAct::Snapshot) => (5 * MINUTE, 60 * MINUTE),
             (_, AuditAct::Use(Action::Ptz)) => (Duration::from_secs(10), 60 * MINUTE),
             (_, AuditAct::Export | AuditAct::Secrets) => (MINUTE, 60 * MINUTE),
             _ => return None,
@@ -177,6 +226,18 @@ mod tests {
             let recorded = flood.filter(|event| record(&mut journal, event, start + minute * MINUTE)).count();
             assert_eq!(recorded, AUDIT_REFUSALS_MAX as usize);
         }
-        assert_eq!(journal.entries.each_ref().map(VecDeque::len), [0, 1, AUDIT_ENTRIES_MAX]);
+        assert_eq!(journal.entries.each_ref().map(VecDeque::len), [0, 1, AUDIT_ENTRIES_MAX, 0, 0]);
+    }
+
+    #[test]
+    fn failed_write_keeps_the_newest_in_order() {
+        let mut journal = AuditJournal::default();
+        let class = EntryClass::Staff;
+        let entry = |count| AuditEntry { count, ..AuditEntry::default() };
+        (0..AUDIT_ENTRIES_MAX as u64).for_each(|number| journal.keep(class, entry(number)));
+        let taken = journal.take(class);
+        journal.keep(class, entry(AUDIT_ENTRIES_MAX as u64));
+        journal.restore(class, taken);
+        assert!(journal.unstored(class).iter().map(|entry| entry.count).eq(1..=AUDIT_ENTRIES_MAX as u64));
     }
 }

@@ -1,28 +1,54 @@
-//! The audit trail: a log line and an optional webhook event for each sensitive act. The recent entries stay in memory.
+//! The audit trail: a stored entry, a log line and an optional webhook event for each sensitive act.
+//!
+//! Recording an act never waits for the disk. Entries stay in memory until a task has stored them.
 
 mod entry;
 mod journal;
+mod store;
 
+use std::io;
 use std::sync::Arc;
-use std::time::{Instant, SystemTime};
+use std::time::{Duration, Instant, SystemTime};
 
 use parking_lot::Mutex;
 use serde_json::json;
+use tokio::sync::Notify;
+use tokio::task::AbortHandle;
+use tokio::time::{sleep, timeout};
 use tracing::info;
 use weft_base::clock::rfc3339_millis;
+use weft_base::state::{DataFolder, files};
+use weft_cluster::task::{spawn, spawn_blocking};
 use weft_config::webhooks::AUDIT;
 
-pub use self::entry::{AuditAct, AuditEntry, AuditEvent, AuditResult};
+pub use self::entry::{AuditAct, AuditEntry, AuditEvent, AuditFilter, AuditResult};
 use self::journal::{AuditJournal, EntryClass};
+use self::store::AuditFiles;
 use crate::auth::{AuthError, AuthRequest};
 use crate::hooks::Hooks;
-use crate::limits::WEBHOOK_QUEUE_MAX;
+use crate::limits::{AUDIT_COUNTS_MAX, AUDIT_LISTED_MAX, WEBHOOK_QUEUE_MAX};
+
+/// The pause after a write, and after one that has failed.
+const WRITE_PAUSE: Duration = Duration::from_millis(100);
+const RETRY_PAUSE: Duration = Duration::from_secs(2);
+
+/// The time that one count of anonymous viewers covers.
+const COUNT_INTERVAL: Duration = Duration::from_secs(3600);
+
+/// A session repeats its event this often, which keeps its series open.
+const SESSION_INTERVAL: Duration = Duration::from_secs(60);
+
+/// How long a node that stops waits for the disk.
+const FINISH_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The audit trail of one node.
 pub struct AuditTrail {
     node: String,
     hooks: Arc<Hooks>,
     journal: Mutex<AuditJournal>,
+    /// Locked while the files are in use, so that a search finds each entry once. Only blocking threads lock it.
+    folder: Mutex<DataFolder>,
+    has_news: Notify,
 }
 
 /// An act in progress. It is recorded when dropped, so a client cannot avoid its entry by disconnecting.
@@ -31,25 +57,67 @@ pub struct PendingAct<'a> {
     event: AuditEvent,
 }
 
+/// A session that watches a path. It gets an entry every hour until this is dropped.
+#[derive(Debug)]
+pub struct AuditedSession(Option<AbortHandle>);
+
 impl AuditTrail {
     /// Creates the trail of the node with this label.
-    pub fn new(node: &str, hooks: Arc<Hooks>) -> Arc<Self> {
-        Arc::new(Self { node: node.to_owned(), hooks, journal: Mutex::default() })
+    pub fn new(node: &str, hooks: Arc<Hooks>, folder: DataFolder) -> Arc<Self> {
+        let folder = Mutex::new(folder);
+        Arc::new(Self { node: node.to_owned(), hooks, journal: Mutex::default(), folder, has_news: Notify::new() })
+    }
+
+    /// Stores the entries. Never returns.
+    pub async fn run(self: Arc<Self>) {
+        let store = async {
+            loop {
+                self.has_news.notified().await;
+                while !self.store().await {
+                    sleep(RETRY_PAUSE).await;
+                }
+                sleep(WRITE_PAUSE).await;
+            }
+        };
+        let count = async {
+            loop {
+                sleep(COUNT_INTERVAL).await;
+                self.end_counts();
+            }
+        };
+        tokio::join!(store, count);
+    }
+
+    /// Stores what is left, before the node stops.
+    pub async fn finish(self: &Arc<Self>) {
+        self.end_counts();
+        let _ = timeout(FINISH_TIMEOUT, self.store()).await;
     }
 
     /// Records an act.
     pub fn record(&self, event: &AuditEvent) {
-        let Some(entry) = self.journal.lock().admit(event, Instant::now()) else { return };
-        let entry = AuditEntry { time: rfc3339_millis(SystemTime::now()), node: self.node.clone(), ..entry };
-        log(&entry);
         let class = EntryClass::of(event);
-        let reserve = match class {
-            EntryClass::Administration => 0,
-            EntryClass::Viewing => WEBHOOK_QUEUE_MAX / 8,
-            EntryClass::Refusal => WEBHOOK_QUEUE_MAX / 2,
+        if class == EntryClass::Anonymous {
+            return self.count(event);
+        }
+        let entry = self.journal.lock().admit(event, Instant::now());
+        if let Some(entry) = entry {
+            self.publish(class, self.stamp(entry));
+        }
+    }
+
+    /// Records a session that begins to watch a path.
+    pub fn record_session(self: &Arc<Self>, event: AuditEvent) -> AuditedSession {
+        self.record(&event);
+        let trail = self.clone();
+        let has_login = !event.user.is_empty();
+        let repeat = async move {
+            loop {
+                sleep(SESSION_INTERVAL).await;
+                trail.record(&event);
+            }
         };
-        self.hooks.send_event_leaving(AUDIT, reserve, || json!(entry));
-        self.journal.lock().keep(class, entry);
+        AuditedSession(has_login.then(|| spawn(repeat).abort_handle()))
     }
 
     /// Records an act as the first of its series.
@@ -70,9 +138,75 @@ impl AuditTrail {
         PendingAct { trail: self, event }
     }
 
-    /// The newest entries that contain a text, in any case: those of administration, of viewing, and refusals.
-    pub fn newest(&self, search: &str) -> [Vec<AuditEntry>; 3] {
-        self.journal.lock().newest(search)
+    /// The newest entries of each class that pass a filter. Fails if a file cannot be read.
+    pub async fn newest(self: &Arc<Self>, filter: AuditFilter) -> io::Result<Vec<Vec<AuditEntry>>> {
+        let trail = self.clone();
+        let find = move || EntryClass::ALL.into_iter().map(|class| trail.find(class, &filter)).collect();
+        spawn_blocking(find).await.map_err(|error| io::Error::other(error.to_string()))?
+    }
+
+    fn find(&self, class: EntryClass, filter: &AuditFilter) -> io::Result<Vec<AuditEntry>> {
+        let folder = self.folder.lock();
+        let is_selected = filter.predicate();
+        let unstored = self.journal.lock().unstored(class);
+        let mut found = unstored.into_iter().rev().filter(&is_selected).take(AUDIT_LISTED_MAX).collect();
+        if let Some(path) = folder.path() {
+            AuditFiles::new(&path.join(files::AUDIT), class).find(is_selected, AUDIT_LISTED_MAX, &mut found)?;
+        }
+        Ok(found)
+    }
+
+    /// Returns whether nothing is left to retry.
+    async fn store(self: &Arc<Self>) -> bool {
+        let trail = self.clone();
+        spawn_blocking(move || trail.write_files()).await.unwrap_or(false)
+    }
+
+    fn write_files(&self) -> bool {
+        let folder = self.folder.lock();
+        let Some(path) = folder.writable(files::AUDIT) else { return true };
+        let mut result = Ok(());
+        for class in EntryClass::ALL {
+            let entries = self.journal.lock().take(class);
+            if !entries.is_empty()
+                && let Err(error) = AuditFiles::new(&path, class).append(entries.iter())
+            {
+                self.journal.lock().restore(class, entries);
+                result = Err(error);
+            }
+        }
+        folder.note_write(files::AUDIT, &result);
+        result.is_ok()
+    }
+
+    fn count(&self, event: &AuditEvent) {
+        if event.result == AuditResult::Done
+            && self.journal.lock().count(event, |entry| self.stamp(entry)) >= AUDIT_COUNTS_MAX
+        {
+            self.end_counts();
+        }
+    }
+
+    fn end_counts(&self) {
+        let counts = self.journal.lock().end_counts();
+        counts.into_iter().for_each(|entry| self.publish(EntryClass::Anonymous, entry));
+    }
+
+    fn stamp(&self, entry: AuditEntry) -> AuditEntry {
+        AuditEntry { time: rfc3339_millis(SystemTime::now()), node: self.node.clone(), ..entry }
+    }
+
+    fn publish(&self, class: EntryClass, entry: AuditEntry) {
+        log(&entry);
+        let reserve = match class {
+            EntryClass::Administration => 0,
+            EntryClass::Staff => WEBHOOK_QUEUE_MAX / 8,
+            EntryClass::Refusal => WEBHOOK_QUEUE_MAX / 2,
+            EntryClass::Viewing | EntryClass::Anonymous => WEBHOOK_QUEUE_MAX / 4 * 3,
+        };
+        self.hooks.send_event_leaving(AUDIT, reserve, || json!(entry));
+        self.journal.lock().keep(class, entry);
+        self.has_news.notify_one();
     }
 }
 
@@ -90,10 +224,16 @@ impl Drop for PendingAct<'_> {
     }
 }
 
+impl Drop for AuditedSession {
+    fn drop(&mut self) {
+        self.0.iter().for_each(AbortHandle::abort);
+    }
+}
+
 /// The client's text comes last, so that it cannot mislead a pattern for the address.
 fn log(entry: &AuditEntry) {
-    let AuditEntry { act, result, reason, address, user, object, detail, omitted, .. } = entry;
+    let AuditEntry { act, result, reason, address, user, object, detail, omitted, count, .. } = entry;
     let [reason, detail] = [reason, detail].map(|text| (!text.is_empty()).then_some(text));
-    let omitted = (*omitted > 0).then_some(omitted);
-    info!(parent: None, act, result, reason, address, user, object, detail, omitted, "audit");
+    let [omitted, count] = [omitted, count].map(|number| (*number > 0).then_some(number));
+    info!(parent: None, act, result, reason, address, user, object, detail, omitted, count, "audit");
 }

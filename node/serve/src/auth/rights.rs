@@ -204,13 +204,15 @@ impl Rights {
         self.policy.config.links.iter().filter(move |link| !link.time_left().is_zero() && is_own(link))
     }
 
+    /// The client's entries of `authInternalUsers`, if this request has their password.
+    pub fn proven_entries(&self) -> Option<&[UserConfig]> {
+        Some(self.entries()).filter(|entries| !entries.is_empty() && self.user.is_some() && self.saved_login.is_none())
+    }
+
     /// Creates a saved login and its token. That needs an internal user's password, so that a token cannot outlive its
     /// revocation by making another.
     pub fn new_login(&self, note: String) -> Option<(SavedLogin, String)> {
-        if self.saved_login.is_some() || self.entries().is_empty() {
-            return None;
-        }
-        Some(SavedLogin::new(self.user.as_deref()?, self.entries(), note, std::time::SystemTime::now()))
+        Some(SavedLogin::new(self.user.as_deref()?, self.proven_entries()?, note, std::time::SystemTime::now()))
     }
 
     /// The saved logins that the client may see and revoke.

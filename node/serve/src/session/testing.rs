@@ -101,7 +101,7 @@ impl TestNode {
             conversions,
             config,
             admission: Arc::default(),
-            audit: crate::audit::AuditTrail::new("a", hooks.clone()),
+            audit: crate::audit::AuditTrail::new("a", hooks.clone(), weft_base::state::DataFolder::default()),
             hooks,
             faults: None,
             probes: crate::http::HealthProbes::default(),

@@ -19,6 +19,9 @@ pub const TIMELINE_STYLE: &str = include_str!("timeline/timeline.css");
 /// The name under which the element's script is served.
 pub const PLAYER_SCRIPT: &str = "weft-player.js";
 
+/// The element's declarations for TypeScript.
+pub const PLAYER_TYPES: &str = include_str!("weft-player.d.ts");
+
 macro_rules! modules {
     ($($name:literal)*) => { &[$(($name, include_str!($name))),*] };
 }
@@ -35,8 +38,8 @@ const MODULES: &[(&str, &str)] = modules!(
     "player/steering.js"
     "scripts/hls-page.js" "scripts/hls-timeline-page.js" "scripts/publisher.js" "scripts/reader.js"
     "scripts/shared.js" "scripts/weft-player.js"
-    "timeline/chunks.js" "timeline/clip.js" "timeline/download.js" "timeline/preview.js" "timeline/recordings.js"
-    "timeline/replay.js" "timeline/ruler.js" "timeline/scale.js" "timeline/timeline.js"
+    "timeline/chunks.js" "timeline/clip.js" "timeline/download.js" "timeline/pictures.js" "timeline/preview.js"
+    "timeline/recordings.js" "timeline/replay.js" "timeline/ruler.js" "timeline/scale.js" "timeline/timeline.js"
     "webrtc/connection.js" "webrtc/lip-sync.js" "webrtc/publisher.js" "webrtc/reader.js" "webrtc/session.js"
     "webrtc/talk.js" "webrtc/transport.js"
 );

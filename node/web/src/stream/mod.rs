@@ -103,7 +103,7 @@ async fn open(
     if head.method == Method::GET {
         let record = services.http_streams.add(record);
         record.set_role(Some(Role::Reader));
-        record.attach_hooks(&services.hooks);
+        record.attach_hooks(services);
         spawn_local(StreamReader::new(port.clone(), record, subscription, format, writer).run(sender));
     }
     Ok(OpenStream { batches, left_out })

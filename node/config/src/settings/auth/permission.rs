@@ -184,6 +184,15 @@ impl Permission {
         }
     }
 
+    /// Its `path`, or the name of the entry that it comes from.
+    pub(crate) fn path_text(&self) -> String {
+        match &self.paths {
+            PathPattern::All => String::new(),
+            PathPattern::Exact(name) | PathPattern::Entry(name, _) => name.clone(),
+            PathPattern::Regex(expression) => format!("~{}", expression.as_str()),
+        }
+    }
+
     /// Whether it allows its action on this path.
     pub(crate) fn covers(&self, path: &PathName) -> bool {
         self.action.has_path() && self.paths.matches(path)

@@ -320,6 +320,11 @@ fn issuer(keys: &KeySet, jwks: AuthServerConfig, name: String, audience: String,
 }
 
 /// Viewers' tokens carry the revision between nodes, so this hash must not change between releases.
+/// The [`UserConfig::revision`] of an entry of `authInternalUsers`.
+pub(crate) fn login_revision(record: &Json) -> Option<u64> {
+    Some(revision(&[&text(record, "user").ok()?, &text(record, "pass").ok()?]))
+}
+
 fn revision(parts: &[&str]) -> u64 {
     let hash = StoredSecret::sha256(&parts.join("\0"));
     u64::from_be_bytes(std::array::from_fn(|at| hash[at]))

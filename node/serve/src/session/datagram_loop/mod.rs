@@ -95,7 +95,7 @@ pub struct Flow<S: DatagramSession> {
 impl<S: DatagramSession> Flow<S> {
     /// The caller routes the client's datagrams to `inbox`.
     pub fn new(services: Arc<Services>, record: Arc<SessionRecord>, inbox: Arc<UdpInbox<S::Tag>>) -> Self {
-        record.attach_hooks(&services.hooks);
+        record.attach_hooks(&services);
         Self { services, record, inbox, deferred: Deferred::idle(), blocked_since: None, connect_hook: None }
     }
 

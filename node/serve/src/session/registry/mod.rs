@@ -25,10 +25,10 @@ use weft_cluster::trace;
 
 pub use self::collection::{Collection, CollectionKind, CollectionRow, FieldType, KickScope, RowFields};
 pub use self::counters::SessionCounters;
+use self::hooks::SessionObservers;
 pub use self::table::{Registration, SessionTable};
 use super::permit::{Permit, Role};
 use crate::auth::Lease;
-use crate::hooks::SessionHooks;
 use crate::io::telemetry::refusals::RefusedClient;
 use crate::limits::USER_AGENT_CHARS_MAX;
 
@@ -57,7 +57,7 @@ pub struct SessionRecord<D: ?Sized = dyn Any + Send + Sync> {
     /// Traffic counters.
     pub counters: Arc<SessionCounters>,
     status: Mutex<SessionStatus>,
-    hooks: Mutex<Option<SessionHooks>>,
+    hooks: Mutex<Option<SessionObservers>>,
     stop: Arc<StopSignal>,
     /// The task that stops the session when its permit is revoked or exceeded.
     revocation: Mutex<Option<AbortHandle>>,

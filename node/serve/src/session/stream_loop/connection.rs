@@ -48,7 +48,7 @@ impl<S: 'static> Connection<S> {
     pub fn new(services: Arc<Services>, record: Arc<SessionRecord>, accepted: Accepted) -> Self {
         let read_at = services.fabric.clock().now();
         let write_queue = WriteQueue::default();
-        record.attach_hooks(&services.hooks);
+        record.attach_hooks(&services);
         Self {
             _connect_hook: record.connect_hook(&services.hooks),
             services,

@@ -1,0 +1,46 @@
+// TypeScript declarations for <weft-player>. The HLS port serves this file as /weft-player.d.ts.
+
+export type WeftPlayerState = 'stopped' | 'connecting' | 'playing' | 'paused' | 'waiting' | 'refused';
+
+/** Later releases may add codes. Treat an unknown one according to `state`. */
+export type WeftPlayerCode =
+  | 'stopped' | 'connecting' | 'playing' | 'paused'
+  | 'starting' | 'notLive' | 'offline' | 'stalled' | 'disconnected' | 'notFound' | 'invalidSource'
+  | 'loginNeeded' | 'loginRefused' | 'tokenInvalid' | 'throttled'
+  | 'tooManyViewers' | 'busy' | 'shuttingDown' | 'noResponse' | 'originRefused' | 'protocolOff'
+  | 'insecure' | 'blockedByPolicy' | 'unplayable' | 'decodeFailed' | 'browserUnsupported' | 'error';
+
+export interface WeftPlayerElement extends HTMLElement {
+  /** The URL of a path on the HLS port. */
+  src: string;
+  controls: boolean;
+  /** Such as `websocket hls`. */
+  transports: string;
+  smallRendition: string;
+  noAudio: boolean;
+  nodes: string;
+  /** The value of the header, such as `Bearer TOKEN`. */
+  authorization: string;
+
+  /** The event `statechange` fires when `state`, `code`, `transport` or `message` changes. */
+  readonly state: WeftPlayerState;
+  /** The state with its cause, for a page that has its own texts. */
+  readonly code: WeftPlayerCode;
+  /** Why nothing plays, in English. */
+  readonly message: string;
+  /** Empty while none is in use. */
+  readonly transport: string;
+  readonly video: HTMLVideoElement;
+  readonly paused: boolean;
+
+  play(): void;
+  pause(): void;
+  /** Connects again, even after a refusal. */
+  reload(): void;
+}
+
+declare global {
+  interface HTMLElementTagNameMap {
+    'weft-player': WeftPlayerElement;
+  }
+}
