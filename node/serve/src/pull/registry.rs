@@ -333,13 +333,15 @@ impl SourceStatus {
 
 /// Redacts secrets, because servers echo URLs in their responses, either verbatim or decoded.
 pub fn without_secrets(text: &str, url: &str) -> String {
+    const WRONG_LOGIN: &str = "wrong user or password";
     let Ok(url) = Url::parse(url) else { return text.to_owned() };
     let raw = url.password().unwrap_or_default().to_owned();
     let (_, decoded) = login(&url).unwrap_or_default();
     let query = url.query().unwrap_or_default();
     let mut out = text.replace(query, &weft_base::text::redact_query(query));
     for secret in [raw, decoded] {
-        out = redact(&out, &secret);
+        // Redacting a word of our own message would garble it, and give the password away.
+        out = Vec::from_iter(out.split(WRONG_LOGIN).map(|part| redact(part, &secret))).join(WRONG_LOGIN);
     }
     out
 }
@@ -350,6 +352,12 @@ mod tests {
 
     fn path() -> PathName {
         PathName::new("cam").unwrap()
+    }
+
+    #[test]
+    fn password_is_not_redacted_in_our_own_words() {
+        let text = without_secrets("rtsp://cam:wrong@h/: wrong user or password", "rtsp://cam:wrong@h/");
+        assert_eq!(text, "rtsp://cam:***@h/: wrong user or password");
     }
 
     #[test]
