@@ -1,6 +1,6 @@
 // Embeds `<weft-player>` in pages of another origin, and disturbs it.
 //
-//     node element.mjs HLS_PORT_URL FOLDER_FOR_SCREENSHOTS
+//     node element.mjs HLS_PORT_URL FOLDER_FOR_SCREENSHOTS CAMERA_URL CONSOLE_URL
 //
 // The user `owner` may read `door`.
 
@@ -8,7 +8,7 @@ import assert from 'node:assert/strict';
 import { createServer } from 'node:http';
 import { openConsole } from './steps.mjs';
 
-const [hls, folder] = process.argv.slice(2);
+const [hls, folder, , api] = process.argv.slice(2);
 const { page, until, shot, plays, run } = await openConsole(folder, 'element');
 const SCRIPT = `<script src="${hls}/weft-player.js"></script>`;
 const player = (attributes) => `${SCRIPT}<weft-player src="${hls.replace('://', '://owner:secret@')}/door" ${attributes}></weft-player>`;
@@ -39,6 +39,31 @@ await run({
     await shows('not live yet');
     await open(`<weft-player src="${early.src}" authorization="${early.authorization}"></weft-player>${SCRIPT}`);
     await plays(1, 'webrtc');
+  },
+  async 'it fills any parent'() {
+    const styles = ['block', 'flex', 'flex; flex-direction: column; align-items: center', 'grid; place-items: center', 'grid; place-content: center'];
+    const parents = styles.flatMap((style) => ['<weft-player></weft-player>', '<div><weft-player></weft-player></div>']
+      .map((content) => `<div style="width: 400px; display: ${style}">${content}</div>`));
+    await open(SCRIPT + parents.join(''));
+    assert.deepEqual(await page.$$eval('weft-player', (all) => all.map((one) => `${one.offsetWidth}×${one.offsetHeight}`)), parents.map(() => '400×225'));
+  },
+  async 'each cause has its code'() {
+    const declared = await (await fetch(`${hls}/weft-player.d.ts`)).text();
+    const origins = (hlsAllowOrigins) => fetch(new URL('/v3/config/global/patch', api), {
+      method: 'PATCH', body: JSON.stringify({ hlsAllowOrigins, webrtcAllowOrigins: hlsAllowOrigins }), headers: { Authorization: 'Bearer owner:secret' },
+    });
+    const withLogin = hls.replace('://', '://owner:secret@');
+    const sources = {
+      loginNeeded: `${hls}/door`, tokenInvalid: `${hls}/door?token=weftlink${'0'.repeat(32)}`, notLive: `${withLogin}/absent`, playing: `${withLogin}/door`,
+      invalidSource: 'rtsp://127.0.0.1/door', noResponse: 'http://127.0.0.1:1/door', originRefused: `${withLogin}/door`,
+    };
+    for (const [code, src] of Object.entries(sources)) {
+      if (code === 'originRefused') await origins(['https://other.example']);
+      await open(`${SCRIPT}<weft-player src="${src}"></weft-player>`);
+      await until((code) => document.querySelector('weft-player').code === code, code);
+      assert.ok(declared.includes(`'${code}'`), code);
+    }
+    await origins(['*']);
   },
   async 'the viewer’s pause stays, and shows its age'() {
     await open(`<button onclick="p.video.pause()">Pause</button>${player('id=p')}`);

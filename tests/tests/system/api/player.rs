@@ -58,7 +58,7 @@ impl Shop {
 
     fn run(&self, name: &str, url: &str) {
         let mut command = script(name);
-        command.arg(url).arg(tools::target().join("screenshots")).arg(self.camera.rtsp("cam"));
+        command.arg(url).arg(tools::target().join("screenshots")).arg(self.camera.rtsp("cam")).arg(self.console());
         finish_script(command, 280);
     }
 

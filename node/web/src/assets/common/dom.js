@@ -17,13 +17,17 @@ export function element(tag, classes = '', attributes = {}, ...children) {
   return made;
 }
 
+/** @type {WeakMap<HTMLElement, string>} */
+const written = new WeakMap();
+
 /**
- * Sets the text only if it differs, because screen readers announce every write.
+ * Sets the text only if it differs from the last one. Screen readers announce every write, and it undoes a translation.
  * @param {HTMLElement} element
  * @param {string} words
  */
 export function write(element, words) {
-  if (element.textContent !== words) element.textContent = words;
+  if ((written.get(element) ?? element.textContent) !== words) element.textContent = words;
+  written.set(element, words);
 }
 
 /** A string in session or local storage. Browsers may deny storage to iframes, in which case nothing is stored. */

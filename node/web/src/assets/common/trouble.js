@@ -2,32 +2,35 @@
 // Error and status messages shared by all pages.
 
 /**
- * The headline and detail text for each cause.
- * @satisfies {Record<string, [string, string]>}
+ * The player's `code`, the headline and the detail text for each cause.
+ * @satisfies {Record<string, [import('../weft-player.js').WeftPlayerCode, string, string]>}
  */
 export const CAUSES = {
-  connecting: ['Connecting…', ''],
-  beginning: ['The stream is starting…', ''],
-  nobody: ['This stream is not live yet', 'Playback will start automatically.'],
-  away: ['This stream is offline', 'Playback will resume automatically when it is back.'],
-  still: ['The stream has stalled', 'Nothing new is arriving. Playback will resume automatically.'],
-  full: ['This stream has reached its viewer limit', 'Playback will start automatically when another viewer leaves.'],
-  busy: ['The server is busy', 'Trying again…'],
-  stopping: ['The server is shutting down', 'Trying again…'],
-  unknown: ['Stream not found', 'Check the address for typos.'],
-  refused: ['Log in with a username and password, or a token', ''],
-  wrong: ['These credentials were not accepted', ''],
-  throttled: ['Too many failed login attempts', 'Trying again…'],
-  silent: ['The server is not responding', 'Trying again…'],
-  insecure: ['The browser blocked an insecure connection', 'This page was loaded over HTTPS, but the server uses HTTP. '
+  connecting: ['connecting', 'Connecting…', ''],
+  beginning: ['starting', 'The stream is starting…', ''],
+  nobody: ['notLive', 'This stream is not live yet', 'Playback will start automatically.'],
+  away: ['offline', 'This stream is offline', 'Playback will resume automatically when it is back.'],
+  still: ['stalled', 'The stream has stalled', 'Nothing new is arriving. Playback will resume automatically.'],
+  full: ['tooManyViewers', 'This stream has reached its viewer limit', 'Playback will start automatically when another viewer leaves.'],
+  busy: ['busy', 'The server is busy', 'Trying again…'],
+  stopping: ['shuttingDown', 'The server is shutting down', 'Trying again…'],
+  unknown: ['notFound', 'Stream not found', 'Check the address for typos.'],
+  refused: ['loginNeeded', 'Log in with a username and password, or a token', ''],
+  wrong: ['loginRefused', 'These credentials were not accepted', ''],
+  expired: ['tokenInvalid', 'The link or token was not accepted', ''],
+  address: ['invalidSource', 'Browsers cannot play this address', 'Use the path’s URL on the HLS port, which begins with http:// or https://.'],
+  origin: ['originRefused', 'The server gives this page no access', 'Its hlsAllowOrigins may lack this page’s origin, or a proxy answers in its place.'],
+  throttled: ['throttled', 'Too many failed login attempts', 'Trying again…'],
+  silent: ['noResponse', 'The server is not responding', 'Trying again…'],
+  insecure: ['insecure', 'The browser blocked an insecure connection', 'This page was loaded over HTTPS, but the server uses HTTP. '
     + 'Open the page over HTTP, or enable HTTPS on the server.'],
-  unplayable: ['This stream cannot be played here', ''],
-  undecodable: ['The browser cannot decode this stream', 'Reconnecting…'],
-  incapable: ['This browser cannot play live streams', 'Update it or try another browser.'],
-  off: ['This stream cannot be played here', 'The server has switched its protocols for browsers off.'],
-  policy: ['This page blocks the video', 'Its Content-Security-Policy needs media-src blob:, and the server’s HTTP and WebSocket addresses in connect-src.'],
-  ended: ['The connection was closed', 'Reconnecting…'],
-  other: ['Something went wrong', 'Trying again…'],
+  unplayable: ['unplayable', 'This stream cannot be played here', ''],
+  undecodable: ['decodeFailed', 'The browser cannot decode this stream', 'Reconnecting…'],
+  incapable: ['browserUnsupported', 'This browser cannot play live streams', 'Update it or try another browser.'],
+  off: ['protocolOff', 'This stream cannot be played here', 'The server has switched its protocols for browsers off.'],
+  policy: ['blockedByPolicy', 'This page blocks the video', 'Its Content-Security-Policy needs media-src blob:, and the server’s HTTP and WebSocket addresses in connect-src.'],
+  ended: ['disconnected', 'The connection was closed', 'Reconnecting…'],
+  other: ['error', 'Something went wrong', 'Trying again…'],
 };
 
 /** @typedef {keyof typeof CAUSES} Cause */
@@ -114,7 +117,7 @@ export class Trouble extends Error {
    * @param {Consequences} [consequences]
    */
   static of(cause, consequences = {}) {
-    const [words, more] = CAUSES[cause];
+    const [, words, more] = CAUSES[cause];
     return new Trouble(words, { more: quoted(consequences.serverMessage ?? '') || more, ...consequences, cause });
   }
 
@@ -130,7 +133,8 @@ export class Trouble extends Error {
     switch (status) {
       case 400: case 406: case 409: case 415: case 422: return Trouble.of('unplayable', { serverMessage: message || String(status) });
       case 401: case 403: {
-        const isInformative = hasCredentials && ['invalidToken', 'forbidden'].includes(code);
+        if (code === 'invalidToken') return Trouble.of('expired', { final: true, serverMessage: message });
+        const isInformative = hasCredentials && code === 'forbidden';
         return Trouble.of(hasCredentials ? 'wrong' : 'refused', { final: true, serverMessage: isInformative ? message : '' });
       }
       case 429: return Trouble.of('throttled');
@@ -147,14 +151,16 @@ export class Trouble extends Error {
     return Trouble.of('other');
   }
 
+  get code() { return CAUSES[this.kind][0]; }
+
   /** Whether the cause rarely ends by itself. */
   get isLasting() {
-    return ['unknown', 'refused', 'wrong', 'insecure', 'unplayable', 'incapable', 'off'].includes(this.kind);
+    return this.needsLogin || ['unknown', 'insecure', 'unplayable', 'incapable', 'off'].includes(this.kind);
   }
 
   /** Whether other credentials may help. */
   get needsLogin() {
-    return this.kind === 'refused' || this.kind === 'wrong';
+    return ['refused', 'wrong', 'expired'].includes(this.kind);
   }
 
   /** @type {(code: string, serverMessage: string) => Trouble} */

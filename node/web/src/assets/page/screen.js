@@ -30,7 +30,7 @@ export class PlayerPage {
   constructor(own) {
     definePlayer();
     this.own = own;
-    this.player = /** @type {WeftPlayer} */ (document.querySelector('weft-player'));
+    this.player = /** @type {WeftPlayer} */ (/** @type {unknown} */ (document.querySelector('weft-player')));
     this.controls = new Controls(this.player);
     this.poster = new Poster(this.player.video, () => this.#draw());
     this.parts = {

@@ -1,6 +1,7 @@
 // @ts-check
 // The player's video and its state: whether it plays, who has paused it, and how old its picture is.
 
+/** @import { WeftPlayerState } from '../weft-player.js' */
 /** @import { StreamFacts } from './attempt.js' */
 import { element } from '../common/dom.js';
 import { Trouble } from '../common/trouble.js';
@@ -12,6 +13,7 @@ export class Display {
   video = Object.assign(element('video', '', { part: 'video', playsinline: '' }), { muted: true });
   /** Shows the last frame while the video has none. */
   still = element('canvas', '', { width: '0', 'aria-hidden': 'true' });
+  /** @type {WeftPlayerState} */
   state = 'stopped';
   transport = '';
   /** @type {Trouble | null} */
@@ -106,7 +108,7 @@ export class Display {
     this.show(trouble.needsLogin ? 'refused' : 'waiting', isAway ? Trouble.of('away') : trouble, transport);
   }
 
-  /** @type {(state: string, trouble: Trouble | null, transport?: string) => void} */
+  /** @type {(state: WeftPlayerState, trouble: Trouble | null, transport?: string) => void} */
   show(state, trouble, transport = '') {
     if (state === this.state && transport === this.transport && trouble === this.trouble) return;
     Object.assign(this, { state, trouble, transport });

@@ -30,6 +30,9 @@ const SETTLE_DELAY = 500;
 const TEXT_ATTRIBUTES = { src: 'src', transports: 'transports', smallRendition: 'small-rendition', nodes: 'nodes' };
 const FLAG_ATTRIBUTES = { controls: 'controls', noAudio: 'no-audio' };
 
+/** @typedef {Omit<import('../weft-player.js').WeftPlayerElement, keyof TEXT_ATTRIBUTES | keyof FLAG_ATTRIBUTES>} DeclaredPlayer */
+
+/** @implements {DeclaredPlayer} */
 export class WeftPlayer extends HTMLElement {
   static observedAttributes = Object.values({ ...TEXT_ATTRIBUTES, ...FLAG_ATTRIBUTES });
 
@@ -50,7 +53,7 @@ export class WeftPlayer extends HTMLElement {
   #isVisible = false;
   #isBlockedByPolicy = false;
   /** The state that `statechange` has last reported. */
-  #reported = 'stopped  ';
+  #reported = 'stopped stopped  ';
   #timer = 0;
   /** @type {CameraButtons | null} */
   #buttons = null;
@@ -65,6 +68,9 @@ export class WeftPlayer extends HTMLElement {
 
   get state() { return this.#display.state; }
 
+  /** @returns {import('../weft-player.js').WeftPlayerCode} */
+  get code() { return this.trouble?.code ?? (this.state === 'waiting' || this.state === 'refused' ? 'error' : this.state); }
+
   get transport() { return this.#display.transport; }
 
   get video() { return this.#display.video; }
@@ -75,7 +81,7 @@ export class WeftPlayer extends HTMLElement {
   get trouble() {
     const { trouble } = this.#display;
     // A blocked request looks like a failure of the network or the decoder.
-    return this.#isBlockedByPolicy && ['silent', 'undecodable'].includes(trouble?.kind ?? '') ? Trouble.of('policy') : trouble;
+    return this.#isBlockedByPolicy && ['silent', 'origin', 'undecodable'].includes(trouble?.kind ?? '') ? Trouble.of('policy') : trouble;
   }
 
   get facts() { return this.#display.facts; }
@@ -150,7 +156,7 @@ export class WeftPlayer extends HTMLElement {
     this.removeAttribute('authorization');
     const root = this.attachShadow({ mode: 'open' });
     // The last frame lies on top, because a video with controls is opaque even without a source.
-    root.append(this.video, this.#display.still, ...this.#overlay.parts);
+    root.append(element('div', 'frame', {}, this.video, this.#display.still, ...this.#overlay.parts));
     addStyle(root, PLAYER_STYLE + CAMERA_STYLE);
     this.video.addEventListener('click', () => this.#recording && this.#display.setPaused(!this.paused));
   }
@@ -210,7 +216,7 @@ export class WeftPlayer extends HTMLElement {
   #request() {
     const src = this.getAttribute('src');
     if (!src) return null;
-    const source = new URL(src, document.baseURI);
+    const source = parseSource(src);
     // `fetch` refuses a URL with credentials.
     const { Authorization = this.#authorization } = loginHeaders({ user: decodeURIComponent(source.username), pass: decodeURIComponent(source.password) });
     Object.assign(source, { username: '', password: '', hash: '' });
@@ -232,14 +238,23 @@ export class WeftPlayer extends HTMLElement {
     const buttons = this.#buttons;
     if (!this.hasAttribute('controls')) buttons?.root.remove();
     else if (buttons && !buttons.signal.aborted && this.state === 'playing') {
-      if (!buttons.root.parentNode) this.shadowRoot?.append(buttons.root);
+      if (!buttons.root.parentNode) this.video.parentNode?.append(buttons.root);
       buttons.load();
     }
     this.dispatchEvent(new Event('draw'));
-    const state = `${this.state} ${this.transport} ${this.message}`;
+    const state = `${this.state} ${this.code} ${this.transport} ${this.message}`;
     if (state === this.#reported) return;
     this.#reported = state;
     this.dispatchEvent(new Event('statechange'));
+  }
+}
+
+/** An invalid URL is reported like one of another protocol. */
+function parseSource(/** @type {string} */ src) {
+  try {
+    return new URL(src, document.baseURI);
+  } catch {
+    return new URL('invalid:');
   }
 }
 

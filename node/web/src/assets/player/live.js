@@ -36,6 +36,9 @@ import { playMjpeg, playSocket } from './socket.js';
 /** @type {Map<string, (host: LiveHost) => Promise<unknown>>} */
 const TRANSPORTS = new Map(Object.entries({ webrtc: playWebRtc, websocket: playSocket, hls: playHls, mjpeg: playMjpeg }));
 
+/** Milliseconds to wait for a server that may only refuse this page. */
+const ORIGIN_TIMEOUT = 1000;
+
 /**
  * Returns the attempt that the retry loop repeats.
  * @type {(request: PlayerRequest, display: Display, lifetime: AbortSignal) => () => Promise<Outcome>}
@@ -63,5 +66,22 @@ export function liveRounds(request, display, lifetime) {
       return runAttempt(name, transport, isProbe ? new Display(() => {}) : display, signal, options);
     },
   });
-  return () => fallback.round(lifetime);
+  return async () => {
+    if (!/^https?:$/.test(request.source.protocol)) return { trouble: Trouble.of('address', { final: true }), hasWorked: false };
+    const outcome = await fallback.round(lifetime);
+    const isRefused = outcome.trouble.kind === 'silent' && await isOriginRefused(request.source, lifetime);
+    return isRefused ? { ...outcome, trouble: Trouble.of('origin') } : outcome;
+  };
+}
+
+/**
+ * A browser reports a refused origin like a dead server. But only a live one answers a request that needs no permission.
+ * @type {(source: URL, lifetime: AbortSignal) => Promise<boolean>}
+ */
+async function isOriginRefused(source, lifetime) {
+  if (source.origin === location.origin) return false;
+  // This request is invalid, so it starts nothing.
+  const url = Object.assign(fileBelow(source, 'snapshot.jpg'), { search: 'width=0' });
+  const ask = (/** @type {RequestMode} */ mode) => fetch(url, { mode, credentials: 'omit', signal: lifetime }).then(() => true, () => false);
+  return Promise.race([ask('no-cors').then(async (isUp) => isUp && !await ask('cors')), delay(ORIGIN_TIMEOUT, lifetime).then(() => false, () => false)]);
 }

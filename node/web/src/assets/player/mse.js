@@ -15,7 +15,7 @@ const sourceClass = () => window.MediaSource || window.ManagedMediaSource;
 
 export const hasMse = () => Boolean(sourceClass());
 
-export const canFeed = (/** @type {string} */ codec) => sourceClass().isTypeSupported(mediaType([codec.toLowerCase()]));
+export const canFeed = (/** @type {string} */ codec) => hasMse() && sourceClass().isTypeSupported(mediaType([codec.toLowerCase()]));
 
 /** @type {(media: { buffered: TimeRanges }) => MediaRange[]} */
 export const bufferedRanges = ({ buffered }) => Array.from({ length: buffered.length }, (_, at) => ({ start: buffered.start(at), end: buffered.end(at) }));

@@ -9,7 +9,10 @@ import { lengthText } from '../common/time.js';
 import { STALE_MIN } from './progress.js';
 
 export const PLAYER_STYLE = `
-:host { position: relative; display: block; aspect-ratio: 16 / 9; overflow: hidden; background: #000; color: #fff; container-type: inline-size; }
+:host { position: relative; display: block; box-sizing: border-box; width: 100%; aspect-ratio: 16 / 9; overflow: hidden; background: #000; color: #fff; }
+/* A parent that shrinks to its content gets as wide as it can. */
+:host::before { content: ""; display: grid; grid-template-columns: minmax(0, 100vw); }
+.frame { position: absolute; inset: 0; container-type: inline-size; }
 :host([hidden]), [hidden], canvas[width="0"] { display: none !important; }
 video, canvas { position: absolute; inset: 0; width: 100%; height: 100%; object-fit: contain; }
 canvas { pointer-events: none; }

@@ -132,7 +132,7 @@ async function runPublisherPage() {
   const name = pageName().replace(/\/publish$/, '');
   document.title = `Publish ${name}`;
   part('path', 'span').textContent = name;
-  if (!window.RTCPeerConnection) return say(...CAUSES.incapable);
+  if (!window.RTCPeerConnection) return say(CAUSES.incapable[1], CAUSES.incapable[2]);
   if (!navigator.mediaDevices) {
     return say('This page cannot access the camera', 'Browsers only allow camera and microphone access over HTTPS or on localhost.');
   }

@@ -3,8 +3,10 @@
 
 import { codecName, isVideoName } from '../common/codecs.js';
 import { WeftPlayer, definePlayer } from '../player/element.js';
+import { canFeed } from '../player/mse.js';
+import { Recordings } from '../timeline/recordings.js';
 import { Timeline } from '../timeline/timeline.js';
 
 definePlayer();
 
-export { Timeline, WeftPlayer, codecName, isVideoName };
+export { Recordings, Timeline, WeftPlayer, canFeed, codecName, isVideoName };

@@ -4,7 +4,7 @@
 /** @import { Interval } from './recordings.js' */
 /** @import { Ruler } from './ruler.js' */
 /** @import { TimelineHost } from './timeline.js' */
-import { element } from '../common/dom.js';
+import { element, write } from '../common/dom.js';
 import { HOUR, SECOND, lengthText, localDate, parseLocalDate } from '../common/time.js';
 import { ClipDownload } from './download.js';
 import { Recordings, RecordingsError } from './recordings.js';
@@ -134,7 +134,7 @@ export class ClipEditor {
     }
     this.#fields.end.setCustomValidity(end > start ? '' : 'The end must be after the start.');
     const label = end > start ? `Download ${lengthText(end - start)}` : 'Download';
-    if (this.#button.textContent !== label) this.#button.textContent = label;
+    write(this.#button, label);
   }
 
   /** @param {(interval: Interval) => Promise<string>} act returns the outcome in words */
@@ -161,7 +161,7 @@ export class ClipEditor {
     const headers = await ClipEditor.#chooseFormat(url);
     if (!headers) return 'Nothing is recorded in this interval.';
     const [start, end] = ['weft-start', 'weft-end'].map((name) => Date.parse(headers.get(name) || ''));
-    const name = `${this.name}_${localDate(start)}.mp4`.replace(/[/:]/g, '-');
+    const name = `${this.name}_${localDate(start)}.mp4`.replace(/[/:\\*?"<>|]/g, '-');
     this.#status.textContent = 'Downloading…';
     const outcome = await this.#file.save(url, name, Number(headers.get('content-length')));
     const missing = headers.get('weft-missing-nodes');

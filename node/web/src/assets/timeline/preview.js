@@ -1,5 +1,5 @@
 // @ts-check
-// Shows the recorded frame at the date under the pointer. It loads one short MP4 at a time, and keeps the last frames.
+// Shows the recorded frame at the date under the pointer. It loads one at a time, and keeps the last frames.
 
 import { element } from '../common/dom.js';
 import { SECOND } from '../common/time.js';
@@ -42,11 +42,17 @@ export class FramePreview {
       if (frame) this.canvas.getContext('2d')?.drawImage(frame, 0, 0);
     } else if (date !== null && !this.#isLoading) {
       this.#isLoading = true;
-      this.#frames.set(date, await this.#load(date).catch(() => null));
+      this.#frames.set(date, await this.#load(date).catch(() => this.#loadImage(date)).catch(() => null));
       if (this.#frames.size > PREVIEWS_PER_VIEW) this.#frames.delete(this.#frames.keys().next().value ?? 0);
       this.#isLoading = false;
       this.#draw();
     }
+  }
+
+  /** The server decodes the video that this browser cannot. */
+  async #loadImage(/** @type {number} */ date) {
+    const image = await createImageBitmap(await this.recordings.snapshot(date, PREVIEW_SIZE.width, AbortSignal.timeout(10 * SECOND)));
+    return scaledFrame(image, image.width, image.height);
   }
 
   async #load(/** @type {number} */ start) {
@@ -59,17 +65,21 @@ export class FramePreview {
         Object.assign(video, { onloadeddata: () => { video.currentTime = 0.001; }, onseeked: done, onerror: fail });
         signal.addEventListener('abort', fail);
       });
-      if (!video.videoWidth) return null;
-      const { width, height } = PREVIEW_SIZE;
-      const frame = Object.assign(element('canvas'), PREVIEW_SIZE);
-      const scale = Math.min(width / video.videoWidth, height / video.videoHeight);
-      const [drawnWidth, drawnHeight] = [video.videoWidth * scale, video.videoHeight * scale];
-      frame.getContext('2d', { alpha: false })?.drawImage(video, (width - drawnWidth) / 2, (height - drawnHeight) / 2, drawnWidth, drawnHeight);
-      return frame;
+      return scaledFrame(video, video.videoWidth, video.videoHeight);
     } finally {
       URL.revokeObjectURL(video.src);
       video.removeAttribute('src');
       video.load();
     }
   }
+}
+
+/** @type {(source: CanvasImageSource, width: number, height: number) => HTMLCanvasElement} */
+function scaledFrame(source, width, height) {
+  if (!width) throw new Error('there is no video');
+  const frame = Object.assign(element('canvas'), PREVIEW_SIZE);
+  const scale = Math.min(frame.width / width, frame.height / height);
+  const [drawnWidth, drawnHeight] = [width * scale, height * scale];
+  frame.getContext('2d', { alpha: false })?.drawImage(source, (frame.width - drawnWidth) / 2, (frame.height - drawnHeight) / 2, drawnWidth, drawnHeight);
+  return frame;
 }

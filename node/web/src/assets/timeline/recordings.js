@@ -126,6 +126,14 @@ export class Recordings {
     return found;
   }
 
+  /**
+   * Loads a JPEG image of the keyframe at or before a date.
+   * @type {(date: number, width: number, signal: AbortSignal) => Promise<Blob>}
+   */
+  async snapshot(date, width, signal) {
+    return (await this.ask('snapshot.jpg', { start: new Date(date).toISOString(), width: String(width) }, signal)).blob();
+  }
+
   /** Updates the events in an interval. */
   async loadEvents(/** @type {Interval} */ { start, end }) {
     const response = await this.ask('events', { start: new Date(start).toISOString(), end: new Date(end).toISOString() });

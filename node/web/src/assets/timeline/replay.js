@@ -7,7 +7,7 @@
 /** @import { WeftPlayer } from '../player/element.js' */
 /** @import { LoadingChunk } from './chunks.js' */
 /** @import { Recordings } from './recordings.js' */
-import { codecName, isVideo, kindsOf, missing } from '../common/codecs.js';
+import { codecName, isVideo, isVideoName, kindsOf, missing } from '../common/codecs.js';
 import { blank, describeTracks, tracksWithSamples } from '../common/mp4.js';
 import { DAY, MINUTE, SECOND } from '../common/time.js';
 import { Trouble } from '../common/trouble.js';
@@ -37,6 +37,8 @@ export class Replay {
   #origin = NaN;
   rate = 1;
   isActive = false;
+  /** Whether the last footage had video that this browser cannot play. */
+  lacksDecoder = false;
 
   /**
    * @param {Recordings} recordings
@@ -151,6 +153,7 @@ export class Replay {
       const { codecs, unplayable, leftOut, ...tracks } = this.#playable(init, tracksWithSamples(media));
       // Decoders cannot change to other codecs or tracks.
       if (feeder && tracks.families !== families) break;
+      this.lacksDecoder = unplayable.some(isVideoName);
       if (!codecs.length) {
         throw new RecordingsError(unplayable.length ? `This browser cannot play ${missing(unplayable)}.` : 'This recording has no video: choose a lower speed.', 415);
       }

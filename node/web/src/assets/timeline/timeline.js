@@ -7,6 +7,7 @@
 import { element, write } from '../common/dom.js';
 import { MINUTE, SECOND, lengthText, localDate, parseLocalDate } from '../common/time.js';
 import { ClipEditor, dateField } from './clip.js';
+import { FootagePictures } from './pictures.js';
 import { FramePreview } from './preview.js';
 import { Recordings, RecordingsError } from './recordings.js';
 import { REPLAY_RATES, Replay } from './replay.js';
@@ -16,7 +17,7 @@ import { DATE_FORMATS, TimeScale } from './scale.js';
 /**
  * @typedef {object} TimelineHost
  * @property {WeftPlayer} player
- * @property {string} name the path, for file names
+ * @property {string} name the camera, for file names
  * @property {(route: string) => URL} url the URL of a playback route, which names the path
  * @property {() => Record<string, string>} headers the viewer's credentials
  * @property {() => void} [changed] called when the timeline appears, or a replay starts or ends
@@ -99,6 +100,7 @@ export class Timeline {
       seek: (date) => this.seek(date), moved: () => this.#moved(), pointed: (date) => this.preview.show(date, this.scale.length),
     });
     this.clip = new ClipEditor(this.recordings, this.ruler, host, () => this.position);
+    this.pictures = new FootagePictures(this.recordings, () => this.#toggle(this.clip.form));
     this.#assemble();
     this.ruler.slider.addEventListener('keydown', (event) => this.#press(event));
     this.replay.video.addEventListener('seeking', () => this.#draw());
@@ -138,7 +140,7 @@ export class Timeline {
     this.ruler.root.append(this.clip.overlay);
     this.ruler.tip.prepend(this.preview.canvas);
     const view = element('div', 'tl-view', {}, previous, next, earlier, longer, this.#zoom, shorter, later, clip);
-    this.root.append(element('div', 'tl-bar', {}, this.ruler.root, pause, sound, this.#rate, date, view, live), this.#jump, this.clip.form, this.#note);
+    this.root.append(element('div', 'tl-bar', {}, this.ruler.root, pause, sound, this.#rate, date, view, live), this.#jump, this.clip.form, this.#note, this.pictures.root);
   }
 
   /** The date of the frame on the screen. */
@@ -187,6 +189,7 @@ export class Timeline {
 
   close() {
     clearInterval(this.#timer);
+    this.pictures.show(null);
     this.replay.stop();
   }
 
@@ -317,6 +320,7 @@ export class Timeline {
     this.root.classList.toggle('tl-seeking', replay.isSeeking);
     ruler.draw(recordings, position);
     this.clip.draw();
+    if (ruler.dragged === null) this.pictures.show(replay.isActive && replay.lacksDecoder ? position : null);
     // A screen reader announces every change of the focused slider.
     if (hasSought || document.activeElement !== ruler.slider) describeSlider(ruler.slider, scale, position, replay.isActive ? '' : 'Live');
     this.#time.dateTime = new Date(position).toISOString();
