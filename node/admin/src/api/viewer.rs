@@ -59,6 +59,8 @@ struct ViewerPathView {
     /// Empty if it has none.
     title: String,
     kind: ViewerPathKind,
+    /// For a rendition, its camera.
+    original: Option<String>,
     /// Its names before it was renamed, which keep the footage of their time.
     former_names: Vec<String>,
     /// Its warnings and errors, the most urgent first.
@@ -179,6 +181,7 @@ async fn list(
         let kind = known.kind(path, &visible, &in_force.config);
         let state = states.get(path.as_str()).unwrap_or(&Value::Null);
         let mut item = describe(path, kind, state, &rights, &in_force).await?;
+        item.original = known.original(path, &visible).map(ToString::to_string);
         item.former_names = renames.iter().filter(|it| it.to == item.name).map(|it| it.from.clone()).collect();
         item.problems = problems_of(&item.name, state, &problems, rights.is_administrator);
         let absent_since = catalog.console.publisher_absent_since(path);
@@ -241,6 +244,7 @@ async fn describe(
         name: path.to_string(),
         title: in_force.title(path.as_str()),
         kind,
+        original: None,
         former_names: Vec::new(),
         problems: Vec::new(),
         actions,

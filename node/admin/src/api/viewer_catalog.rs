@@ -103,11 +103,16 @@ impl CatalogPaths {
         Self { names, in_use, originals }
     }
 
+    /// The first visible path that has this one as a rendition.
+    pub(super) fn original(&self, path: &PathName, visible: &HashSet<&PathName>) -> Option<&PathName> {
+        self.originals.get(path)?.iter().find(|original| visible.contains(original))
+    }
+
     /// A rendition is the camera for a viewer who may not see its original.
     pub(super) fn kind(&self, path: &PathName, visible: &HashSet<&PathName>, config: &Config) -> ViewerPathKind {
         // A pattern may start a stream on demand, under any name that it matches.
         let starts_on_demand = || config.path(path).is_some_and(|(_, found)| found.on_demand().is_some());
-        if self.originals.get(path).is_some_and(|originals| originals.iter().any(|it| visible.contains(it))) {
+        if self.original(path, visible).is_some() {
             ViewerPathKind::Rendition
         } else if self.in_use.contains(path) || starts_on_demand() {
             ViewerPathKind::Camera

@@ -12,7 +12,7 @@ use weft_problems::ProblemSeverity;
 use weft_recording::problems::RecordingProblem;
 
 use super::LiveState;
-use super::assets::PlayerPort;
+use super::assets::{ConsoleAddress, PlayerPort};
 use super::inventory::{Inventory, NodeLoads};
 use super::journal::ClusterEvent;
 use super::meter::MediaLoad;
@@ -34,6 +34,8 @@ pub(super) struct LiveQuery {
     pub(super) path: String,
     pub(super) node: String,
     pub(super) sort: String,
+    /// Leaves the renditions of other paths out, unless their source fails or they are searched for.
+    pub(super) cameras: bool,
 }
 
 /// The data of one server-sent event.
@@ -47,6 +49,8 @@ pub(super) struct LiveFrame<'a> {
     /// The configuration's revision.
     revision: u64,
     players: Vec<PlayerPort>,
+    /// Where each reporting node serves the console.
+    consoles: &'a BTreeMap<String, ConsoleAddress>,
     /// The load of each reporting node.
     #[schema(value_type = std::collections::BTreeMap<String, MediaLoad>)]
     loads: &'a NodeLoads,
@@ -83,7 +87,14 @@ impl<'a> LiveFrame<'a> {
         config: &EffectiveConfig,
     ) -> Option<Self> {
         let inventory = live.inventory.as_deref().filter(|inventory| inventory.has_sessions || query.sessions == 0)?;
-        let (paths, path_count) = query.page(query.paths, || query.find_paths(inventory, |path| config.title(path)));
+        let (paths, path_count) = query.page(query.paths, || {
+            let mut paths = query.find_paths(inventory, |path| config.title(path));
+            if query.cameras && query.search.is_empty() {
+                let renditions = config.rendition_paths();
+                paths.retain(|path| path.state == "failing" || !renditions.contains(path.name.as_str()));
+            }
+            paths
+        });
         let titles = paths.iter().map(|path| (path.name.clone(), config.title(&path.name)));
         let (sessions, session_count) = query.page(query.sessions, || query.find_sessions(inventory));
         let (events, event_count) = query.page(query.events, || query.find_events(&live.events));
@@ -95,6 +106,7 @@ impl<'a> LiveFrame<'a> {
             status: live.status.as_deref()?,
             revision: config.settings_revision,
             players: PlayerPort::all(&config.config),
+            consoles: &inventory.consoles,
             loads: &inventory.loads,
             history: inventory.history.iter().map(total).collect(),
             links: &inventory.links,

@@ -8,6 +8,7 @@ use std::time::Duration;
 use weft_recording::problems::RecordingProblem;
 
 use super::PathOwners;
+use super::assets::ConsoleAddress;
 use super::meter::{HISTORY_POINTS, HISTORY_STEP, MediaLoad};
 use super::report::{LinkSummary, NodeReport, PathSummary, SessionSummary};
 use crate::api::StatusView;
@@ -19,6 +20,7 @@ pub(super) type NodeLoads = BTreeMap<String, MediaLoad>;
 /// The cluster's loads, links, paths and sessions.
 #[derive(Default)]
 pub(super) struct Inventory {
+    pub(super) consoles: BTreeMap<String, ConsoleAddress>,
     /// The load of each reporting node.
     pub(super) loads: NodeLoads,
     /// Oldest first.
@@ -94,6 +96,7 @@ impl ReportCache {
         let is_shown = |link: &&LinkSummary| link.paths > 0 || self.reports.len() <= FULL_MESH_NODES_MAX;
         for (node, (_, report)) in &self.reports {
             all.loads.insert(node.clone(), report.load);
+            all.consoles.extend(report.console.clone().map(|address| (node.clone(), address)));
             all.links.extend(report.links.iter().filter(is_shown).cloned());
             all.sessions.extend(report.sessions.iter().cloned());
             all.recording_problems.extend(report.problems.iter().cloned());

@@ -50,6 +50,8 @@ pub(super) struct Journal {
     status: Option<Arc<StatusView>>,
     owners: Arc<PathOwners>,
     revision: Option<u64>,
+    /// The source of titles.
+    pub(super) config: Option<Arc<EffectiveConfig>>,
     /// The last known leader; kept during an election.
     leader: Option<String>,
     /// The time of each node's last known change of a problem with recordings.
@@ -113,6 +115,15 @@ impl Journal {
         self.status.as_ref().is_some_and(|status| status.nodes.len() <= 1)
     }
 
+    /// A path's title, if it has one.
+    fn title(&self, path: &str) -> Option<String> {
+        self.config.as_ref().map(|config| config.title(path)).filter(|title| !title.is_empty())
+    }
+
+    fn name(&self, path: &str) -> String {
+        self.title(path).unwrap_or_else(|| path.to_owned())
+    }
+
     fn subject(&self, node: &str) -> String {
         let is_own = self.status.as_ref().is_some_and(|status| status.node == node);
         if is_own && self.is_alone() { "The server".to_owned() } else { format!("Node {node}") }
@@ -136,9 +147,11 @@ impl Journal {
             let is_of_path = matches!(problem.kind.as_str(), "stopped" | "copyMissing");
             let (level, text) = match (problem.severity, is_end) {
                 (ProblemSeverity::Note, _) => continue,
-                (ProblemSeverity::Error, false) => (Error, format!("Recording of {} stopped", problem.subject)),
+                (ProblemSeverity::Error, false) => {
+                    (Error, format!("Recording of {} stopped", self.name(&problem.subject)))
+                }
                 (ProblemSeverity::Error, true) => {
-                    (Notice, format!("Recording of {} is no longer stopped", problem.subject))
+                    (Notice, format!("Recording of {} is no longer stopped", self.name(&problem.subject)))
                 }
                 (_, false) => (Warning, format!("{} has a problem with recordings", self.subject(node))),
                 (_, true) if self.is_alone() => (Notice, "A problem with recordings has ended".to_owned()),
@@ -175,9 +188,9 @@ impl Journal {
         }
         for ((from, to, previous), paths) in changes {
             let subject = match paths.as_slice() {
-                [one, two] => format!("Paths {one} and {two}"),
-                [one, _, _, ..] => format!("{one} and {} other paths", paths.len() - 1),
-                one => format!("Path {}", one.concat()),
+                [one, two] => format!("Paths {} and {}", self.name(one), self.name(two)),
+                [one, _, _, ..] => format!("{} and {} other paths", self.name(one), paths.len() - 1),
+                one => self.title(&one.concat()).unwrap_or_else(|| format!("Path {}", one.concat())),
             };
             let has_failed = |node: &NodeView| Some(&*node.name) == from && matches!(node.state, "down" | "suspect");
             let (level, text) = match (from, to) {

@@ -191,6 +191,7 @@ impl Console {
 
     fn observe(&self, status: Arc<StatusView>) {
         let (mut journal, config, now) = (self.journal.lock(), self.backends.config.in_force(), SystemTime::now());
+        journal.config = Some(config.clone());
         journal.observe_cluster(&status, &*self.backends.paths, now);
         journal.observe_configuration(&config, now);
         journal.observe_recordings(&status.node, &self.backends.recording.problem_changes());

@@ -16,6 +16,7 @@ use weft_proto::id::PathName;
 use weft_recording::problems::{ProblemChange, RecordingProblem};
 
 use super::Console;
+use super::assets::ConsoleAddress;
 use super::frame::{LiveQuery, matches};
 use super::meter::MediaLoad;
 use crate::api::{ApiSource, CodecProps, NodeView, PathInfo, TrackInfo, rows};
@@ -55,6 +56,8 @@ impl PeerQuery for HistoryRequest {
 #[derive(Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct NodeReport {
+    /// An edge reports none, because it shows only its own cameras and is trusted less.
+    pub(super) console: Option<ConsoleAddress>,
     pub(super) load: MediaLoad,
     /// Oldest first.
     pub(super) history: Vec<MediaLoad>,
@@ -204,7 +207,9 @@ impl NodeReport {
             true => (recording.problems().into_iter().take(PROBLEMS_MAX).collect(), recording.problem_changes()),
             false => Default::default(),
         };
+        let is_core = scope.is_all() && console.backends.others.referral().is_none();
         Self {
+            console: ConsoleAddress::of(&console.backends.config.in_force().config).filter(|_| is_core),
             load,
             history: console.meter.lock().history(),
             links,

@@ -29,6 +29,7 @@ pub(in crate::api) fn routes<S>(console: Arc<Console>) -> Routes<S> {
         .query("search", "string", "Words that a row must contain")
         .query("path", "string", "Only rows of this path")
         .query("node", "string", "Only rows and history of this node")
+        .query("cameras", "boolean", "Leave out working renditions of other paths, unless there is a `search`")
         .query("sort", "string", "Largest first: `readers`, `inbound` or `outbound` for paths, `bytes` for sessions")
         .returns(Schema::Events(Box::new(Schema::of::<LiveFrame<'_>>())));
     Routes::default().route(operation, live).with_state(console)
