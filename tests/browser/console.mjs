@@ -115,11 +115,22 @@ const steps = {
     await go('config');
     await press('.revision:nth-of-type(2)');
     await press('button', 'Restore');
+    await press('.review summary');
     await sees('dialog del', hostile);
     await confirm('Restore');
     await sees('.revision:first-of-type', 'admin');
   },
   async 'all are up'() {
+    await go('overview');
+    await sees('h1', 'All 3 nodes are up');
+  },
+  async 'without its node, it offers the others'() {
+    await page.setOfflineMode(true);
+    await go('wall');
+    assert.equal(await (await sees('#alerts a', 'b')).evaluate(({ hash }) => hash), '#wall');
+    const other = await (await sees('#alerts a', 'c')).evaluate(({ href }) => href);
+    assert.ok(!other.startsWith(url) && (await fetch(other)).ok, other);
+    await page.setOfflineMode(false);
     await go('overview');
     await sees('h1', 'All 3 nodes are up');
   },

@@ -34,23 +34,24 @@ await run({
   },
   async 'a wrong password shows its cause'() {
     await press('button', 'Add camera');
-    await fill({ name: 'shop/door', address: `${cameras}/door`, user: 'cam', password: 'wrong' });
-    await press('[name=record]', '', 'Space');
-    await fill({ keep: '30' });
+    await fill({ address: `${cameras}/door`, user: 'cam', password: 'wrong' });
     await shots('add');
-    await page.keyboard.press('Enter');
-    await sees('dialog [data-state=error]', 'password');
-    await sees('dialog .primary', 'Add anyway');
+    await fill({ name: 'shop/door\n' });
+    await sees('dialog [data-state=error]', 'wrong user or password');
   },
   async 'add the first camera'() {
     await press('dialog button', 'Back');
     await fill({ password: 'p@ss/w:rd\n' });
     await until(() => document.querySelector('dialog img')?.naturalWidth > 0);
-    await sees('dialog p', 'deleted after 30 days');
     await shots('trial');
-    await confirm('Add');
+    await press('dialog .primary', 'Next');
+    await sees('dialog p', 'That becomes the default');
+    await fill({ keep: '30' });
+    await shots('recording');
+    await page.keyboard.press('Enter');
     await sees('h1', 'shop/door');
     await plays(1);
+    assert.equal((await (await api(ADMIN, 'GET', 'v3/config/path-defaults/get')).json()).recordWhenFull, 'deleteOldest');
   },
   async 'add the second camera'() {
     await page.keyboard.press('0');
@@ -58,13 +59,25 @@ await run({
     await press('button', 'Add camera');
     await fill({ name: 'office', address: `${cameras.replace('://', '://cam:p@ss/w:rd@')}/office\n` });
     await sees('dialog strong', 'The camera works');
-    await confirm('Add');
-    await sees('h1', 'office');
+    await press('dialog .primary', 'Next');
+    await press('[value=never]', '', 'Space');
+    await press('dialog .primary', 'Add');
+    await sees('.kept', 'not recorded');
+    await go('recordings');
+    await press('.unrecorded a', 'office');
   },
-  async 'turn on recording'() {
+  async 'with footage, recording asks about a full disk'() {
+    await api(ADMIN, 'PATCH', 'v3/config/path-defaults/patch', { recordWhenFull: null });
+    while (!(await (await api(ADMIN, 'GET', 'v3/recordings/status')).json()).paths.some(({ oldest }) => oldest)) await new Promise((done) => { setTimeout(done, 200); });
     await press('button', 'Settings');
-    await press('[name=record]', '', 'Space');
+    await press('[value=always]', '', 'Space');
     await page.keyboard.press('Enter');
+    await sees('[name=whenFull]:invalid:focus');
+    await press('[value=deleteOldest]', '', 'Space');
+    await shots('settings');
+    await page.keyboard.press('Enter');
+    await sees('.review p', 'the oldest footage of any camera is deleted');
+    await shots('review');
     await confirm('Save');
     await sees('.recording', 'Recording');
   },
@@ -79,6 +92,7 @@ await run({
     await lacks('dialog');
     await press('button', 'Settings');
     await fill({ keep: '60\n' });
+    await press('.review summary');
     await sees('dialog del', '90d');
     await api(ADMIN, 'PATCH', 'v3/config/paths/patch/shop/door', { maxReaders: 50 });
     await confirm('Save');
@@ -123,7 +137,7 @@ await run({
     await go('path?path=office');
     await press('button', 'Rename');
     await fill({ name: 'back-office\n' });
-    await sees('dialog p', HOSTILE);
+    await sees('dialog p', 'its permissions follow');
     await confirm('Rename');
     await sees('h1', 'back-office');
     await plays(1);
@@ -145,11 +159,15 @@ await run({
     assert.equal(await page.$('.manage'), null);
     await press('.tl-slider', '', 'ArrowLeft');
     await until(() => document.querySelector('weft-player[data-recording]')?.video?.getVideoPlaybackQuality().totalVideoFrames > 10 && location.hash.includes('at='));
+    for (const state of ['paused', 'playing']) {
+      await page.keyboard.press('Space');
+      await until((state) => document.querySelector('weft-player').state === state, state);
+    }
   },
   async 'export a clip'() {
     await (await page.createCDPSession()).send('Browser.setDownloadBehavior', { behavior: 'allow', downloadPath: downloads });
     await press('.tl-save');
-    assert.equal(await page.$('.tl-secondary'), null, 'only administrators protect clips');
+    assert.equal(await page.$('.tl-clip .tl-secondary'), null, 'only administrators protect clips');
     await press('.tl-clip .tl-primary');
     await sees('.tl-clip .tl-status', 'is downloaded');
     while (!readdirSync(downloads).some((file) => file.endsWith('.mp4'))) await new Promise((done) => { setTimeout(done, 100); });
@@ -179,6 +197,25 @@ await run({
     await stranger.waitForFunction(() => document.querySelector('#refusal').textContent.includes('revoked'), { polling: 50 });
     await stranger.close();
   },
+  async 'the employee changes their password'() {
+    await go('password');
+    await fill({ present: 'guessed', pass: 'a new password', again: 'a new password\n' });
+    await sees('[role=alert]', 'present password is wrong');
+    await shots('password');
+    await fill({ present: 'watch & see\n' });
+    await sees('#toast', 'has been changed');
+    await go('wall');
+    await plays(1);
+    assert.equal((await api(GUARD, 'GET', 'v3/viewer/paths')).status, 401);
+  },
+  async 'a reset link logs its user in'() {
+    const { link: reset } = await (await api(ADMIN, 'POST', 'v3/setup/reset', { user: 'guard' })).json();
+    await go(reset.split('#')[1]);
+    await sees('h1', 'New password for guard');
+    await shots('reset');
+    await fill({ pass: 'watch & see', again: 'watch & see\n' });
+    await plays(1);
+  },
   async 'remove a camera and a user'() {
     await logIn(ADMIN);
     await sees('nav a', 'System');
@@ -190,12 +227,14 @@ await run({
     await confirm('Remove');
     assert.equal((await api(ADMIN, 'GET', 'v3/config/paths/get/back-office')).status, 404);
   },
-  async 'a title gets a path without old footage'() {
-    for (const [title, path] of [['Óffice', 'office-2'], ['收银台', 'camera']]) {
+  async 'a title gets a path without old footage or permissions'() {
+    await api(ADMIN, 'POST', 'v3/config/internal-users/add', { user: 'clerk', pass: 'x', permissions: [{ action: 'read', path: 'camera' }] });
+    for (const [title, path] of [['Óffice', 'office-2'], ['收银台', 'camera-2']]) {
       await go('paths');
       await press('button', 'Add camera');
+      await press('dialog .primary', 'Next');
       await fill({ title: `${title}\n` });
-      await sees('dialog p', `Its path is ${path}.`);
+      await sees('dialog code', `/${path}`);
       await confirm('Add');
       await sees('h1', title);
     }
@@ -215,16 +254,27 @@ await run({
     await press('dialog button', 'Back');
     await press('[name=include]', '', 'Space');
     await page.keyboard.press('Enter');
-    await sees('dialog del', '30d');
+    await sees('dialog p', 'follow the default of 45 days');
     await shots('defaults');
     await confirm('Save');
     await sees('[data-key="shop/door"] td', '45 days');
+    await api(ADMIN, 'PATCH', 'v3/config/path-defaults/patch', { recordDeleteAfter: '50d' });
+    await sees('[data-key="shop/door"] td', '50 days');
+  },
+  async 'a camera’s page says who may see it, and who did'() {
+    await go('path?path=shop/door');
+    await sees('[data-key="Who may see it"] tr', 'guardLive, Recordings');
+    await press('[data-key="Who saw it"] a', 'All');
+    await sees('tr', 'guard127.0.0.1read');
+    await page.goBack();
+    await (await sees('[data-key="Who saw it"] td')).scrollIntoView();
+    await shots('access');
   },
   async 'the audit trail names the employee'() {
     await go('audit?search=guard');
     await sees('td', 'export');
     const acts = await page.$$eval('[data-title=Act]', (all) => all.map((one) => one.textContent));
-    assert.deepEqual(acts.reverse(), ['change', 'login', 'playback', 'export', 'link', 'link']);
+    assert.deepEqual([...new Set(acts.reverse())], ['change', 'login', 'read', 'playback', 'export', 'link', 'password']);
     await shots('audit');
   },
 });

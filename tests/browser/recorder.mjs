@@ -5,16 +5,16 @@
 import { openConsole } from './steps.mjs';
 
 const [url, folder, address] = process.argv.slice(2);
-const { page, sees, press, lacks, fill, shots, run } = await openConsole(folder, 'recorder');
+const { page, sees, lacks, press, fill, finishCamera, shots, run } = await openConsole(folder, 'recorder');
 
 await run({
   async add() {
     await page.goto(`${url}#wall`);
     await press('button', 'Add camera');
-    await fill({ title: 'Shop', address, user: 'admin', password: 'p@ss&w0rd\n' });
+    await fill({ address, user: 'admin', password: 'p@ss&w0rd\n' });
     await sees('dialog p', 'It has 8 channels');
     await shots('channels');
-    await press('dialog .primary', 'Add');
+    await finishCamera('Shop');
     await lacks('dialog');
   },
 });

@@ -6,7 +6,7 @@ import assert from 'node:assert/strict';
 import { openConsole } from './steps.mjs';
 
 const [url, folder] = process.argv.slice(2);
-const { page, until, sees, press, lacks, fill, plays, shots, run } = await openConsole(folder, 'site');
+const { page, until, sees, press, lacks, fill, unfold, plays, shots, run } = await openConsole(folder, 'site');
 const inPlayer = (selector, text = '') => until((selector, text) => (
   [...document.querySelector('weft-player').shadowRoot.querySelectorAll(selector)].find((one) => one.textContent.includes(text))), selector, text);
 
@@ -28,6 +28,7 @@ await run({
   },
   async search() {
     await press('button', 'Add camera');
+    await unfold('node');
     await (await sees('[name=node]')).select('shop');
     await press('button', 'Search the network');
     await sees('.found button', '<b>Front door · Model-1');
@@ -36,11 +37,12 @@ await run({
   },
   async add() {
     await fill({ name: 'shop/door', user: 'admin', password: 'p@ss&w0rd' });
-    await press('[name=clips]', '', 'Space');
     const asked = Date.now();
     await page.keyboard.press('Enter');
     await until(() => document.querySelector('dialog img')?.naturalWidth > 0);
     console.log(`from the address to a picture: ${Date.now() - asked} ms`);
+    await press('dialog .primary', 'Next');
+    await press('[value=events]', '', 'Space');
     await press('dialog .primary', 'Add');
     await lacks('dialog');
     await plays(1);

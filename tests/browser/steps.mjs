@@ -20,7 +20,7 @@ export async function openConsole(folder, name, options) {
   const sees = (selector, text = '') => until(find, selector, text);
   const shot = async (suffix) => {
     await page.screenshot({ path: `${folder}/${name}-${suffix}.png` });
-    if (!process.env.WEFT_AXE) return;
+    if (!process.env.WEFT_AXE || !page.url().includes('/console/')) return;
     await page.evaluate(readFileSync(process.env.WEFT_AXE, 'utf8'));
     const { violations } = await page.evaluate(() => window.axe.run({ preload: false }));
     errors.push(...violations.map(({ id, nodes }) => `${suffix}: ${id} at ${nodes.map(({ target }) => target)}`));
@@ -28,8 +28,10 @@ export async function openConsole(folder, name, options) {
   /** Everything is done by keyboard. */
   const press = async (selector, text, key = 'Enter') => (await sees(selector, text)).press(key);
   const lacks = (selector) => until((selector) => !document.querySelector(selector), selector);
+  /** Opens More if it hides a field. */
+  const unfold = async (name) => (await page.waitForSelector(`[name=${name}]`)).evaluate((field) => field.closest('details')?.toggleAttribute('open', true));
   return {
-    page, until, sees, shot, press, lacks,
+    page, until, sees, shot, press, lacks, unfold,
     go: (hash) => page.evaluate((hash) => { location.hash = hash; }, hash),
 
     /** Confirms a form's review. */
@@ -39,9 +41,18 @@ export async function openConsole(folder, name, options) {
       await lacks('dialog');
     },
 
+    /** Goes from a new camera's picture to its name, and adds it. */
+    async finishCamera(title = '') {
+      await sees('dialog legend', 'Step 2');
+      await press('dialog .primary', 'Next');
+      await (await sees('[name=title]')).type(title);
+      await press('dialog .primary', 'Add');
+    },
+
     /** Replaces the text of fields, by their names. */
     async fill(fields) {
       for (const [field, text] of Object.entries(fields)) {
+        await unfold(field);
         await (await sees(`input[name=${field}]`)).evaluate((input) => { input.focus(); input.select(); });
         await page.keyboard.press('Backspace');
         await page.keyboard.type(text);
@@ -62,6 +73,7 @@ export async function openConsole(folder, name, options) {
       await until(() => [document.documentElement, ...document.querySelectorAll('dialog')].every((one) => one.scrollWidth <= one.clientWidth));
       await shot(`${suffix}-phone`);
       await page.setViewport(DESKTOP);
+      if (process.env.WEFT_AXE) await shot(`${suffix}-dark`);
       await page.emulateMediaFeatures([]);
     },
 

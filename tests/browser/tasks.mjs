@@ -6,8 +6,10 @@ import assert from 'node:assert/strict';
 import { openConsole } from './steps.mjs';
 
 const [url, folder, camera] = process.argv.slice(2);
-const { page, until, sees, lacks, go, shots, press, fill, plays, confirm, run } = await openConsole(folder, 'tasks');
+const { page, until, sees, lacks, go, shots, press, fill, plays, confirm, finishCamera, unfold, run } = await openConsole(folder, 'tasks');
 const NOTE = '<b>Broken window';
+
+const api = async (route) => (await fetch(new URL(`../${route}`, url), { headers: { Authorization: 'Bearer owner:secret' } })).json();
 
 await run({
   async 'a proxy with its own login is named'() {
@@ -21,46 +23,73 @@ await run({
   },
   async 'a web address suggests ONVIF'() {
     await press('button', 'Add camera');
-    await fill({ title: 'Till', address: `${url}\n` });
-    await sees('dialog .review p', 'to use ONVIF');
+    await fill({ address: `${url}\n` });
+    await sees('dialog p', 'to use ONVIF');
     await press('dialog button', 'Back');
   },
   async 'add a camera with a sub stream'() {
     await fill({ address: camera, user: 'cam', password: 'right', sub: `${camera}?small\n` });
-    await confirm('Add');
+    await sees('dialog legend', 'Step 2');
+    await press('dialog .primary', 'Next');
+    await press('[value=deleteOldest]', '', 'Space');
+    await fill({ title: 'Till\n' });
     await sees('h1', 'Till');
     await go('wall');
     await sees('[data-key=till] [small-rendition=sub]');
     await plays(2);
     await sees('.title', '3 cameras');
+    await go('paths');
+    await sees('.tile', 'Till');
+    assert.equal(await page.$('[data-key=till-sub]'), null);
+    await go('paths?search=till');
+    await sees('.tile', 'Till (sub stream)');
   },
-  async 'its name can be used again after a rename'() {
-    const rename = async (from, to) => {
-      await go(`path?path=${from}`);
-      await sees('.title .soft', from);
-      await press('button', 'Rename');
-      await fill({ name: `${to}\n` });
-      await confirm('Rename');
-    };
-    await rename('till', 'counter');
+  async 'the sub stream follows its camera'() {
+    await go('path?path=till');
+    await press('button', 'Rename');
+    await fill({ title: '停车场', name: 'counter\n' });
+    await confirm('Rename');
+    await sees('h1', '停车场');
+    await press('button', 'Settings');
+    await unfold('disabled');
+    for (const name of ['noAudio', 'disabled']) await press(`[name=${name}]`, '', 'Space');
+    await page.keyboard.press('Enter');
+    await confirm('Save');
+    const { disabled, readerAudio } = await api('v3/config/paths/get/counter-sub');
+    assert.deepEqual([disabled, readerAudio, (await api('v3/config/paths/get/till-sub')).code], [true, 'none', 'notFound']);
+  },
+  async 'a second camera with that name gets a warning'() {
     await go('wall');
     await press('button', 'Add camera');
-    await fill({ name: 'till', address: camera, user: 'cam', password: 'right', sub: `${camera}?small\n` });
-    await confirm('Add');
-    await press('button', 'Remove');
-    await sees('dialog p', 'till-sub-2 is removed too');
-    await confirm('Remove');
-    await rename('counter', 'till');
+    await fill({ address: camera, user: 'cam', password: 'right\n' });
+    await finishCamera('停车场');
+    await sees('.review .alert', 'Another camera is named');
+    await press('dialog button', 'Cancel');
   },
   async 'a new password is reviewed in words'() {
-    await go('path?path=till');
+    await go('path?path=counter');
     await press('button', 'Settings');
     await fill({ password: 'other\n' });
-    await sees('dialog ins', 'till-sub.source: a password or another secret changes');
+    await press('.review summary');
+    await sees('dialog ins', 'counter-sub.source: a password or another secret changes');
     await press('dialog button', 'Cancel');
     await press('button', 'Remove');
-    await sees('dialog p', 'till-sub is removed too');
+    await sees('dialog p', 'its sub stream are removed');
     await confirm('Remove');
+    assert.equal((await api('v3/config/paths/get/counter-sub')).code, 'notFound');
+  },
+  async 'a translation survives redraws'() {
+    await go('overview');
+    const cell = await sees('.chart.inbound strong');
+    // This is how Chromium translates.
+    await page.evaluate(() => {
+      for (const element of document.querySelectorAll('nav a, h2, th')) {
+        element.firstChild.replaceWith(Object.assign(document.createElement('font'), { textContent: '译' }));
+      }
+    });
+    await until((cell, old) => cell.textContent !== old, cell, await cell.evaluate((one) => one.textContent));
+    assert.match(await page.$$eval('nav a, h2, th', (all) => all.map((one) => one.textContent).join('')), /^译+$/);
+    await page.reload();
   },
   async 'a protected clip is found again'() {
     await go('path?path=door');
@@ -102,16 +131,16 @@ await run({
     await fill({ user: 'deputy', pass: '1' });
     await sees('[name=pass]:invalid');
     await fill({ pass: 'long enough\n' });
-    await sees('dialog p', 'deputy may watch all paths');
+    await sees('dialog p', 'deputy may watch all cameras');
     await confirm('Add');
     await go('config');
     await sees('.revision', 'Add user deputy');
-    await sees('ins:only-child', 'user deputy: may watch all paths');
+    await sees('ins:only-child', 'user deputy: may watch all cameras');
   },
   async 'old addresses work, without cluster terms'() {
     const pages = {
       overview: '.events', paths: '.tile', 'paths?layout=table': 'td', 'path?path=entrance': 'dl', sessions: 'section', events: '.events',
-      config: '.revision', recordings: 'td', users: 'td', links: 'section', audit: 'td', wall: '.cell',
+      config: '.revision', recordings: 'td', users: 'td', links: 'section', audit: 'td', password: 'form', wall: '.cell',
     };
     for (const [address, selector] of Object.entries(pages)) {
       await page.goto(`${url}#${address}`);

@@ -60,7 +60,7 @@ fn console_works_in_browser() {
         browser.assert_running();
     }
     let mut after = |step: &str| browser.wait_output(step, 200, |log| log.contains(&format!("done: {step}")));
-    after("all are up");
+    after("without its node");
     assert!(cluster.nodes[1].log().contains("kicked"));
     let killed = cluster.nodes[2].kill();
     after("c is drawn as down");

@@ -9,7 +9,7 @@ use weft_tests::clients::Transport::Tcp;
 use weft_tests::deadline::Deadline;
 use weft_tests::media::{Audio, Media, Video};
 use weft_tests::server::Server;
-use weft_tests::{http, ports, tools, wait};
+use weft_tests::{http, namespace, ports, tools, wait};
 
 use super::send;
 use crate::recording::{decode, files};
@@ -78,4 +78,30 @@ fn owner_sets_a_node_up_in_browser() {
     command.arg(downloads.path()).arg(tools::target().join("screenshots"));
     finish_script(command, 360);
     assert!(matches!(&files(downloads.path())[..], [clip] if decode(clip) > 100));
+}
+
+/// The steps are in `tests/browser/defaults.mjs`.
+#[test]
+fn owner_takes_every_default_in_browser() {
+    const DISK_BYTES: u64 = 14 << 20;
+    namespace::alone(|| {
+        let _limit = Deadline::seconds(500);
+        let cameras = Server::start();
+        let _publisher = Ffmpeg9.publish_looping(&cameras, Tcp, "cam", Media::new(Video::H264, Audio::Aac));
+        cameras.wait_ready("cam");
+        let disk = tempfile::tempdir().unwrap();
+        let size = format!("size={DISK_BYTES}");
+        tools::run(Command::new("mount").args(["-t", "tmpfs", "-o", &size, "disk"]).arg(disk.path()));
+        let place = disk.path().join("%path/%s");
+        let server = Server::with(&format!(
+            "playbackAddress: 127.0.0.1:{}\npathDefaults: {{recordPath: '{}', recordSegmentDuration: 5s}}",
+            ports::tcp(),
+            place.display()
+        ));
+        let mut command = script("defaults.mjs");
+        command.args([printed_link(&server), cameras.rtsp("cam"), DISK_BYTES.to_string()]);
+        command.arg(tools::target().join("screenshots"));
+        finish_script(command, 480);
+        tools::run(Command::new("umount").arg("--lazy").arg(disk.path()));
+    });
 }

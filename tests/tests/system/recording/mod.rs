@@ -35,6 +35,7 @@ mod retirement;
 mod s3;
 mod seeking;
 mod slow_links;
+mod snapshots;
 mod space;
 mod status;
 mod storage;

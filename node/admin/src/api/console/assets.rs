@@ -3,7 +3,7 @@
 use axum::Router;
 use axum::response::{IntoResponse, Redirect, Response};
 use axum::routing::get;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use weft_config::Config;
 use weft_web::assets::{PLAYER_SCRIPT, TIMELINE_STYLE, script};
@@ -18,6 +18,7 @@ const FILES: &[(&str, &str)] = files!(
     "lists.js" "loaded.js" "main.js" "overview.js" "path-form.js" "path-name.js" "playback.js" "problems.js" "retention.js" "route.js" "setup.js"
     "thumbnails.js" "tiles.js" "topology.js" "users.js" "wall.js"
     "differences.js" "logins.js" "menu.js" "protection.js" "revocable.js" "sub-stream.js"
+    "access.js" "camera-form.js" "camera-trial.js" "other-nodes.js" "password.js" "pictures.js" "recording-choice.js" "review.js" "titles.js"
 );
 
 /// The page runs only its own files, talks only to this node, cannot be framed, and cannot turn text into markup.
@@ -35,6 +36,30 @@ pub(super) struct PlayerPort {
     name: &'static str,
     scheme: &'static str,
     port: u16,
+}
+
+/// Where a node serves the console.
+#[derive(Clone, Default, Serialize, Deserialize, ToSchema)]
+#[serde(default, rename_all = "camelCase")]
+pub(super) struct ConsoleAddress {
+    is_encrypted: bool,
+    /// `cluster.publicHost`; empty without one.
+    public_host: String,
+    /// The host in `apiAddress`, which may be empty or stand for all addresses.
+    listener_host: String,
+    port: u16,
+}
+
+impl ConsoleAddress {
+    pub(super) fn of(config: &Config) -> Option<Self> {
+        let listener = config.listeners().into_iter().find(|it| it.key == "apiAddress" && it.address.port != 0)?;
+        Some(Self {
+            is_encrypted: listener.is_encrypted,
+            public_host: config.cluster.public_host.clone(),
+            listener_host: listener.address.host,
+            port: listener.address.port,
+        })
+    }
 }
 
 impl PlayerPort {

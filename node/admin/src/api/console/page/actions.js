@@ -6,6 +6,7 @@ import { ApiError, explain, get, post } from './api.js';
 import { byId, h } from './dom.js';
 import { choice } from './fields.js';
 import { protocol, sentence } from './format.js';
+import { titleOf } from './titles.js';
 
 /** How long a toast is shown, in milliseconds. */
 const TOAST = 5000;
@@ -70,7 +71,7 @@ export function toast(/** @type {string} */ text) {
 export function kick(/** @type {Session} */ { list, id, state, path, remoteAddr, node }) {
   const who = { publish: 'publisher', read: 'reader' }[state] || 'client';
   const content = [
-    h('p', {}, `Node ${node} disconnects the ${protocol(list)} ${who} ${remoteAddr}${path && ` from ${path}`}. It may connect again.`),
+    h('p', {}, `Node ${node} disconnects the ${protocol(list)} ${who} ${remoteAddr}${path && ` from ${titleOf(path)}`}. It may connect again.`),
     state === 'publish' && h('p', {}, 'Readers get no media until another publisher takes over.'),
   ];
   confirmAction(`Kick this ${who}?`, 'Kick', content, async () => {
@@ -109,9 +110,9 @@ export function move(path, members) {
     h('p', {}, `The new node connects to the source before ${path.node} disconnects. Readers stay connected.`),
     choice('To node', 'node', alternatives(path.node, members).map(({ id, name, zone }) => [id, zone ? `${name} (${zone})` : name])),
   ];
-  confirmAction(`Move ${path.name}?`, 'Move', content, async (form) => {
+  confirmAction(`Move ${titleOf(path.name)}?`, 'Move', content, async (form) => {
     const { node } = await post('cluster/paths/move', { path: path.name, node: form.get('node') });
-    return `Moved ${path.name} to ${node}.`;
+    return `Moved ${titleOf(path.name)} to ${node}.`;
   });
 }
 

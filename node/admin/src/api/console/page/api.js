@@ -72,10 +72,14 @@ export const credentials = () => ({ Accept: '*/*; login=form', ...(authorization
 /** The URL of a route, below any prefix that a proxy adds. */
 export const nodeUrl = (/** @type {string} */ path) => new URL(`../${path}`, location.origin + location.pathname);
 
+const utf8 = (/** @type {string} */ text) => String.fromCharCode(...new TextEncoder().encode(text));
+
+/** @type {(user: string, password: string) => string} */
+export const basicLogin = (user, password) => `Basic ${btoa(utf8(`${user}:${password}`))}`;
+
 /** Without a user, the secret is a token. Without either, the viewer is logged out. */
 export function setCredentials(user = '', secret = '') {
-  const utf8 = (/** @type {string} */ text) => String.fromCharCode(...new TextEncoder().encode(text));
-  const header = user ? `Basic ${btoa(utf8(`${user}:${secret}`))}` : secret && `Bearer ${utf8(secret.trim())}`;
+  const header = user ? basicLogin(user, secret) : secret && `Bearer ${utf8(secret.trim())}`;
   authorization = stored('sessionStorage', CREDENTIALS, header);
   isNewLogin = header !== '';
 }

@@ -1,14 +1,17 @@
 // @ts-check
-// The recent entries of the audit trail. They are loaded on request, because every node is asked.
+// The entries of the audit trail. They are loaded on request, because every node is asked.
 
 /** @import { AuditEntry, View } from './types.js' */
 import { get } from './api.js';
-import { isCluster } from './connection.js';
 import { alert, empty, h, redraw } from './dom.js';
 import { count, time } from './format.js';
 import { PAGE_ROWS, nothing, pager, searchBox, table } from './lists.js';
 import { Loaded } from './loaded.js';
-import { nodeLink, route, toQuery } from './route.js';
+import { nodeLink, pathLink, refine, route, toQuery } from './route.js';
+import { titleOf } from './titles.js';
+
+/** The acts whose object is a path. */
+const PATH_ACTS = ['read', 'snapshot', 'playback', 'export', 'publish', 'ptz', 'talk', 'delete', 'protection'];
 
 /** @type {Loaded<{ items: AuditEntry[], missingNodes: string[] }>} */
 const loaded = new Loaded();
@@ -19,16 +22,18 @@ export const auditView = {
   leave: () => loaded.clear(),
   lead({ isAdministrator }) {
     if (!isAdministrator) return null;
-    const { search = '', offset = 0 } = route().parameters;
-    const target = `cluster/audit${toQuery({ search })}`;
+    const { search = '', offset = 0, path = '', before = '' } = route().parameters;
+    const target = `cluster/audit${toQuery({ search, path, before: Date.parse(before) ? new Date(before).toISOString() : '' })}`;
     const { value, error } = loaded.use(target, () => get(target));
     const rows = value?.items.slice(Number(offset), Number(offset) + PAGE_ROWS) ?? [];
     return [
-      h('div.title', {}, h('h1', {}, 'Audit trail'), h('button.end', { onclick: refresh }, 'Refresh'), searchBox('Search user, address, act, object')),
+      h('div.title', {}, h('h1', {}, path ? ['Who saw ', pathLink(path)] : 'Audit trail'),
+        h('label.check.end', {}, 'Before', h('input', { type: 'datetime-local', value: before, onchange: ({ target }) => refine({ before: target.value }) })),
+        h('button', { onclick: refresh }, 'Refresh'), searchBox('Search user, address, act, object')),
       error && alert('error', error),
       value && value.missingNodes.length > 0 && alert('warning', `The entries of ${value.missingNodes.join(', ')} are missing.`),
       value ? h('section.panel', {}, entryTable(rows), pager(value.items.length)) : !error && empty('Loading…'),
-      h('p.soft', {}, `These are the newest entries since ${isCluster() ? 'each node' : 'the server'} started. The log has the others.`),
+      h('p.soft', {}, 'These are the newest 100 entries of each class. For others, search, or choose an earlier time.'),
     ];
   },
 };
@@ -36,6 +41,11 @@ export const auditView = {
 function refresh() {
   loaded.clear();
   redraw();
+}
+
+/** @type {(entry: AuditEntry) => import('./types.js').Child} */
+export function entryUser({ user, address, act, count: total = 0 }) {
+  return total ? [count(total, act === 'snapshot' ? 'request' : 'viewer'), h('small', {}, 'Without a login')] : [user || '–', h('small', {}, address)];
 }
 
 function entryTable(/** @type {AuditEntry[]} */ entries) {
@@ -46,9 +56,9 @@ function entryTable(/** @type {AuditEntry[]} */ entries) {
   ];
   return table(entries, (entry) => entry.time + entry.node, [
     { title: 'Time', cell: (entry) => time(entry.time) },
-    { title: 'User', kind: 'wide', cell: ({ user, address }) => [user || '–', h('small', {}, address)] },
+    { title: 'User', kind: 'wide', cell: entryUser },
     { title: 'Act', cell: ({ act }) => act },
-    { title: 'Object', kind: 'wide', cell: ({ object, detail }) => [object || '–', h('small', {}, detail)] },
+    { title: 'Object', kind: 'wide', cell: ({ act, object, detail }) => [(PATH_ACTS.includes(act) ? titleOf(object) : object) || '–', h('small', {}, detail)] },
     { title: 'Node', ofCluster: true, cell: ({ node }) => nodeLink(node) },
     { title: 'Result', cell: outcome },
   ]);

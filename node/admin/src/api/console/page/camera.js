@@ -6,17 +6,19 @@
 /** @import { Camera, Child, RecordingStatus, Viewer } from './types.js' */
 import { reporting } from './actions.js';
 import { authorizationHeader, credentials, get, nodeUrl } from './api.js';
-import { liveSource, problemNote, recordingMark, titles } from './cameras.js';
+import { editCamera } from './camera-form.js';
+import { liveSource, problemNote, recordingMark } from './cameras.js';
 import { alert, badge, h, redraw } from './dom.js';
 import { editForwards } from './forwards.js';
 import { share } from './links.js';
 import { Loaded } from './loaded.js';
-import { editCamera, removeCamera, renameCamera } from './path-form.js';
+import { removeCamera, renameCamera } from './path-form.js';
 import { RECORDED, playbackOffer } from './playback.js';
 import { ProtectionList } from './protection.js';
 import { diskAllowance, keptFor } from './retention.js';
 import { href, pathLink, route, toQuery } from './route.js';
 import { Timeline } from './shared.js';
+import { titleOf } from './titles.js';
 import { menu } from './wall.js';
 
 /** Milliseconds between two updates of the address. Browsers limit their rate. */
@@ -25,7 +27,7 @@ const ADDRESS_INTERVAL = 1000;
 /** Milliseconds between two requests for the state of the disks. */
 const STATUS_INTERVAL = 60000;
 
-/** The open timeline, and the `at` that this page has last read or written. @type {{ timeline: Timeline, at: string, timer: number } | null} */
+/** The open timeline, and the `at` that this page has last read or written. @type {{ timeline: Timeline, path: string, at: string, timer: number } | null} */
 let open = null;
 
 /** The timeline changes it too, so it is not redrawn. @type {WeftPlayer | null} */
@@ -51,6 +53,7 @@ export function cameraPage(viewer, state, moreActions) {
   if (!camera) return [h('div.title', {}, h('h1', {}, name)), alert('', viewer.isAdministrator ? 'No path can have this name.' : 'There is no such camera, or you may not see it.')];
   const { isAdministrator } = viewer;
   const isGone = camera.kind === 'footage';
+  const isManaged = isAdministrator && !isGone;
   player ??= /** @type {WeftPlayer} */ (h('weft-player', { controls: true }));
   const timeline = camera.actions.includes('playback') ? timelineOf(camera, viewer, player) : null;
   const isReplaying = Boolean(timeline?.replay.isActive);
@@ -60,15 +63,16 @@ export function cameraPage(viewer, state, moreActions) {
   const action = (label, edit) => h('button', { onclick: reporting(() => edit(name)) }, `${label}…`);
   return [
     h('div.title', {},
-      h('h1', { dir: 'auto' }, camera.title || name), camera.title && h('span.soft', {}, name),
+      h('h1', { dir: 'auto' }, titleOf(name)), titleOf(name) !== name && h('span.soft', {}, name),
       isReplaying ? badge('replay') : state || badge(camera.ready ? 'live' : 'offline'), !isGone && recordingMark(camera),
-      h('div.buttons.end', {}, cameraChoice(camera), !viewer.linkExpires && h('button', { onclick: () => share(camera, moment()) }, 'Share…'))),
+      h('div.buttons.end', {}, cameraChoice(camera), !viewer.linkExpires && h('button', { onclick: () => share(camera, moment()) }, 'Share…'),
+        isManaged && action('Settings', () => editCamera(name, camera.tracks)))),
     h('section.panel.camera', {}, h('div.picture', {}, picture(camera, player, timeline)), hasTimeline && slot('timeline')),
     footageFacts(camera, viewer),
     isAdministrator && !hasTimeline && playbackOffer(camera, closeCamera),
-    isAdministrator && !isGone && h('div.buttons.manage', {},
-      action('Settings', () => editCamera(name, camera.tracks)), action('Forwards', editForwards), action('Rename', renameCamera), action('Remove', removeCamera), moreActions),
-    isAdministrator && protection.panel(titles([camera])),
+    camera.original && h('p.soft', {}, 'This is a rendition of ', pathLink(camera.original), '.'),
+    isManaged && h('div.buttons.manage', {}, action('Forwards', editForwards), action('Rename', renameCamera), action('Remove', removeCamera), moreActions),
+    isAdministrator && protection.panel(),
   ];
 }
 
@@ -95,14 +99,17 @@ function footageFacts({ name, kind, recording, retentionSeconds, formerNames = [
   const isKept = kind !== 'footage' && retentionSeconds !== undefined && (RECORDED.includes(recording) || open?.timeline.root.hidden === false);
   const all = isKept && isAdministrator && status.use(String(Math.floor(performance.now() / STATUS_INTERVAL)), () => get('v3/recordings/status')).value;
   const allowed = all && diskAllowance(all, name);
-  return (isKept || names.length > 0) && h('p.soft.kept', {},
+  return h('p.soft.kept', {},
+    kind === 'camera' && !RECORDED.includes(recording) && 'This camera is not recorded. ',
     isKept && `Footage is kept for ${keptFor(retentionSeconds)}. `, allowed && ['The disk has room for ', allowed, '. '],
-    names.length > 0 && ['Footage from before it was renamed: ', names.map((path, index) => [index > 0 && ', ', pathLink(path)]), '.']);
+    open?.timeline.root.hidden === false && [h('a', { href: href('recordings', { camera: name }) }, 'See its pictures'), '. '],
+    names.length > 0 && ['Footage from before it was renamed: ', names.map((path, index) => [index > 0 && ', ', pathLink(path, path)]), '.']);
 }
 
 /** Changing the camera keeps the time. */
 function cameraChoice(/** @type {Camera} */ camera) {
-  const names = titles([...others.use('all', () => get('v3/viewer/paths?cameras=1')).value?.items ?? [], camera]);
+  const all = others.use('all', () => get('v3/viewer/paths?cameras=1')).value?.items ?? [];
+  const names = new Map([...all.map(({ name, title }) => /** @type {const} */ ([name, title || name])), [camera.name, titleOf(camera.name)]]);
   const change = (/** @type {string} */ path) => { location.hash = href('path', { path, at: moment() }); };
   return names.size > 1 && menu('Camera', [...names], camera.name, change);
 }
@@ -115,12 +122,13 @@ function timelineOf({ name }, { isAdministrator }, player) {
   open ??= {
     timeline: new Timeline({
       player,
-      name,
+      name: titleOf(name),
       url: (file) => nodeUrl(`console/playback/${file}${toQuery({ path: name })}`),
       headers: credentials,
       changed: () => queueMicrotask(redraw),
       protect: isAdministrator ? (...change) => protection.change(name, ...change) : undefined,
     }),
+    path: name,
     at: '',
     timer: setInterval(writeAddress, ADDRESS_INTERVAL),
   };
@@ -136,9 +144,15 @@ function timelineOf({ name }, { isAdministrator }, player) {
 
 function writeAddress() {
   const { page, parameters } = route();
-  if (!open || open.at !== (parameters.at ?? '') || open.at === moment() || parameters.path !== open.timeline.host.name) return;
+  if (!open || open.at !== (parameters.at ?? '') || open.at === moment() || parameters.path !== open.path) return;
   open.at = moment();
   history.replaceState(null, '', href(page, { ...parameters, at: open.at }));
+}
+
+/** Pauses or resumes a replay, and returns whether there is one. */
+export function togglePause() {
+  if (open?.timeline.replay.isActive) open.timeline.togglePause();
+  return Boolean(open?.timeline.replay.isActive);
 }
 
 /** Puts the player and the timeline into their slots, after a draw. */

@@ -20,7 +20,7 @@ export function problemNote(/** @type {Camera} */ { ready, offlineSince, problem
   const problem = offlineSince && !ready ? absence : problems[0];
   return problem && h('div.trouble', { 'data-covers': !ready },
     h('strong', {}, `${ready ? problem.title : 'No picture'} since ${time(problem.since)}`),
-    problem.cause && h('span', { title: problem.cause }, sentence(problem.cause.replace('its source fails: ', ''))));
+    problem.cause && h('span', { title: problem.cause }, sentence(problem.cause)));
 }
 
 export function recordingMark(/** @type {Camera} */ { recording, problems = [] }) {
@@ -28,6 +28,3 @@ export function recordingMark(/** @type {Camera} */ { recording, problems = [] }
   if (isMissed) return h('span.recording', { 'data-recording': 'stopped' }, 'Not being recorded');
   return recording === 'recording' && h('span.recording', { 'data-recording': recording }, 'Recording');
 }
-
-/** The name to show for each path. */
-export const titles = (/** @type {Camera[]} */ cameras) => new Map(cameras.map(({ name, title }) => [name, title || name]));

@@ -11,6 +11,7 @@ import { sentence, time } from './format.js';
 import { PAGE_ROWS, nothing, pager, searchBox } from './lists.js';
 import { Loaded } from './loaded.js';
 import { problemPanel } from './problems.js';
+import { consequences } from './review.js';
 import { refine, route } from './route.js';
 
 /** @typedef {{ history: Revision[], shown: number, settings: string[][], inForce: string[][], changes: Difference[] | null }} Shown */
@@ -77,9 +78,7 @@ function content({ history, shown, settings, inForce, changes }, frame) {
 async function restore(/** @type {number} */ revision) {
   try {
     const trial = await post('cluster/config/rollback', { revision, dryRun: true });
-    const warnings = /** @type {string[]} */ (trial.warnings).map((warning) => h('p.problem', {}, warning));
-    const plan = /** @type {{ text: string }[]} */ (trial.plan).filter(({ text }) => !trial.warnings.includes(text)).map(({ text }) => h('p', {}, sentence(text)));
-    const preview = [h('p', {}, 'These changes apply at once.'), differences(trial.differences), plan, warnings];
+    const preview = h('div.review.stack', {}, h('p', {}, 'The settings of that revision apply at once.'), await consequences([trial]));
     confirmAction(`Restore revision ${revision}?`, 'Restore', preview, async () => {
       await post('cluster/config/rollback', { revision }, { 'If-Match': `"${trial.revision}"` });
       refine({ revision: '' });

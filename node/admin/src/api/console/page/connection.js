@@ -3,6 +3,7 @@
 
 /** @import { Frame, View, Viewer } from './types.js' */
 import { frames, get, takeNewLogin } from './api.js';
+import { rememberNodes } from './other-nodes.js';
 import { route, toQuery } from './route.js';
 
 /** Milliseconds between attempts to connect, and between two requests for the viewer's paths. */
@@ -11,7 +12,8 @@ const [RETRY, LIST_INTERVAL] = [1000, 3000];
 /** Milliseconds after which a repeated request for the paths counts as lost. */
 const LIST_TIMEOUT = 10000;
 
-let memberCount = 1;
+/** Zero until the first frame. */
+let memberCount = 0;
 
 /** Whether the last frame had several nodes. A lone node's pages leave out all that concerns clusters. */
 export const isCluster = () => memberCount > 1;
@@ -42,12 +44,16 @@ export async function follow(view, signal, on) {
     const keepStreaming = async () => {
       for await (const frame of frames(toQuery({ ...route().parameters, ...view.wants }), both)) {
         memberCount = frame.status.nodes.length;
+        rememberNodes(frame);
+        // A view without frames needs only the first.
+        if (!view.wants) return;
         on.frame(frame);
       }
     };
     try {
       const { isAdministrator } = await list();
       const streams = isAdministrator && view.wants;
+      if (isAdministrator && !streams && !memberCount) keepStreaming().catch(() => {});
       await Promise.race([...(streams ? [keepStreaming()] : []), ...(view.lists || !streams ? [keepListing()] : [])]);
     } catch (error) {
       if (!signal.aborted) on.failure(error);

@@ -2,6 +2,7 @@
 // The detail pages for a path and for a node.
 
 /** @import { Child, Frame, Load, Member, Path, View } from './types.js' */
+import { accessPanels, clearAccess } from './access.js';
 import { alternatives, drain, move, undrain } from './actions.js';
 import { cameraPage, closeCamera } from './camera.js';
 import { POINTS, STEP, charts } from './charts.js';
@@ -11,6 +12,7 @@ import { age, bitrate, count, milliseconds, number, percent, sentence } from './
 import { eventList, pathTable, sessionTable, sourceOf, table } from './lists.js';
 import { isAbout, problemPanel } from './problems.js';
 import { href, nodeLink, route } from './route.js';
+import { codecName } from './shared.js';
 import { LOSSY, topology } from './topology.js';
 
 /** The load of the open path. Nodes keep no history for single paths. */
@@ -24,6 +26,7 @@ export const pathView = {
   leave() {
     recorded.loads = [];
     closeCamera();
+    clearAccess();
   },
   lead(viewer, frame) {
     const [path, nodes] = [frame && openPath(frame), frame?.status.nodes ?? []];
@@ -32,7 +35,8 @@ export const pathView = {
   },
   render(frame) {
     const path = openPath(frame);
-    if (!path) return events(frame);
+    const access = route().parameters.path && accessPanels(route().parameters.path, frame.revision);
+    if (!path) return [access, events(frame)];
     const { name } = path;
     const listed = problemPanel(frame, (problem) => isAbout(problem, 'path', name));
     return [
@@ -41,6 +45,7 @@ export const pathView = {
         path.error && h('p.alert', { 'data-state': 'error' }, h('strong', {}, 'The source is failing. '), sentence(path.error)),
         path.record === 'stopped' && h('p.alert', { 'data-state': 'error' }, h('strong', {}, 'This path is not being recorded. '), h('a', { href: href('recordings', { search: name }) }, 'See why')),
       ],
+      access,
       h(isCluster() ? 'div.columns' : 'div.stack', {}, isCluster() && panel('Route through the cluster', null, topology(frame, path)), panel('Stream', null, pathFacts(path, frame))),
       charts(record(path.load, frame), [path.load], ['readers', 'inbound', 'outbound']),
       panel('Sessions', h('a', { href: href('sessions', { path: name }) }, `All (${number(frame.sessionCount)})`), sessionTable(frame)),
@@ -89,7 +94,7 @@ function pathFacts(path, frame) {
     Source: sourceOf(path),
     'Live for': path.state === 'live' && path.since && age(path.since, frame.time),
     ...Object.fromEntries(path.tracks.map((track, at) => [`Track ${at + 1}`, track])),
-    ...Object.fromEntries(Object.entries(path.converted).map(([codec, readers]) => [`Converted to ${codec.replace('MPEG-4 Audio', 'AAC')}`, count(readers, 'reader')])),
+    ...Object.fromEntries(Object.entries(path.converted).map(([codec, readers]) => [`Converted to ${codecName(codec)}`, count(readers, 'reader')])),
     ...Object.fromEntries(Object.entries(path.renditions).map(([name, readers]) => [`Rendition ${name}`, count(readers, 'reader')])),
     ...Object.fromEntries(Object.entries(path.transcoders).map(([name, state]) => [`Transcoder ${name}`, state])),
     ...(isCluster() && { 'Relayed to': path.relays.map(([, to]) => to).sort().join(', '), 'Standby on': path.standbys.join(', ') }),

@@ -29,7 +29,7 @@ export function cameraSearch() {
   const choose = (/** @type {FoundCamera} */ { source, name }) => {
     const [address, title] = ['address', 'title'].map(input);
     if (address) address.value = source;
-    if (title) title.value ||= name;
+    if (title) title.value = name;
     results.replaceChildren();
     input('user')?.focus();
   };

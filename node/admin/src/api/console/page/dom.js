@@ -6,6 +6,17 @@
 const SVG_TAGS = new Set(['svg', 'g', 'path']);
 const PROPERTIES = ['authorization', 'onclick', 'oninput', 'onchange', 'onsubmit', 'onclose', 'onpointermove', 'onpointerleave'];
 
+/** The attributes that browsers translate. */
+const LABELS = ['title', 'placeholder', 'aria-label'];
+
+/**
+ * The children and labels that an element was last given. A browser's translation changes them, and stays until they change.
+ * @type {WeakMap<Node, { outline: string, elements: Element[] }>}
+ */
+const contents = new WeakMap();
+/** @type {WeakMap<Node, (string | null)[]>} */
+const labels = new WeakMap();
+
 /**
  * Creates an element. `data-key` identifies it among its siblings; attributes that are `false` are omitted.
  * @param {string} selector a tag and its classes: `p.soft`
@@ -20,7 +31,10 @@ export function h(selector, attributes = {}, ...children) {
     if (PROPERTIES.includes(name)) Reflect.set(element, name, value);
     else if (value !== false) setAttribute(element, name, String(value));
   }
-  element.append(...nodes(children));
+  const all = nodes(children);
+  element.append(...all);
+  contents.set(element, { outline: outlineOf(all), elements: all.filter(isElement) });
+  labels.set(element, LABELS.map((name) => element.getAttribute(name)));
   return /** @type {HTMLElement} */ (element);
 }
 
@@ -35,8 +49,14 @@ export const redraw = () => window.dispatchEvent(new Event('redraw'));
  * @param {Child} children
  */
 export function patch(parent, children) {
+  const all = nodes(children);
+  const [before, outline] = [contents.get(parent), outlineOf(all)];
+  if (before?.outline === outline && before.elements.every((element) => parent.contains(element))) {
+    all.filter(isElement).forEach((fresh, at) => update(before.elements[at], fresh));
+    return;
+  }
   const old = identify([...parent.childNodes]);
-  const wanted = identify(nodes(children));
+  const wanted = identify(all);
   for (const [key, node] of old) if (!wanted.has(key)) parent.removeChild(node);
   let next = parent.firstChild;
   for (const [key, fresh] of wanted) {
@@ -45,6 +65,7 @@ export function patch(parent, children) {
     if (kept === next) next = kept.nextSibling;
     else parent.insertBefore(kept || fresh, next);
   }
+  contents.set(parent, { outline, elements: [...parent.children] });
 }
 
 /**
@@ -69,11 +90,18 @@ function nodes(child) {
   return child ? [typeof child === 'string' ? new Text(child) : child] : [];
 }
 
+/** @type {(node: Node) => node is Element} */
+const isElement = (node) => node instanceof Element;
+
+const kindOf = (/** @type {Node} */ node) => (isElement(node) ? `${node.tagName} ${node.classList} ${node.getAttribute('data-key')}` : '');
+
+const outlineOf = (/** @type {Node[]} */ siblings) => JSON.stringify(siblings.map((node) => kindOf(node) || [node.nodeValue]));
+
 /** Keys siblings by tag, class and `data-key`. Duplicates are distinguished by their order. */
 function identify(/** @type {Node[]} */ siblings) {
   const seen = new Map();
   return new Map(siblings.map((node) => {
-    const kind = node instanceof Element ? `${node.tagName} ${node.classList} ${node.getAttribute('data-key')}` : '';
+    const kind = kindOf(node);
     seen.set(kind, (seen.get(kind) || 0) + 1);
     return [`${seen.get(kind)} ${kind}`, node];
   }));
@@ -84,7 +112,10 @@ function update(node, fresh) {
   if (node.nodeValue !== fresh.nodeValue) node.nodeValue = fresh.nodeValue;
   if (!(node instanceof Element && fresh instanceof Element)) return;
   for (const name of node.getAttributeNames()) if (!fresh.hasAttribute(name)) node.removeAttribute(name);
-  for (const { name, value } of fresh.attributes) if (node.getAttribute(name) !== value) setAttribute(node, name, value);
+  for (const { name, value } of fresh.attributes) {
+    if ((labels.get(node)?.[LABELS.indexOf(name)] ?? node.getAttribute(name)) !== value) setAttribute(node, name, value);
+  }
+  labels.set(node, labels.get(fresh) ?? []);
   for (const name of PROPERTIES) if (Reflect.get(node, name) !== Reflect.get(fresh, name)) Reflect.set(node, name, Reflect.get(fresh, name));
   if (node instanceof HTMLInputElement && node !== document.activeElement) node.value = node.defaultValue;
   // The content of a slot has another owner.

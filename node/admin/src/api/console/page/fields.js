@@ -13,6 +13,10 @@ export const field = (label, name, attributes = {}, hint = null) => h('label', {
 /** @type {(label: Child, name: string, checked: boolean, value?: string) => HTMLElement} */
 export const checkbox = (label, name, checked, value = 'on') => h('label.check', {}, h('input', { type: 'checkbox', name, value, checked }), h('span', {}, label));
 
+/** One choice of a few. Without `selected`, the user must make it. @type {(legend: string, name: string, options: string[][], selected?: string) => HTMLElement} */
+export const radios = (legend, name, options, selected) => h('fieldset', {}, h('legend', {}, legend), h('div.checks', {}, options.map(([value, text]) => (
+  h('label.check', {}, h('input', { type: 'radio', name, value, checked: value === selected, required: true }), h('span', {}, text))))));
+
 /** @type {(name: string, options: string[][], selected?: string) => HTMLElement} */
 export const select = (name, options, selected) => h('select', { name }, options.map(([value, text]) => h('option', { value, selected: value === selected }, text)));
 

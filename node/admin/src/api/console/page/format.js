@@ -40,8 +40,5 @@ export function age(since, now) {
 /** Turns `rtspSession`, `rtspSource` or `rtspsessions` into `RTSP`. */
 export const protocol = (/** @type {string} */ kind) => kind.replace(/(session|conn|source)s?$/i, '').toUpperCase().replace('WEB', 'Web');
 
-/** Formats an API message as a sentence. */
-export const sentence = (/** @type {string} */ text) => text.replace(/^./, (first) => first.toUpperCase()).replace(/([^.])$/, '$1.');
-
-/** @type {(titles: Record<string, string>, path: string) => string} */
-export const titleOf = (titles, path) => (Object.hasOwn(titles, path) ? titles[path] : path);
+/** Formats an API message as a sentence, without the backticks around its names. */
+export const sentence = (/** @type {string} */ text) => text.replace(/^./, (first) => first.toUpperCase()).replace(/`/g, '').replace(/([^.])$/, '$1.');

@@ -7,6 +7,7 @@ import { invalid, openChange } from './change.js';
 import { h } from './dom.js';
 import { VERBATIM, checkbox, field, textOf } from './fields.js';
 import { entryOf } from './path-form.js';
+import { titleOf } from './titles.js';
 
 export async function editForwards(/** @type {string} */ name) {
   const edits = await entryOf(name);
@@ -17,7 +18,7 @@ export async function editForwards(/** @type {string} */ name) {
     field(dest, `dest${at}`, { ...VERBATIM, placeholder: 'Enter a URL to replace it' }),
     h('div.checks', {}, checkbox('On', `on${at}`, !disabled), checkbox('Remove', `remove${at}`, false))));
   openChange({
-    title: `Forwards of ${name}`,
+    title: `Forwards of ${titleOf(name)}`,
     verb: 'Save',
     fields: [rows, field('New destination', 'dest', { ...VERBATIM, inputmode: 'url', placeholder: 'rtmps://a.rtmps.youtube.com/live2#STREAM-KEY' },
       'RTMP, RTSP, SRT, UDP or WHIP. A stream key follows the #.')],

@@ -9,6 +9,7 @@ import { choice, copyable, field, pair, textOf } from './fields.js';
 import { time } from './format.js';
 import { revocableList } from './revocable.js';
 import { href, pathLink } from './route.js';
+import { titleOf } from './titles.js';
 
 const ACTIONS = new Map([['read', 'Watch live'], ['playback', 'Play all recordings'], ['publish', 'Publish']]);
 
@@ -18,7 +19,7 @@ export const linksView = revocableList({
   title: 'Links that expire',
   kind: 'links',
   none: 'There are none. Make one with Share on a camera’s page.',
-  name: (/** @type {AccessLink} */ { path }) => `the link to ${path}`,
+  name: (/** @type {AccessLink} */ { path }) => `the link to ${titleOf(path)}`,
   columns: [
     { title: 'Camera', kind: 'wide', cell: ({ path, note }) => [pathLink(path), h('small', {}, note)] },
     { title: 'Allows', cell: ({ action }) => ACTIONS.get(action) },
@@ -41,7 +42,7 @@ export function share({ name, linkActions }, at) {
     field('Note', 'note', { maxlength: 100, placeholder: 'Who gets it' }));
   const plain = copyable(at ? `This moment, ${time(at)}, for people who can log in` : 'For people who can log in', address({ at }));
   const content = (/** @type {() => void} */ close) => [plain, inputs, result, footer(h('button', { type: 'button', onclick: close }, 'Close'), make)];
-  openDialog(`Share ${name}`, content, async (form) => {
+  openDialog(`Share ${titleOf(name)}`, content, async (form) => {
     if (inputs.hidden) return;
     const action = textOf(form, 'action');
     const { token, expires } = await post('v3/links/add', { path: name, action, validForSeconds: Number(form.get('lifetime')), note: textOf(form, 'note') });

@@ -5,7 +5,7 @@
 import { kick } from './actions.js';
 import { isCluster } from './connection.js';
 import { badge, empty, h } from './dom.js';
-import { age, bitrate, bytes, number, protocol, time, titleOf } from './format.js';
+import { age, bitrate, bytes, number, protocol, time } from './format.js';
 import { nodeLink, pathLink, refine, route } from './route.js';
 import { addCameraButton } from './setup.js';
 import { hasTiles, layoutControls, tiles } from './tiles.js';
@@ -38,14 +38,14 @@ export function table(rows, key, all) {
 }
 
 /** @type {(frame: Frame, isSortable: boolean) => Child} */
-export function pathTable({ paths, titles }, isSortable) {
+export function pathTable({ paths }, isSortable) {
   if (!paths.length) return nothing('There are no cameras. Add one, or publish a stream to this server.');
   /** @type {(key: 'inbound' | 'outbound') => (path: Path) => string} */
   const rate = (key) => ({ load }) => (load[key] ? bitrate(load[key]) : '–');
   const note = (/** @type {Path} */ { error, record, tracks }) => (
     error || record === 'stopped' ? h('small.problem', {}, error || 'Not being recorded') : h('small', {}, tracks.join(' · ')));
   return table(paths, ({ name }) => name, [
-    { title: 'Camera', kind: 'wide', cell: (path) => [pathLink(path.name, titleOf(titles, path.name)), note(path)] },
+    { title: 'Camera', kind: 'wide', cell: (path) => [pathLink(path.name), note(path)] },
     { title: 'State', kind: 'corner', cell: ({ state }) => badge(state) },
     { title: 'Source', kind: 'minor', cell: sourceOf },
     { title: 'Owner', ofCluster: true, cell: ({ node }) => nodeLink(node) },
@@ -85,7 +85,7 @@ export function eventList(/** @type {ClusterEvent[]} */ events) {
 }
 
 /** The id of a user or a token tells a person nothing. The audit trail has the names. */
-const withoutIds = (/** @type {string} */ text) => text.replace(/(user|link|login) [\da-f-]{36}/, 'a $1');
+const withoutIds = (/** @type {string} */ text) => text.replace(/ [\da-f-]{36}/, '');
 
 export function searchBox(/** @type {string} */ placeholder) {
   const { page, parameters } = route();
@@ -122,7 +122,7 @@ function listView(section, placeholder, list) {
       h('section.panel', {}, rows, pager(total)),
     ];
   };
-  return { wants: { [section.toLowerCase()]: PAGE_ROWS }, render };
+  return { wants: { [section.toLowerCase()]: PAGE_ROWS, cameras: 'true' }, render };
 }
 
 /** Why a list may be incomplete. */

@@ -4,15 +4,17 @@
 /** @import { Frame, Viewer } from './types.js' */
 import { toast } from './actions.js';
 import { ApiError, explain, hasCredentials, setCredentials, stored, usesSavedLogin } from './api.js';
-import { mountCamera } from './camera.js';
+import { mountCamera, togglePause } from './camera.js';
 import { follow, isCluster } from './connection.js';
 import { byId, empty, h, patch } from './dom.js';
 import { time } from './format.js';
 import { forgetLogin, saveLogin } from './logins.js';
 import { SHORTCUTS, mayOpen, pageOf, sectionMenu, sectionTabs } from './menu.js';
+import { otherNodes } from './other-nodes.js';
 import { problemBadge, urgent } from './problems.js';
 import { href, route } from './route.js';
 import { updateThumbnails } from './thumbnails.js';
+import { expireTitles, learnTitles } from './titles.js';
 import { measureTopology } from './topology.js';
 import { toggleFullScreen } from './wall.js';
 
@@ -51,6 +53,7 @@ function navigate() {
   const next = JSON.stringify([page, parameters.path, parameters.node]);
   if (next !== subject) {
     view.leave?.();
+    expireTitles();
     if (subject) main.focus();
     window.scrollTo(0, 0);
     [view, subject, isCurrent] = [wanted, next, { viewer: false, frame: false }];
@@ -69,13 +72,16 @@ function connect() {
     viewer(next) {
       if (!viewer && hasCredentials() && next.user === null) toast('Your credentials were not verified. This address needs none.');
       [viewer, isCurrent.viewer] = [next, true];
+      learnTitles(next.items);
       if (!next.isAdministrator) frame = null;
       if (!next.isAdministrator || !view.wants) failure = '';
       if (next.isAdministrator || view.opensTo) draw();
       else location.replace(href('wall'));
     },
     frame(next) {
+      if (frame && frame.revision !== next.revision) expireTitles();
       [frame, isCurrent.frame, failure] = [next, true, ''];
+      learnTitles(Object.entries(next.titles).map(([name, title]) => ({ name, title })));
       draw();
     },
     failure(error) {
@@ -103,6 +109,7 @@ function askForLogin(refusal = '') {
   // A viewer who was admitted by address can cancel.
   login.cancel.hidden = viewer?.user !== null;
   setCredentials();
+  expireTitles({ forgets: true });
   view.leave?.();
   document.querySelector('dialog')?.close();
   [viewer, frame, failure, login.hidden] = [null, null, '', false];
@@ -157,7 +164,7 @@ function header() {
 /** Alerts that the rest of the page may be out of date. */
 function alerts() {
   /** @type {(title: string, text: string) => HTMLElement} */
-  const alert = (title, text) => h('p.alert', { 'data-state': 'error' }, h('strong', {}, title), ' ', text);
+  const alert = (title, text) => h('p.alert', { 'data-state': 'error' }, h('strong', {}, title), ' ', text, failure && otherNodes());
   if (!frame && failure) return alert('No connection.', `${failure} Trying again…`);
   if (!frame) return viewer?.lacksQuorum && alert('This node has no quorum.', 'Running streams continue; new publishers and changes wait.');
   const { node, quorum } = frame.status;
@@ -178,6 +185,7 @@ function onKey(/** @type {KeyboardEvent} */ event) {
   const page = /^\d$/.test(event.key) && SHORTCUTS[Number(event.key)];
   const search = /** @type {HTMLInputElement | null} */ (main.querySelector('input[type=search]'));
   if (page && mayOpen(viewer, page)) location.hash = href(page);
+  if (event.key === ' ' && !(event.target instanceof Element && event.target.closest('button, summary')) && togglePause()) event.preventDefault();
   if (event.key === 'f') toggleFullScreen();
   if (event.key === '/' && search) {
     event.preventDefault();

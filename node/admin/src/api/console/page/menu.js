@@ -11,6 +11,7 @@ import { linksView } from './links.js';
 import { eventsView, pathsView, sessionsView } from './lists.js';
 import { loginsView } from './logins.js';
 import { overviewView } from './overview.js';
+import { passwordView } from './password.js';
 import { href, route } from './route.js';
 import { setupView } from './setup.js';
 import { usersView } from './users.js';
@@ -21,7 +22,8 @@ const SECTIONS = [
   ['Live', [['wall', 'Live', wallView]]],
   ['Recordings', [['recordings', 'Recordings', footageView]]],
   ['Cameras', [['paths', 'Cameras', pathsView]]],
-  ['People', [['users', 'Users', usersView], ['links', 'Links', linksView], ['logins', 'Devices', loginsView], ['audit', 'Audit trail', auditView]]],
+  ['People', [['users', 'Users', usersView], ['links', 'Links', linksView], ['logins', 'Devices', loginsView], ['audit', 'Audit trail', auditView],
+    ['password', 'Password', passwordView]]],
   ['System', [['overview', 'Status', overviewView], ['sessions', 'Sessions', sessionsView], ['events', 'Events', eventsView], ['config', 'Configuration', configurationView]]],
 ];
 

@@ -15,7 +15,7 @@ import { legend, topology } from './topology.js';
 /** @type {View} */
 export const overviewView = {
   // The diagram needs the names of more paths than the table shows.
-  wants: { paths: 30, events: 12, sort: 'readers' },
+  wants: { paths: 30, events: 12, sort: 'readers', cameras: 'true' },
   lead: (viewer, frame) => frame?.pathCount === 0 && welcome(viewer),
   render: (frame) => [
     summary(frame),

@@ -1,7 +1,9 @@
 // @ts-check
 // Derives the path of a new camera from its title.
 
+/** @import { Permission } from './types.js' */
 import { ApiError, get, inUrl } from './api.js';
+import { allUsers } from './users.js';
 
 /** Entries with these names match every path. */
 const RESERVED = ['all', 'all_others'];
@@ -10,7 +12,7 @@ const RESERVED = ['all', 'all_others'];
 const SPELLINGS = new Map(Object.entries({ ß: 'ss', æ: 'ae', œ: 'oe', ø: 'o', ł: 'l', đ: 'd', ı: 'i' }));
 
 /** Reduces a title to the characters of a path. */
-function simplified(/** @type {string} */ title) {
+export function simplified(/** @type {string} */ title) {
   const letters = [...title.toLowerCase().normalize('NFKD').replace(/\p{M}/gu, '')].map((letter) => SPELLINGS.get(letter) ?? letter);
   const words = letters.join('').split(/\W+/).filter(Boolean);
   return (words.some((word) => /[a-z]/.test(word)) ? words : ['camera', ...words]).join('-');
@@ -22,14 +24,22 @@ const find = (/** @type {string} */ route) => get(route).catch((error) => {
   throw error;
 });
 
-/** Returns a path that has no entry, no stream and no footage. */
-export async function unusedPath(/** @type {string} */ title) {
-  const base = simplified(title);
+/** The paths that a permission or a link names. */
+async function grantedPaths() {
+  const [users, { authHTTPExclude, authJWTExclude }, links] = await Promise.all([allUsers(), get('v3/config/global/get'), get('v3/links/list?itemsPerPage=100000')]);
+  /** @type {Permission[]} */
+  const grants = [...users.flatMap(({ permissions }) => permissions), ...authHTTPExclude, ...authJWTExclude, ...links.items];
+  return new Set(grants.map(({ path }) => path));
+}
+
+/** Returns `base`, with a number if necessary: a path that has no entry, stream, footage, permission or link, and none below it. */
+export async function unusedPath(/** @type {string} */ base) {
+  const granted = [...await grantedPaths()];
   for (let number = RESERVED.includes(base) ? 2 : 1; ; number += 1) {
     const path = number > 1 ? `${base}-${number}` : base;
     const name = inUrl(path);
-    const isUsed = await find(`v3/config/paths/get/${name}`) || await find(`v3/paths/get/${name}`)
-      || (await find(`v3/recordings/segments/${name}?limit=1`))?.items.length;
+    const isUsed = granted.some((other) => other === path || other?.startsWith(`${path}/`))
+      || await find(`v3/config/paths/get/${name}`) || await find(`v3/paths/get/${name}`) || (await find(`v3/recordings/segments/${name}?limit=1`))?.items.length;
     if (!isUsed) return path;
   }
 }

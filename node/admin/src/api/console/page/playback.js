@@ -33,13 +33,6 @@ export function playbackOffer({ name, recording }, onStarted) {
     return 'Playback is on.';
   };
   const plan = async () => ({ steps: [START_PLAYBACK], effects: playbackEffect(), done });
-  const onclick = () => openChange({ title: 'Turn playback on?', verb: 'Turn on', fields: null, edits: null, plan });
+  const onclick = () => openChange({ title: 'Turn playback on?', verb: 'Turn on', edits: null, plan });
   return alert('notice', 'Its recordings have no timeline, because playback is off on this server. ', h('button', { onclick }, 'Turn playback on…'));
-}
-
-/** Warns of video that can be recorded, but that no browser plays from a file. */
-export function unplayableWarning(/** @type {string[]} */ tracks) {
-  const codec = tracks.find((track) => /^M-JPEG$|^MPEG.* Video$/.test(track));
-  return codec && alert('warning',
-    `Browsers cannot play recordings of ${codec}, so the timeline will show no video, and clips need a player such as VLC. Set the camera to H.264 if it has that.`);
 }

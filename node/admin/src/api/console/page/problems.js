@@ -4,7 +4,7 @@
 /** @import { Child, Frame, Problem } from './types.js' */
 import { isCluster } from './connection.js';
 import { h, panel } from './dom.js';
-import { age, count, number, sentence, time, titleOf } from './format.js';
+import { age, count, number, sentence, time } from './format.js';
 import { href, nodeLink, pathLink } from './route.js';
 
 /** The most subjects or nodes that an entry names. */
@@ -29,8 +29,7 @@ export function problemPanel(frame, isShown = () => true) {
 
 /** @type {(problem: Problem, frame: Frame) => Child} */
 function entry({ code, severity, title, subject, nodes, since, cause, remedy }, frame) {
-  const camera = (/** @type {string} */ path) => pathLink(path, titleOf(frame.titles, path));
-  const link = subject.type === 'path' ? camera : subject.type === 'node' && isCluster() ? nodeLink : String;
+  const link = subject.type === 'path' ? pathLink : subject.type === 'node' && isCluster() ? nodeLink : String;
   const showsNodes = subject.type !== 'node' && nodes.length > 0 && isCluster();
   return h('li', { 'data-key': `${code} ${subject.names[0]}`, 'data-state': severity, 'data-code': code },
     h('span', {}, `${title}: `, names(subject.names, subject.omitted, link), showsNodes && [' on ', names(nodes, 0, nodeLink)]),

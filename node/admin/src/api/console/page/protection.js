@@ -9,6 +9,7 @@ import { count, time } from './format.js';
 import { table } from './lists.js';
 import { Loaded } from './loaded.js';
 import { href, toQuery } from './route.js';
+import { titleOf } from './titles.js';
 
 export class ProtectionList {
   /** @type {Loaded<{ items: ProtectedFootage[], gaps: Set<string> }>} */
@@ -49,8 +50,8 @@ export class ProtectionList {
     return '';
   }
 
-  /** @type {(titles: Map<string, string>) => Child} */
-  panel(titles) {
+  /** @returns {Child} */
+  panel() {
     const { items = [], gaps = [] } = this.#loaded.value ?? {};
     /** @type {(path: string, at: string, text: string) => HTMLElement} */
     const link = (path, at, text) => h('div', {}, h('a', { href: href('path', { path, at }) }, text));
@@ -58,7 +59,7 @@ export class ProtectionList {
       [...gaps].map((cause) => alert('warning', `The list of protected footage may be incomplete. ${cause}`)),
       items.length > 0 && panel('Protected footage', null, table(items, ({ path, start }) => `${path} ${start}`, [
         { title: 'Note', kind: 'wide', cell: ({ path, start, notes }) => (notes.length ? notes.map((one) => link(path, one.start, one.note)) : link(path, start, 'No note')) },
-        { title: 'Camera', cell: ({ path }) => titles.get(path) ?? path },
+        { title: 'Camera', cell: ({ path }) => titleOf(path) },
         { title: 'From', cell: ({ start }) => time(start) },
         { title: 'To', cell: ({ end }) => time(end) },
         { title: 'Action', kind: 'wide actions', cell: (one) => h('div.buttons', {}, h('button', { onclick: () => this.change(one.path, intervalOf(one), false, '') }, 'Unprotect…')) },

@@ -3,6 +3,7 @@
 
 /** @import { Parameters } from './types.js' */
 import { h } from './dom.js';
+import { titleOf } from './titles.js';
 
 export function route() {
   const [, page, query] = location.hash.match(/^#([^?]*)(.*)/) || [];
@@ -24,5 +25,5 @@ export function refine(/** @type {Parameters} */ changes) {
   location.replace(href(page, { ...parameters, offset: 0, ...changes }));
 }
 
-export const pathLink = (/** @type {string} */ path, title = path) => (path ? h('a', { href: href('path', { path }) }, title) : '–');
+export const pathLink = (/** @type {string} */ path, title = titleOf(path)) => (path ? h('a', { href: href('path', { path }) }, title) : '–');
 export const nodeLink = (/** @type {string} */ node) => (node ? h('a', { href: href('node', { node }) }, node) : '–');

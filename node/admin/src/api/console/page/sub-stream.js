@@ -5,6 +5,10 @@
 import { invalid } from './change.js';
 import { VERBATIM, field, textOf } from './fields.js';
 import { REDACTED, entryOf, splitSource, withLogin } from './path-form.js';
+import { unusedPath } from './path-name.js';
+
+/** The keys in which a sub stream follows its camera. */
+const FOLLOWED = ['sourceNodes', 'disabled', 'readerAudio'];
 
 /** Loads the entry of a camera's sub stream, if its `renditions` are one pulled path. */
 export async function subStreamOf(/** @type {Keys} */ { renditions }) {
@@ -29,18 +33,16 @@ export async function subStreamChanges(form, path, camera, changed, sub) {
   const address = textOf(form, 'sub');
   if (!address) return sub ? { keys: { renditions: [] }, batch: { delete: [sub.name] } } : {};
   if (!address.includes('://')) throw invalid(`The sub stream needs its protocol, as in rtsp://${address}`);
-  const { sourceNodes } = { ...camera, ...changed };
+  const followed = (/** @type {Keys} */ keys) => Object.fromEntries(Object.entries(keys).filter(([key]) => FOLLOWED.includes(key)));
   if (sub && address === splitSource(sub.source).address && !changed.source) {
-    return changed.sourceNodes ? { batch: { patch: { [sub.name]: { sourceNodes } } } } : {};
+    return Object.keys(followed(changed)).length ? { batch: { patch: { [sub.name]: followed(changed) } } } : {};
   }
   const typed = splitSource(address);
   const { user, password } = typed.user ? typed : splitSource(changed.source ?? camera.source);
   if (password === REDACTED) throw invalid('Enter the password again, because the sub stream’s address has changed');
   const source = withLogin(typed.address, user, password);
-  if (sub) return { source, batch: { patch: { [sub.name]: { source, sourceNodes } } } };
-  // A renamed camera keeps the path of its sub stream.
-  let name = `${path}-sub`;
-  for (let number = 2; await entryOf(name); number += 1) name = `${path}-sub-${number}`;
-  const entry = { source, sourceNodes, sourceOnDemand: true, record: false };
+  if (sub) return { source, batch: { patch: { [sub.name]: { source, ...followed(changed) } } } };
+  const name = await unusedPath(`${path}-sub`);
+  const entry = { source, ...followed({ ...camera, ...changed }), sourceOnDemand: true, record: false, recordPreRoll: '0s' };
   return { source, keys: { renditions: [{ name: 'sub', path: name }] }, batch: { add: { [name]: entry } } };
 }

@@ -1,9 +1,9 @@
 // @ts-check
-// Loads the snapshots of the elements with `data-thumbnail` that are on screen. They are fetched by script, because an `img` cannot
-// send credentials.
+// Thumbnails of live paths and of footage. Those on screen are fetched by script, because an `img` cannot send credentials.
 
 import { ApiError, explain, getBlob } from './api.js';
-import { redraw } from './dom.js';
+import { h, redraw } from './dom.js';
+import { toQuery } from './route.js';
 
 /** One width for all screens, so that consoles share the nodes' caches. */
 const WIDTH = 480;
@@ -20,7 +20,13 @@ const LOADING_MAX = 3;
 const thumbnails = new Map();
 let loading = 0;
 
-export const thumbnailOf = (/** @type {string} */ path) => thumbnails.get(path);
+/** Without a time, it shows the live video. */
+export function thumbnail(/** @type {string} */ path, at = '') {
+  const key = `${path} ${at}`.trim();
+  const { url, problem } = thumbnails.get(key) || {};
+  const content = url ? h('img', { src: url, alt: '', decoding: 'sync' }) : problem && h('span', { title: problem }, 'No thumbnail');
+  return h('div.preview', { 'data-thumbnail': key }, content);
+}
 
 /** Loads the visible thumbnails that are due, and frees those that have left the page. */
 export function updateThumbnails() {
@@ -44,28 +50,30 @@ function isOnScreen(/** @type {Element} */ element) {
 }
 
 async function load(/** @type {string} */ path) {
-  const thumbnail = thumbnails.get(path) || { due: 0 };
-  thumbnails.set(path, Object.assign(thumbnail, { due: Infinity }));
+  const old = thumbnails.get(path) || { due: 0 };
+  thumbnails.set(path, Object.assign(old, { due: Infinity }));
   loading += 1;
-  const fresh = await fetchThumbnail(path, thumbnail);
+  const fresh = await fetchThumbnail(path, old);
   loading -= 1;
-  const isListed = thumbnails.get(path) === thumbnail;
+  const isListed = thumbnails.get(path) === old;
   if (isListed) thumbnails.set(path, fresh);
-  const unused = isListed ? thumbnail.url : fresh.url;
+  const unused = isListed ? old.url : fresh.url;
   if (unused && unused !== thumbnails.get(path)?.url) URL.revokeObjectURL(unused);
   redraw();
 }
 
-/** @type {(path: string, old: Thumbnail) => Promise<Thumbnail>} */
-async function fetchThumbnail(path, old) {
+/** @type {(key: string, old: Thumbnail) => Promise<Thumbnail>} */
+async function fetchThumbnail(key, old) {
+  const [path, start] = key.split(' ');
+  const refresh = start ? Infinity : REFRESH;
   try {
-    const image = await getBlob(`cluster/snapshot/${encodeURIComponent(path)}?width=${WIDTH}`);
-    return { url: URL.createObjectURL(image), due: performance.now() + REFRESH };
+    const image = await getBlob(start ? `console/playback/snapshot.jpg${toQuery({ path, start, width: WIDTH })}` : `cluster/snapshot/${encodeURIComponent(path)}?width=${WIDTH}`);
+    return { url: URL.createObjectURL(image), due: performance.now() + refresh };
   } catch (error) {
     // After a first temporary failure, the old image stays.
     const isTemporary = !(error instanceof ApiError) || error.status === 503;
     const url = isTemporary && !old.problem ? old.url : undefined;
-    return { url, problem: explain(error), due: performance.now() + (isTemporary ? RETRY : REFRESH) };
+    return { url, problem: explain(error), due: performance.now() + (isTemporary ? RETRY : refresh) };
   }
 }
 

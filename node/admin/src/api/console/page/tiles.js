@@ -5,9 +5,10 @@
 import { hasVideo } from './cameras.js';
 import { isCluster } from './connection.js';
 import { badge, h } from './dom.js';
-import { bitrate, count, titleOf } from './format.js';
+import { bitrate, count } from './format.js';
 import { href, refine, route } from './route.js';
-import { thumbnailOf } from './thumbnails.js';
+import { thumbnail } from './thumbnails.js';
+import { titleOf } from './titles.js';
 
 const ORDERS = { '': 'By name', readers: 'Most readers', inbound: 'Most inbound', outbound: 'Most outbound' };
 
@@ -16,7 +17,7 @@ const REASONS = new Map([['idle', 'Not started'], ['waiting', 'No publisher'], [
 
 export const hasTiles = () => route().parameters.layout !== 'table';
 
-export const tiles = (/** @type {Frame} */ { paths, titles }) => h('div.wall', {}, paths.map((path) => tile(path, titleOf(titles, path.name))));
+export const tiles = (/** @type {Frame} */ { paths }) => h('div.wall', {}, paths.map(tile));
 
 /** The choice between tiles and table. The table is sorted by its headings. */
 export function layoutControls() {
@@ -30,13 +31,13 @@ export function layoutControls() {
     h('div.switch', {}, choice('Tiles', ''), choice('Table', 'table')));
 }
 
-function tile(/** @type {Path} */ path, /** @type {string} */ title) {
+function tile(/** @type {Path} */ path) {
   const { name, state, node, tracks, error, load, record } = path;
   const figures = [isCluster() && node && `Node ${node}`, record === 'recording' && 'Recording', (state === 'live' || load.readers > 0) && count(load.readers, 'reader'), load.inbound > 0 && bitrate(load.inbound)];
   return h('a.tile.panel', { 'data-key': name, href: href('path', { path: name }) },
     preview(path),
     h('div.about', {},
-      h('strong', { title: name }, title),
+      h('strong', { title: name }, titleOf(name)),
       badge(state),
       error ? h('small.problem', { title: error }, error) : h('small', {}, tracks.join(' · ')),
       record === 'stopped' && h('small.problem', {}, 'Not being recorded'),
@@ -46,8 +47,5 @@ function tile(/** @type {Path} */ path, /** @type {string} */ title) {
 /** Only live paths are asked for a snapshot. */
 function preview(/** @type {Path} */ { name, state, tracks }) {
   if (state !== 'live') return h('div.preview', {}, REASONS.get(state));
-  if (!hasVideo(tracks)) return h('div.preview', {}, 'No video');
-  const { url, problem } = thumbnailOf(name) || {};
-  const content = url ? h('img', { src: url, alt: '', decoding: 'sync' }) : problem && h('span', { title: problem }, 'No thumbnail');
-  return h('div.preview', { 'data-thumbnail': name }, content);
+  return hasVideo(tracks) ? thumbnail(name) : h('div.preview', {}, 'No video');
 }

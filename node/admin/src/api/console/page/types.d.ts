@@ -50,6 +50,7 @@ export interface Frame {
   time: string; user: string | null; revision: number; problems: Problem[]; omitted: number;
   unrecorded: number; recordingProblems: RecordingProblem[];
   status: { node: string; leader: string | null; quorum: boolean; spareVoters?: number; term: number; nodes: Member[]; detours?: Detour[] };
+  consoles?: Record<string, { isEncrypted: boolean; publicHost: string; listenerHost: string; port: number }>;
   players: { name: string; scheme: string; port: number }[];
   loads: Record<string, Load>; history: Load[]; links: Link[];
   paths: Path[]; pathCount: number; titles: Record<string, string>; sessions: Session[]; sessionCount: number; events: ClusterEvent[]; eventCount: number;
@@ -59,7 +60,7 @@ export interface Frame {
 export interface Camera {
   name: string; title: string; actions: string[]; linkActions: string[]; ready: boolean; tracks: string[]; recording: string; smallRendition: string | null;
   /** A node of an earlier release, behind the same load balancer, leaves these out. */
-  kind?: 'camera' | 'rendition' | 'footage'; formerNames?: string[]; retentionSeconds?: number; offlineSince?: string | null;
+  kind?: 'camera' | 'rendition' | 'footage'; original?: string | null; formerNames?: string[]; retentionSeconds?: number; offlineSince?: string | null;
   problems?: { code: string; title: string; since: string; cause: string | null }[];
 }
 
@@ -76,10 +77,15 @@ export interface AccessLink { id: string; path: string; action: string; expires:
 
 export interface AuditEntry {
   time: string; node: string; act: string; result: string; reason: string; address: string; user: string; object: string; detail: string; omitted: number;
+  count?: number;
 }
 
 /** An entry of the plan that a node makes for a change. */
-export interface Effect { kind: string; text: string; key?: string; paths?: string[] }
+export interface Effect { kind: string; text: string; key?: string; user?: string; path?: string; paths?: string[] }
+
+export interface DryRun { plan?: Effect[]; warnings: string[]; differences: Difference[] }
+
+export interface PathAccess { permissions: { user: string | null; action: string; path: string; ips: string[] }[]; links: AccessLink[]; authMethod: string }
 
 export interface Permission { action: string; path: string }
 
@@ -98,10 +104,12 @@ export interface Plan {
   effects?: Child;
   /** Replaces the label of the button that confirms it. */
   verb?: string;
-  /** Hides the changed keys, if the effects say it better. */
-  hidesKeys?: boolean;
-  /** Hides the effects that a later step undoes. */
-  undoes?(effect: Effect): boolean;
+  /** The steps that can be checked only after the others. */
+  finalSteps?: Step[];
+  /** Hides the node's effects that the form says itself, or that a later step undoes. */
+  hides?(effect: Effect): boolean;
+  /** The titles that paths will have. */
+  titles?: Map<string, string>;
   /** Called afterwards; returns the message. */
   done(): string;
 }

@@ -1,10 +1,9 @@
 // @ts-check
 // The internal users, and the forms that add, change and remove them.
 
-/** @import { Child, InternalUser, Permission, View, Viewer } from './types.js' */
+/** @import { Child, Effect, InternalUser, Permission, View, Viewer } from './types.js' */
 import { reporting } from './actions.js';
 import { get, setCredentials } from './api.js';
-import { titles } from './cameras.js';
 import { invalid, openChange, original } from './change.js';
 import { alert, empty, h } from './dom.js';
 import { VERBATIM, checkbox, field, pair, textOf } from './fields.js';
@@ -12,6 +11,7 @@ import { PAGE_ROWS, nothing, pager, searchBox, table } from './lists.js';
 import { Loaded } from './loaded.js';
 import { route } from './route.js';
 import { setupNotice } from './setup.js';
+import { learnTitles, loadTitles, titleOf } from './titles.js';
 
 const USERS = 'v3/config/internal-users';
 
@@ -50,20 +50,23 @@ export const usersView = {
   },
 };
 
+/** The forms say these effects in their own words. @type {(effect: Effect) => boolean} */
+const isOwnEffect = ({ kind }) => ['userAdded', 'userRemoved', 'passwordChanged', 'accessGained', 'accessLost', 'loginEnded'].includes(kind);
+
 const nameOf = (/** @type {{ user: string }} */ { user }) => (user === 'any' ? 'Everybody, without a login' : user);
 
 /** Says what permissions allow, such as `watch door, yard`. */
 export function describe(/** @type {Permission[]} */ permissions) {
   return [...new Set(permissions.map(({ action }) => action))].map((action) => {
     const paths = permissions.filter((one) => one.action === action).map(({ path }) => path ?? '');
-    return OTHER_ACTIONS.get(action) ?? `${PATH_ACTIONS.get(action)?.[1] ?? action} ${paths.includes('') ? 'all paths' : paths.join(', ')}`;
+    return OTHER_ACTIONS.get(action) ?? `${PATH_ACTIONS.get(action)?.[1] ?? action} ${paths.includes('') ? 'all cameras' : paths.map(titleOf).join(', ')}`;
   }).join('; ');
 }
 
 /** @type {(users: InternalUser[], viewer: Viewer) => Child} */
 function userTable(users, viewer) {
   const { search = '', offset = 0 } = route().parameters;
-  const found = users.filter((user) => `${nameOf(user)} ${describe(user.permissions)}`.toLowerCase().includes(search.toLowerCase()));
+  const found = users.filter((user) => `${nameOf(user)} ${describe(user.permissions)} ${user.permissions.map(({ path }) => path)}`.toLowerCase().includes(search.toLowerCase()));
   if (!found.length) return nothing('There are no users, so nobody may do anything.');
   /** @type {(label: string, open: typeof removeUser, user: InternalUser) => HTMLElement} */
   const button = (label, open, user) => h('button', { onclick: reporting(() => open(user.id, viewer)), 'aria-label': `${label} ${nameOf(user)}` }, `${label}…`);
@@ -78,16 +81,16 @@ function userTable(users, viewer) {
 /** @type {(permissions: Permission[], action: string, path: string) => boolean} */
 const has = (permissions, action, path) => permissions.some((one) => one.action === action && (one.path === path || !PATH_ACTIONS.has(action)));
 
-/** @type {(permissions: Permission[], names: Map<string, string>) => Child} */
-function permissionFields(permissions, names) {
-  const paths = [...new Set(['', ...permissions.filter(({ action }) => PATH_ACTIONS.has(action)).map(({ path }) => path), ...names.keys()])];
+/** @type {(permissions: Permission[], cameras: string[]) => Child} */
+function permissionFields(permissions, cameras) {
+  const paths = [...new Set(['', ...permissions.filter(({ action }) => PATH_ACTIONS.has(action)).map(({ path }) => path), ...cameras])];
   /** @type {(label: string, value: (action: string) => string, isChecked: (action: string) => boolean) => Child} */
   const boxes = (label, value, isChecked) => [...PATH_ACTIONS].map(([action, [title]]) => (
     h('input', { type: 'checkbox', name: 'permission', value: value(action), checked: isChecked(action), 'aria-label': `${title}: ${label}` })));
   return [
     h('div.matrix', {},
-      h('div', {}, h('b', {}, 'Path'), [...PATH_ACTIONS.values()].map(([title]) => h('small', {}, title))),
-      paths.map((path) => h('div', {}, h('span', { title: path }, names.get(path) || path || 'All paths'), boxes(path || 'all paths', (action) => `${action} ${path}`, (action) => has(permissions, action, path)))),
+      h('div', {}, h('b', {}, 'Camera'), [...PATH_ACTIONS.values()].map(([title]) => h('small', {}, title))),
+      paths.map((path) => h('div', {}, h('span', { title: path }, titleOf(path) || 'All cameras'), boxes(titleOf(path) || 'all cameras', (action) => `${action} ${path}`, (action) => has(permissions, action, path)))),
       h('div', {}, h('input', { name: 'other', ...VERBATIM, placeholder: 'Other path', 'aria-label': 'Another path', title: 'A name, or ~ and a regular expression' }),
         boxes('the other path', (action) => action, () => false))),
     h('div.checks', { onchange: letAdministratorWatch }, checkbox('Administrator', 'permission', has(permissions, 'api', ''), 'api '),
@@ -117,14 +120,16 @@ function permissionsOf(/** @type {FormData} */ form) {
 
 /** Without an id, it adds a user. @type {(id: string | null, viewer: Viewer) => Promise<void>} */
 async function editUser(id, viewer) {
-  const [edits, cameras, users] = await Promise.all([id ? original(`${USERS}/get/${id}`) : null, get('v3/viewer/paths'), allUsers()]);
+  const [edits, cameras, users] = await Promise.all([id ? original(`${USERS}/get/${id}`) : null, get('v3/viewer/paths?cameras=1'), allUsers()]);
   /** @type {InternalUser} */
   const old = edits?.body ?? { id: '', user: '', pass: '', ips: [], permissions: [] };
+  learnTitles(cameras.items);
+  await loadTitles(old.permissions.map(({ path }) => path));
   const isAnybody = old.user === 'any';
   const fields = [
     !isAnybody && pair(field('Name', 'user', { ...VERBATIM, value: old.user, required: true }),
       field('Password', 'pass', { type: 'password', autocomplete: 'new-password', required: !id, minlength: 8, placeholder: old.pass && 'Unchanged' }, 'At least 8 characters.')),
-    permissionFields(old.permissions, titles(cameras.items)),
+    permissionFields(old.permissions, cameras.items.map((/** @type {{ name: string }} */ { name }) => name)),
     field('Only from these addresses', 'ips', { ...VERBATIM, value: old.ips.join(', '), placeholder: 'Anywhere' }, 'Such as 192.168.1.0/24, separated by commas.'),
   ];
   openChange({
@@ -143,7 +148,7 @@ async function editUser(id, viewer) {
       return {
         steps: [id ? { method: 'PATCH', path: `${USERS}/patch/${id}`, body } : { method: 'POST', path: `${USERS}/add`, body }],
         effects: [effects, warnings(users, old, next, viewer)],
-        hidesKeys: true,
+        hides: isOwnEffect,
         done() {
           if (pass && old.user === viewer.user) setCredentials(user, pass);
           return id ? 'Saved.' : `Added ${user}.`;
@@ -192,6 +197,6 @@ async function removeUser(id, viewer) {
   const [edits, users] = await Promise.all([original(`${USERS}/get/${id}`), allUsers()]);
   const name = nameOf(edits.body);
   const effects = [h('p', {}, `${name} may no longer ${describe(edits.body.permissions) || 'log in'}. Sessions, links and saved logins end at once.`), warnings(users, edits.body, null, viewer)];
-  const plan = async () => ({ steps: [{ method: 'DELETE', path: `${USERS}/delete/${id}` }], effects, hidesKeys: true, done: () => `Removed ${name}.` });
-  openChange({ title: `Remove ${name}?`, verb: 'Remove', fields: null, edits, plan });
+  const plan = async () => ({ steps: [{ method: 'DELETE', path: `${USERS}/delete/${id}` }], effects, hides: isOwnEffect, done: () => `Removed ${name}.` });
+  openChange({ title: `Remove ${name}?`, verb: 'Remove', edits, plan });
 }

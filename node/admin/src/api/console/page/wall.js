@@ -4,13 +4,14 @@
 /** @import { Camera, Child, View, Viewer } from './types.js' */
 import { footer, openDialog, reporting } from './actions.js';
 import { authorizationHeader, get, stored } from './api.js';
-import { hasVideo, liveSource, problemNote, recordingMark, titles } from './cameras.js';
+import { hasVideo, liveSource, problemNote, recordingMark } from './cameras.js';
 import { invalid } from './change.js';
 import { alert, empty, h } from './dom.js';
 import { checkbox, field, textOf } from './fields.js';
 import { count, number } from './format.js';
 import { href, refine, route } from './route.js';
 import { addCameraButton, welcome } from './setup.js';
+import { learnTitles, titleOf } from './titles.js';
 
 const TILE_COUNTS = [1, 4, 9, 16, 25, 36];
 const USUAL_TILES = 16;
@@ -75,7 +76,7 @@ function tile(/** @type {Camera} */ camera) {
   return h('a.cell', { 'data-key': name, href: href('path', { path: name }) },
     note ? h('div.screen', {}, note) : h('weft-player', { ...liveSource(camera), authorization: authorizationHeader(), transports: TILE_TRANSPORTS, 'no-audio': true }),
     problemNote(camera),
-    h('div.caption', {}, h('strong', { dir: 'auto' }, camera.title || name), recordingMark(camera)));
+    h('div.caption', {}, h('strong', { dir: 'auto' }, titleOf(name)), recordingMark(camera)));
 }
 
 /** @type {(label: string, options: string[][], current: string, change: (value: string) => void) => HTMLElement} */
@@ -105,8 +106,10 @@ async function choose(/** @type {Viewer} */ viewer) {
   const groups = savedGroups(viewer);
   const [known = ''] = [...groups].find(([, all]) => all === paths) || [];
   const chosen = paths ? paths.split(',') : [];
-  const labels = titles([...viewer.items, ...(await get('v3/viewer/paths?cameras=1')).items]);
-  const names = new Set([...chosen, ...labels.keys()]);
+  /** @type {Camera[]} */
+  const all = [...viewer.items, ...(await get('v3/viewer/paths?cameras=1')).items];
+  learnTitles(all);
+  const names = new Set([...chosen, ...all.map(({ name }) => name)]);
   const show = (/** @type {string} */ selection, /** @type {() => void} */ close) => {
     savedGroups(viewer, groups);
     close();
@@ -114,7 +117,7 @@ async function choose(/** @type {Viewer} */ viewer) {
     window.dispatchEvent(new Event('changed'));
   };
   const content = (/** @type {() => void} */ close) => [
-    h('div.choices', {}, [...names].map((name) => checkbox(labels.get(name) ?? name, 'path', chosen.includes(name), name))),
+    h('div.choices', {}, [...names].map((name) => checkbox(titleOf(name), 'path', chosen.includes(name), name))),
     field('Save as a group', 'group', { value: known, maxlength: 40, placeholder: 'Name' }, 'Groups are kept in this browser. The wall’s address holds the choice too.'),
     footer(known && h('button', { type: 'button', onclick: () => groups.delete(known) && show('', close) }, 'Remove group'),
       h('button', { type: 'button', onclick: close }, 'Cancel'), h('button.primary', {}, 'Show')),
