@@ -14,6 +14,7 @@ const SCRIPT = `<script src="${hls}/weft-player.js"></script>`;
 const player = (attributes) => `${SCRIPT}<weft-player src="${hls.replace('://', '://owner:secret@')}/door" ${attributes}></weft-player>`;
 const shows = (text) => until((text) => document.querySelector('weft-player').shadowRoot.textContent.includes(text), text);
 const state = () => page.$eval('weft-player', (one) => one.state);
+const configure = (keys) => fetch(new URL('/v3/config/global/patch', api), { method: 'PATCH', body: JSON.stringify(keys), headers: { Authorization: 'Bearer owner:secret' } });
 
 let html = '';
 const site = createServer((_, response) => response.writeHead(200, { 'Content-Type': 'text/html' }).end(`<!doctype html>${html}`));
@@ -49,9 +50,7 @@ await run({
   },
   async 'each cause has its code'() {
     const declared = await (await fetch(`${hls}/weft-player.d.ts`)).text();
-    const origins = (hlsAllowOrigins) => fetch(new URL('/v3/config/global/patch', api), {
-      method: 'PATCH', body: JSON.stringify({ hlsAllowOrigins, webrtcAllowOrigins: hlsAllowOrigins }), headers: { Authorization: 'Bearer owner:secret' },
-    });
+    const origins = (hlsAllowOrigins) => configure({ hlsAllowOrigins, webrtcAllowOrigins: hlsAllowOrigins });
     const withLogin = hls.replace('://', '://owner:secret@');
     const sources = {
       loginNeeded: `${hls}/door`, tokenInvalid: `${hls}/door?token=weftlink${'0'.repeat(32)}`, notLive: `${withLogin}/absent`, playing: `${withLogin}/door`,
@@ -64,6 +63,21 @@ await run({
       assert.ok(declared.includes(`'${code}'`), code);
     }
     await origins(['*']);
+  },
+  async 'it keeps its rendition while the node is full'() {
+    await open(player('id=p transports=websocket small-rendition=small style="width: 400px"'));
+    await plays(1);
+    await configure({ capacityReaders: 1 });
+    const refusal = () => page.waitForResponse((response) => response.status() === 503);
+    await page.evaluate(() => {
+      window.states = [];
+      p.addEventListener('statechange', () => states.push(p.state));
+      p.style.width = '1200px';
+    });
+    await refusal().then(refusal);
+    assert.deepEqual(await page.evaluate(() => states), []);
+    await configure({ capacityReaders: 0 });
+    await until(() => states.at(-1) === 'playing');
   },
   async 'the viewer’s pause stays, and shows its age'() {
     await open(`<button onclick="p.video.pause()">Pause</button>${player('id=p')}`);

@@ -273,7 +273,7 @@ impl RequestHead {
             if let Some(response) = self.redirect_if_full(server, &path) {
                 return Ok(response);
             }
-            server.services.check_capacity().map_err(refusal)?;
+            server.services.check_capacity(self.peer).map_err(refusal)?;
         }
         // A CDN asks on behalf of new viewers, and the redirect of a login can carry a token.
         let is_new = self.is_cookie_check() || returning.as_ref().is_none_or(|viewer| viewer.is_cdn);

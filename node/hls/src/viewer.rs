@@ -48,7 +48,7 @@ impl RequestHead {
         let id = Uuid::new_v4();
         let permit = self.permit(server, path, Some(id)).await?;
         let token = self.new_token(server, id, &permit).await;
-        server.services.check_capacity().map_err(refusal)?;
+        server.services.check_capacity(self.peer).map_err(refusal)?;
         let session = self.attend(server, id, permit, false).await?;
         Ok(HlsViewer::new(self, session, self.target(server, path)?).with_token(token, self.takes_cookie(), true))
     }

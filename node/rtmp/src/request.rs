@@ -43,9 +43,9 @@ impl Session {
         let permit = self.permit(Role::Reader, path.clone(), query);
         let (services, record, worker) = (self.connection.services.clone(), self.record.clone(), self.worker.clone());
         let work = async move {
-            services.check_capacity()?;
+            services.check_capacity(record.peer)?;
             let permit = permit.await?;
-            services.check_capacity()?;
+            services.check_capacity(record.peer)?;
             let accepts = |track: &Track| codec_support(&track.codec).is_some_and(|codec| capabilities.takes(codec));
             services.viewer(&permit, record.info()).subscribe((join, worker.gate()), accepts).await
         };

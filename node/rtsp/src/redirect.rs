@@ -55,7 +55,10 @@ impl Session {
                 status: StatusCode::MOVED_TEMPORARILY,
                 headers: vec![("Location", url.into())],
             }),
-            None => services.check_capacity().err().map(|full| self.refuse(Role::Reader, &request.path, &full.into())),
+            None => services
+                .check_capacity(self.record.peer)
+                .err()
+                .map(|full| self.refuse(Role::Reader, &request.path, &full.into())),
         }
     }
 

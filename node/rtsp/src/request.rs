@@ -209,6 +209,7 @@ impl Session {
         let (path, readable) = (request.path.clone(), self.readable_tracks(request));
         let (local, is_multicast) = (self.local.clone(), transport.delivery == Delivery::Multicast);
         let (reader_slot, info) = (self.reader_slot.clone(), self.record.info());
+        let peer = self.record.peer;
         let work = async move {
             let (permit, target, tracks) = readable.await?;
             let own_tracks = local.server.services.reader_tracks(&target, &permit.query, &tracks)?;
@@ -216,7 +217,7 @@ impl Session {
             let reader_slot = match reader_slot {
                 Some(reader_slot) => reader_slot,
                 None => {
-                    local.server.services.check_capacity()?;
+                    local.server.services.check_capacity(peer)?;
                     local.server.services.viewer(&permit, info).attend(&target).await?
                 }
             };

@@ -34,7 +34,7 @@ impl Session {
         self.requested = (role, services.loggable_path(role, &id.path).to_owned());
         let permit = async move {
             if role == Role::Reader {
-                services.check_capacity()?;
+                services.check_capacity(peer)?;
             }
             let (path, query, protocol) = (&*id.path, &*id.query, KIND.protocol);
             let credentials = id.credentials.as_ref().map(Credentials::from);
@@ -101,8 +101,9 @@ impl Session {
     fn subscribe(&mut self, permit: Permit) {
         let join = READER_JOIN;
         let (services, info, worker) = (self.flow.services.clone(), self.record.info(), self.worker.clone());
+        let peer = self.record.peer;
         let subscription = async move {
-            services.check_capacity()?;
+            services.check_capacity(peer)?;
             services.viewer(&permit, info).subscribe((join, worker.gate()), |track| carries(&track.codec)).await
         };
         self.accept_at = Some(self.flow.now().after(ACCEPT_ANYWAY_AFTER));

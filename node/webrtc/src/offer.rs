@@ -209,7 +209,7 @@ pub(super) async fn read(
     screen: Option<ScreenSize>,
 ) -> Result<OpenedSession, HttpError> {
     let services = &local_server.server.services;
-    services.check_capacity().map_err(Refusal::from)?;
+    services.check_capacity(head.peer).map_err(Refusal::from)?;
     let (record, local) = new_record(local_server, head, &permit, Role::Reader, offer);
     *record.details.screen.lock() = screen;
     let (path, target) = (&permit.path, services.read_target(&permit.path, &permit.query)?);

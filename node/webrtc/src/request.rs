@@ -321,7 +321,7 @@ impl RequestHead {
             if let Some(to) = server.services.redirect_viewer(viewer) {
                 return Ok(Some(http::at_node(&to.host, is_encrypted, to.port, &self.path, &to.query)));
             }
-            server.services.check_capacity()?;
+            server.services.check_capacity(self.peer)?;
         }
         Ok(None)
     }

@@ -110,6 +110,11 @@ impl Hooks {
         self.reconfigured.notify_one();
     }
 
+    /// Whether any command is running or queued.
+    pub(crate) fn has_commands(&self) -> bool {
+        !self.runner.is_idle()
+    }
+
     /// The counters of commands, for the API.
     pub fn command_status(&self) -> Value {
         self.runner.status()

@@ -3,6 +3,7 @@
 //! The decision needs no credentials and makes no request, so protocols take it before they authenticate a client.
 
 use std::borrow::Cow;
+use std::net::SocketAddr;
 use std::rc::Rc;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -22,8 +23,11 @@ use crate::io::worker::delay::WorkerDelay;
 /// The query parameter that marks a redirected request, which is never redirected again.
 const MARK: &str = "weftRedirect=1";
 
-/// A node without a configured capacity is full while a worker's delay is this long. Readers skip from 500 ms on.
+/// A node without a configured capacity is full while a worker's delay is this long.
 const DELAY_MAX: Duration = Duration::from_millis(100);
+
+/// Readers skip when they are 500 ms behind, which the longest waits reach from this average on.
+const SKIPPING_DELAY: Duration = Duration::from_millis(250);
 
 /// The delay limits only this many viewers or more. With fewer, they are not its cause, and refusing one would not help.
 const AUDIENCE_MIN: usize = 100;
@@ -102,7 +106,7 @@ impl NodeCapacity {
 
     /// Whether a worker is so late that the node itself may make readers skip.
     pub fn is_behind(&self) -> bool {
-        self.worker_delay() >= DELAY_MAX
+        self.worker_delay() >= SKIPPING_DELAY
     }
 
     /// Records the latest measurements.
@@ -154,8 +158,14 @@ impl Services {
 
     /// Refuses a new viewer if this node is full. Call it again after authentication, because many viewers can pass
     /// the first check together.
-    pub fn check_capacity(&self) -> Result<(), SubscribeError> {
-        if !self.is_full() {
+    pub fn check_capacity(&self, client: SocketAddr) -> Result<(), SubscribeError> {
+        // A hook that records or forwards would not try again. Only a configured capacity applies to it.
+        let may_be_hook = || {
+            client.ip().to_canonical().is_loopback()
+                && self.hooks.has_commands()
+                && !self.config.load().balance.has_capacity()
+        };
+        if !self.is_full() || may_be_hook() {
             return Ok(());
         }
         self.capacity.refused.fetch_add(1, Ordering::Relaxed);

@@ -84,7 +84,7 @@ async fn open(
     is_websocket: bool,
 ) -> Result<OpenStream, WebError> {
     let services = &port.services;
-    services.check_capacity()?;
+    services.check_capacity(head.peer)?;
     let agent = head.user_agent.as_deref().unwrap_or_default();
     let record = SessionRecord::new(&KIND, head.peer, HttpStreamDetails { format: format.name(), is_websocket });
     let permit = head.read_permit(services, path.as_str(), Some(record.id)).await?;

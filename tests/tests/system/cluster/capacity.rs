@@ -129,11 +129,14 @@ fn viewers_that_arrive_together_are_redirected() {
     cluster.wait("the place to be free", |_| first_requests(addresses(a), "cam", "a=1")[0] == "200");
 }
 
-/// Stops the server for long enough to make its workers late and its readers skip.
-fn stall(server: &Server) {
-    server.process.signal(Signal::Stop);
-    thread::sleep(Duration::from_millis(1200));
-    server.process.signal(Signal::Continue);
+/// Stops the server for long enough to make its readers skip. Between two stops, it has no time to catch up.
+fn stall(server: &Server, times: u32) {
+    for _ in 0..times {
+        thread::sleep(Duration::from_millis(10));
+        server.process.signal(Signal::Stop);
+        thread::sleep(Duration::from_millis(700));
+        server.process.signal(Signal::Continue);
+    }
 }
 
 #[test]
@@ -144,12 +147,16 @@ fn node_that_falls_behind_is_full() {
     let addresses = [server.rtsp_address(), server.hls_address(), server.webrtc_address()];
     let describe = || ask(addresses[0], &format!("DESCRIBE {} RTSP/1.0\r\nCSeq: 1\r\n\r\n", server.rtsp(crowd::PATH)));
     let _crowd = crowd::start(&server, 99);
-    stall(&server);
+    stall(&server, 3);
     assert_eq!(describe(), "200", "a few viewers are never the cause");
 
     let _hundredth = Player::start(server.rtsp_address(), &server.rtsp(crowd::PATH)).in_background();
+    wait::until("a stall that refuses nobody", 60, || {
+        stall(&server, 1);
+        (describe() == "200").then_some(())
+    });
     wait::until("refusals, and skipped frames", 60, || {
-        stall(&server);
+        stall(&server, 3);
         let is_full = first_requests(addresses, crowd::PATH, "") == ["453", "503", "503"];
         (is_full && server.api("/cluster/problems").body.contains("nodeOverloaded")).then_some(())
     });
@@ -158,11 +165,16 @@ fn node_that_falls_behind_is_full() {
     assert_eq!(server.path(crowd::PATH).unwrap()["readers"].as_array().unwrap().len(), 100);
     wait::until("capacity for another viewer", 60, || (describe() == "200").then_some(()));
 
+    server.rewrite(&(server.ports().configuration("") + "  hooked: {runOnInit: sleep 600}\n"));
+    server.wait_log(&["runOnInit", "started"]);
+    stall(&server, 3);
+    assert_eq!(describe(), "200", "a local client may be a hook");
+
     server.rewrite(&server.ports().configuration("capacityReaders: 1000"));
     server.wait_log(&["configuration reloaded", "capacityReaders"]);
     wait_end(server.api_address(), "nodeOverloaded");
     wait_end(server.api_address(), "nodeFull");
-    stall(&server);
+    stall(&server, 3);
     assert_eq!(describe(), "200", "a configured capacity replaces the measured one");
 }
 

@@ -10,8 +10,8 @@ use tokio::time::{Instant, sleep_until};
 
 use super::Worker;
 
-/// The time constant of the average. It evens out the bursts of keyframes and of HLS parts.
-const AVERAGE_TIME: Duration = Duration::from_secs(1);
+/// The time constant of the average. A longer one would let more of a crowd in before it shows.
+const AVERAGE_TIME: Duration = Duration::from_millis(500);
 
 /// A longer wait counts as this long, so that a suspended machine is not taken to be behind for long afterwards.
 const WAIT_MAX: Duration = Duration::from_secs(1);
@@ -25,25 +25,36 @@ struct DelayProbe {
     /// The average when the probe last ran, and when that was.
     average: Duration,
     ran_at: Instant,
+    /// How long it had waited then.
+    last_wait: Duration,
     due: Instant,
 }
 
 impl DelayProbe {
-    /// The average if the probe ran now. Each wait is weighted by the time that it covers.
+    fn new(now: Instant) -> Self {
+        Self { average: Duration::ZERO, ran_at: now, last_wait: Duration::ZERO, due: now }
+    }
+
+    /// The average if the probe ran now. Each wait is weighted by the time that it covers, and counts only as far as the
+    /// one before was as long. So a keyframe or a single stall, after which the worker catches up, does not count.
     fn average_at(&self, now: Instant) -> Duration {
         if now < self.due {
             return self.average;
         }
-        let wait = (now - self.due).min(WAIT_MAX);
+        let wait = (now - self.due).min(self.last_wait).min(WAIT_MAX);
         let kept = (-(now - self.ran_at).div_duration_f64(AVERAGE_TIME)).exp();
         self.average.mul_f64(kept) + wait.mul_f64(1.0 - kept)
+    }
+
+    /// Notes that the probe has run, and is due again after `interval`.
+    fn run(&mut self, now: Instant, interval: Duration) {
+        *self = Self { average: self.average_at(now), ran_at: now, last_wait: now - self.due, due: now + interval };
     }
 }
 
 impl Default for WorkerDelay {
     fn default() -> Self {
-        let now = Instant::now();
-        Self(Mutex::new(DelayProbe { average: Duration::ZERO, ran_at: now, due: now }))
+        Self(Mutex::new(DelayProbe::new(Instant::now())))
     }
 }
 
@@ -56,11 +67,9 @@ impl WorkerDelay {
     /// Measures the worker, with a pause of `interval` between two probes. Never returns.
     pub async fn measure(&self, worker: &Worker, interval: impl Fn() -> Duration) {
         loop {
-            let ran_at = Instant::now();
-            let due = ran_at + interval();
-            let average = self.0.lock().average_at(ran_at);
-            *self.0.lock() = DelayProbe { average, ran_at, due };
-            sleep_until(due).await;
+            let (now, interval) = (Instant::now(), interval());
+            self.0.lock().run(now, interval);
+            sleep_until(now + interval).await;
             worker.take_turn().await;
         }
     }
@@ -74,38 +83,35 @@ mod tests {
     fn peak(busy: u64, period: u64) -> u128 {
         let start = Instant::now();
         let at = |millis| start + Duration::from_millis(millis);
-        let mut probe = DelayProbe { average: Duration::ZERO, ran_at: start, due: start };
+        let mut probe = DelayProbe::new(start);
         let mut peak = Duration::ZERO;
         for millis in 0..10_000 {
-            let average = probe.average_at(at(millis));
-            peak = peak.max(average);
+            peak = peak.max(probe.average_at(at(millis)));
             if millis % period >= busy && at(millis) >= probe.due {
-                probe = DelayProbe { average, ran_at: at(millis), due: at(millis + 25) };
+                probe.run(at(millis), Duration::from_millis(25));
             }
         }
         peak.as_millis()
     }
 
     #[test]
-    fn bursts_count_less_than_a_standing_delay() {
+    fn only_a_standing_delay_counts() {
         assert_eq!(peak(0, 33), 0);
-        // The same wait of 150 ms: at each keyframe, and for each frame. A node is full at 100.
-        assert_eq!([peak(150, 2000), peak(149, 150)].map(|millis| millis / 10), [2, 12]);
-        assert!(peak(100, 200) < 100, "HLS parts at half load");
-    }
-
-    #[test]
-    fn worker_that_is_stuck_is_behind() {
-        assert!((900..=1000).contains(&peak(10_000, 10_000)));
+        assert_eq!([peak(150, 2000), peak(100, 200), peak(3000, 10_000)], [0; 3], "keyframes, HLS parts, a stall");
+        // A node is full at 100 ms.
+        assert!((120..=125).contains(&peak(149, 150)));
     }
 
     #[actix::test]
-    async fn average_falls_after_a_stall() {
+    async fn average_falls_after_stalls() {
         tokio::time::pause();
         let worker = Worker::start(0);
         let delay = WorkerDelay::default();
         let stall = async {
-            tokio::time::advance(Duration::from_secs(60)).await;
+            for _ in 0..3 {
+                tokio::time::advance(Duration::from_secs(60)).await;
+                tokio::time::sleep(Duration::from_millis(1)).await;
+            }
             assert!(delay.get() > Duration::from_millis(900));
             tokio::time::sleep(Duration::from_secs(4)).await;
             assert!(delay.get() < Duration::from_millis(25));

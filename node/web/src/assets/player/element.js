@@ -7,7 +7,7 @@
 /** @import { TransportHost } from './attempt.js' */
 /** @import { PlayerRequest } from './live.js' */
 import { element } from '../common/dom.js';
-import { loginHeaders } from '../common/requests.js';
+import { fileBelow, loginHeaders } from '../common/requests.js';
 import { keepTrying } from '../common/retry.js';
 import { SECOND } from '../common/time.js';
 import { Trouble } from '../common/trouble.js';
@@ -25,6 +25,9 @@ const SMALL_PLAYER_PIXELS = 720;
 
 /** Milliseconds for which a player may be hidden or change its size before that takes effect. */
 const SETTLE_DELAY = 500;
+
+/** Milliseconds between two requests to a full node for another rendition. */
+const ADMISSION_INTERVAL = 3000;
 
 /** The attributes that are properties too: those with text, and those that are only present or absent. */
 const TEXT_ATTRIBUTES = { src: 'src', transports: 'transports', smallRendition: 'small-rendition', nodes: 'nodes' };
@@ -44,6 +47,8 @@ export class WeftPlayer extends HTMLElement {
   #authorization = '';
   /** The request that is being played, as text. */
   #current = '';
+  /** The request for which the node has just had capacity. */
+  #admitted = '';
   /** What the picture shows: a path's URL, or `recording`. */
   #subject = '';
   /** @type {((host: TransportHost) => Promise<unknown>) | null} */
@@ -174,7 +179,7 @@ export class WeftPlayer extends HTMLElement {
     const request = !recording && this.#isWatched() ? this.#request() : null;
     this.video.controls = this.hasAttribute('controls') && !recording;
     const next = recording ? 'recording' : request ? JSON.stringify(request) : '';
-    if (next === this.#current) return;
+    if (next === this.#current || (request && this.#awaitsAdmission(request, next))) return;
     this.#current = next;
     this.#playback.abort();
     this.#playback = new AbortController();
@@ -192,6 +197,23 @@ export class WeftPlayer extends HTMLElement {
     if (!attempt) return display.show('stopped', null);
     display.show('connecting', request && display.movedAt === null ? Trouble.of('connecting') : null);
     keepTrying(signal, attempt, (trouble) => display.showTrouble(trouble));
+  }
+
+  /**
+   * Another rendition is a new viewer, which a full node would refuse. So the present one plays on until the node has capacity.
+   * @type {(request: PlayerRequest, next: string) => boolean}
+   */
+  #awaitsAdmission(request, next) {
+    const isSwitch = this.state === 'playing' && [this.getAttribute('small-rendition'), ''].some((rendition) => JSON.stringify({ ...request, rendition }) === this.#current);
+    if (!isSwitch || this.#admitted === next) return false;
+    const signal = AbortSignal.timeout(ADMISSION_INTERVAL);
+    fetch(fileBelow(request.source, 'stream.mp4'), { method: 'HEAD', headers: request.headers, signal }).then(({ status }) => status === 503, () => false).then((isFull) => {
+      this.#admitted = isFull ? '' : next;
+      if (isFull) this.#schedule(ADMISSION_INTERVAL);
+      else this.#update();
+      this.#admitted = '';
+    });
+    return true;
   }
 
   /** The buttons outlast a change of the rendition, so that turning a phone neither closes them nor ends a talk. */
