@@ -116,6 +116,10 @@ impl LocalServers {
         Ok(Self { publish_url, read_url, processes, _ports: ports })
     }
 
+    pub(super) fn are_running(&mut self) -> bool {
+        self.processes.iter_mut().all(ServerProcess::is_running)
+    }
+
     /// Returns the arguments that put a load on these servers.
     pub(super) fn aim(&self, args: &LoadArgs) -> LoadArgs {
         let pid = self.processes.iter().map(|process| process.child.id()).collect();

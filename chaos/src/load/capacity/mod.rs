@@ -16,7 +16,7 @@ use super::{LoadError, LoadRun, print};
 use crate::cli::{LoadArgs, Scenario};
 use crate::probe::ProbeError;
 use crate::probe::reader::{EndpointMeter, ReaderThread};
-use crate::sys::cores;
+use crate::sys::{cores, process};
 
 /// The new viewers of a step join within this time, or faster if `--join-rate` says so.
 const JOIN_TIME: Duration = Duration::from_secs(3);
@@ -37,6 +37,8 @@ struct CapacityRow {
     server: String,
     /// The most viewers that were served well.
     viewers: u32,
+    /// The fewest viewers above that which were tried. The capacity lies below it.
+    tried: Option<u32>,
     limit: CapacityLimit,
     /// The last error of a server, a publisher or a viewer.
     error: Option<String>,
@@ -53,6 +55,7 @@ impl CapacityReport {
 /// Measures the server at `--read`, or else each program for each protocol. A server that fails gets a row too.
 pub(super) fn measure(args: &LoadArgs) -> Result<CapacityReport, LoadError> {
     let allowed = cores::allowed().map_err(cores_error)?;
+    process::catch_interrupts();
     if let Some(url) = args.read.first() {
         let mut row = CapacityRow::announce(url.to_string(), url.authority.clone(), args.quiet);
         let generator = CapacityGenerator::new(args.clone(), allowed.len())?;
@@ -63,7 +66,9 @@ pub(super) fn measure(args: &LoadArgs) -> Result<CapacityReport, LoadError> {
     let contenders: Vec<_> = [Contender::weft(args.comparison.weft.as_deref())].into_iter().chain(others).collect();
     let mut rows = Vec::new();
     for case in LoadCase::select(Scenario::Capacity, &args.comparison.case).map_err(LoadError::Usage)? {
-        for contender in (0..args.comparison.rounds).flat_map(|_| &contenders) {
+        for contender in
+            (0..args.comparison.rounds).flat_map(|_| &contenders).take_while(|_| !process::is_interrupted())
+        {
             rows.push(measure_program(contender, &case, args, &allowed)?);
         }
     }
@@ -83,12 +88,19 @@ fn measure_program(
     cores::restrict_to(&allowed[last..]).map_err(cores_error)?;
     let started = LocalServers::start(contender, case.setup, ViewerAdmission::Measured);
     cores::restrict_to(generator_cores).map_err(cores_error)?;
-    let servers = match started {
+    let mut servers = match started {
         Ok(servers) => servers,
         Err(error) => return Ok(CapacityRow { error: Some(error.to_string()), ..row }),
     };
     let aimed = LoadArgs { read_transport: Some(case.setup.transport()), ..servers.aim(args) };
-    let generator = CapacityGenerator::new(aimed, generator_cores.len())?.search(&mut row, args.quiet);
+    let generator = match CapacityGenerator::new(aimed, generator_cores.len()) {
+        Ok(generator) => generator.search(&mut row, args.quiet),
+        Err(error) => return Ok(CapacityRow { error: Some(error.to_string()), ..row }),
+    };
+    if !servers.are_running() && !process::is_interrupted() {
+        row.limit = CapacityLimit::Error;
+        row.error = Some("the server has ended".to_owned());
+    }
     // Without a server, the viewers leave at once.
     drop(servers);
     generator.stop();
@@ -105,7 +117,7 @@ impl CapacityRow {
         if !is_quiet {
             print::announce(&format!("{case}: {server}"));
         }
-        Self { case, server, viewers: 0, limit: CapacityLimit::Error, error: None, steps: Vec::new() }
+        Self { case, server, viewers: 0, tried: None, limit: CapacityLimit::Error, error: None, steps: Vec::new() }
     }
 }
 
@@ -115,12 +127,14 @@ struct CapacityGenerator {
     args: LoadArgs,
     /// The number of cores that it runs on.
     cores: usize,
+    /// The viewers that earlier steps have seen disconnected.
+    ended: u64,
 }
 
 impl CapacityGenerator {
     fn new(args: LoadArgs, cores: usize) -> Result<Self, LoadError> {
         let args = LoadArgs { quiet: true, ..args };
-        Ok(Self { run: LoadRun::new(&args)?, args, cores })
+        Ok(Self { run: LoadRun::new(&args)?, args, cores, ended: 0 })
     }
 
     /// Runs the steps, and fills in the row. The viewers stay connected.
@@ -128,7 +142,8 @@ impl CapacityGenerator {
         let mut search = CapacitySearch::new(self.args.max_latency, self.args.comparison.viewers_max);
         row.error = self.run.publish(&self.args).err().map(|error| error.to_string());
         while let Some(publishers) = &self.run.publishers {
-            if let Some(failure) = publishers.failures().pop() {
+            let interrupt = process::is_interrupted().then(|| "interrupted".to_owned());
+            if let Some(failure) = interrupt.or_else(|| publishers.failures().pop()) {
                 row.error = Some(failure);
                 break;
             }
@@ -148,6 +163,7 @@ impl CapacityGenerator {
             search.steps.push(step);
         }
         row.viewers = search.capacity();
+        row.tried = search.steps.iter().map(|step| step.asked).filter(|asked| *asked > row.viewers).min();
         row.steps = search.steps;
         self
     }
@@ -162,8 +178,8 @@ impl CapacityGenerator {
         self.run.join(&LoadArgs { readers, join_rate, ..self.args.clone() }, JOIN_LATENESS_MAX)
     }
 
-    fn measure_step(&self, asked: u32, viewers: u32) -> CapacityStep {
-        let Self { run, args, cores } = self;
+    fn measure_step(&mut self, asked: u32, viewers: u32) -> CapacityStep {
+        let Self { run, args, cores, ended } = self;
         let (begin, end) = run.measure(args);
         let mut latency = EndpointMeter::new(0).latency;
         let mut starved = 0;
@@ -181,7 +197,7 @@ impl CapacityGenerator {
             latency_p50_ms: latency.value_at_quantile(0.5) as f64 / 1e3,
             latency_p99_ms: latency.value_at_quantile(0.99) as f64 / 1e3,
             units_lost: end.counts.lost - begin.counts.lost,
-            viewers_without_video: starved + end.counts.ended,
+            viewers_without_video: starved + end.counts.ended - std::mem::replace(ended, end.counts.ended),
             server_cpu_percent: server.map(|(begin, end)| percent(end.cpu.saturating_sub(begin.cpu))),
             server_resident_mb: server.map(|(_, end)| end.rss as f64 / 1e6),
             generator_cpu_percent: of_cores.max(of_threads),

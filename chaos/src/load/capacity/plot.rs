@@ -12,15 +12,16 @@ const BAR_MS: f64 = 600.0;
 pub(in crate::load) fn text(report: &CapacityReport) -> String {
     let mut lines = Vec::new();
     let mut table = Table::new();
-    table.load_style(presets::UTF8_FULL_CONDENSED).set_header(["case", "server", "viewers", "limit"]);
+    table.load_style(presets::UTF8_FULL_CONDENSED).set_header(["case", "server", "viewers", "next step", "limit"]);
     for row in &report.rows {
         lines.push(format!("{}: {}", row.case, row.server));
         lines.extend(row.steps.iter().map(step_line));
         lines.extend(row.error.iter().map(|error| format!("last error: {error}")));
         lines.push(String::new());
-        table.add_row([&row.case, &row.server, &row.viewers.to_string(), limit_text(row.limit)]);
+        let tried = row.tried.map(|viewers| viewers.to_string()).unwrap_or_default();
+        table.add_row([&row.case, &row.server, &row.viewers.to_string(), &tried, limit_text(row.limit)]);
     }
-    table.column_mut(2).into_iter().for_each(|column| column.set_cell_alignment(CellAlignment::Right));
+    table.column_iter_mut().skip(2).take(2).for_each(|column| column.set_cell_alignment(CellAlignment::Right));
     lines.push(table.to_string());
     lines.join("\n")
 }
