@@ -11,6 +11,7 @@ use super::edit::{self, Edit};
 use super::effective::EffectiveConfig;
 use super::plan::{ChangeEffect, PlanSide, plan};
 use super::recording::RecordingChange;
+use super::users::UserEdit;
 use super::{names, protected};
 use crate::keys::catch_all::is_catch_all;
 use crate::keys::compatibility;
@@ -30,12 +31,15 @@ pub struct Draft {
     config: Config,
     /// The paths that may differ from `base`.
     touched: BTreeSet<String>,
+    /// The users who have chosen their own passwords.
+    own_passwords: Vec<String>,
 }
 
 /// An edit that has been applied to a [`Draft`], but not validated or accepted.
 pub struct DraftEdit {
     wanted: Contents,
     touched: BTreeSet<String>,
+    own_password: Option<String>,
 }
 
 /// The warnings and effects of an accepted edit.
@@ -51,7 +55,7 @@ impl Draft {
     /// Starts without edits.
     pub fn new(base: Arc<EffectiveConfig>) -> Self {
         let contents = Contents { shared: base.shared.clone(), records: base.records.clone() };
-        Self { contents, config: base.config.clone(), touched: BTreeSet::new(), base }
+        Self { contents, config: base.config.clone(), touched: BTreeSet::new(), own_passwords: Vec::new(), base }
     }
 
     /// Whether [`Edit::Settle`] has anything to store. A start without the file must not end anything for good.
@@ -91,7 +95,11 @@ impl Draft {
             wanted.records.reverse_undone_renames(&before.records.renames(&before.shared), &wanted.shared);
         }
         wanted.records.update_renames(&wanted.shared, &renames);
-        Ok(DraftEdit { wanted, touched })
+        let own_password = match edit {
+            Edit::User(edit @ UserEdit::Password(..)) => Some(edit.name(&self.base)),
+            _ => None,
+        };
+        Ok(DraftEdit { wanted, touched, own_password })
     }
 
     /// A protected key that the edit would change. Ask before [`Self::accept`], whose messages could reveal information
@@ -142,6 +150,7 @@ impl Draft {
         self.config = rebuilt.config;
         self.config.paths.set_renames(self.contents.records.renames.iter().filter_map(PathRename::names));
         self.touched.extend(edit.touched);
+        self.own_passwords.extend(edit.own_password);
         Ok(rebuilt.warnings)
     }
 
@@ -207,7 +216,12 @@ impl Draft {
     /// Builds the next document, which is whole if the current one is or if `whole` is set.
     pub fn document(&self, whole: bool, write: RevisionInfo) -> Document {
         let EffectiveConfig { document, local, .. } = &*self.base;
-        document.next((&self.contents, &self.touched), &local.shared, whole, write.listing(&self.differences()))
+        let write = write.listing(&self.differences());
+        let mut next = document.next((&self.contents, &self.touched), &local.shared, whole, write);
+        if let Some(users) = &mut next.edits.users {
+            self.own_passwords.iter().for_each(|name| users.note_own_password(name));
+        }
+        next
     }
 }
 

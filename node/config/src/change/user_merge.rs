@@ -25,7 +25,12 @@ enum UserOrigin {
     /// The API has added the user.
     Api,
     /// The API has changed or deleted a user of the file. The file had the entries `base` then.
-    File { base: Vec<Json> },
+    File {
+        base: Vec<Json>,
+        /// Whether the user has chosen the password. A later one in the file then applies.
+        #[serde(default, rename = "takesPassword")]
+        takes_password: bool,
+    },
     /// An earlier release has stored the user, who may have been added through the API or deleted from the file.
     #[serde(other)]
     Unknown,
@@ -65,8 +70,10 @@ impl EditedUsers {
                 None if has_list => theirs.to_vec(),
                 None => Vec::new(),
                 Some(UserOrigin::File { .. }) if theirs.is_empty() => Vec::new(),
-                Some(UserOrigin::File { base }) if has_list && base != theirs && is_edited_in_place(base, ours) => {
-                    merge_entries(base, ours, theirs)
+                Some(UserOrigin::File { base, takes_password })
+                    if has_list && base != theirs && is_edited_in_place(base, ours) =>
+                {
+                    merge_entries([base, ours, theirs], *takes_password)
                 }
                 Some(_) => continue,
             };
@@ -85,18 +92,29 @@ impl EditedUsers {
         let [in_list, before, after, in_file] = [list, &before, after, &file_records].map(by_name);
         let mut edited = self.0;
         for name in before.keys().chain(after.keys()).filter(|name| before.get(*name) != after.get(*name)) {
-            edited.insert((*name).to_owned(), UserOrigin::Api);
+            let origin = edited.entry((*name).to_owned()).or_insert(UserOrigin::Api);
+            if !in_file.contains_key(name) {
+                *origin = UserOrigin::Api;
+            }
         }
         edited.retain(|name, origin| {
             let name = name.as_str();
             if let Some(entries) = in_file.get(name) {
-                *origin = UserOrigin::File { base: entries.clone() };
+                let takes_password = matches!(origin, UserOrigin::File { takes_password: true, .. });
+                *origin = UserOrigin::File { base: entries.clone(), takes_password };
             }
             // It outlasts a time in which the file lacks the user too.
             let is_deletion = [&in_list, &before, &after].iter().all(|users| !users.contains_key(name));
             is_deletion || after.get(name) != in_file.get(name)
         });
         Self(edited)
+    }
+
+    /// Notes that a user has chosen a password, which must not keep the file from replacing it.
+    pub(crate) fn note_own_password(&mut self, name: &str) {
+        if let Some(UserOrigin::File { takes_password, .. }) = self.0.get_mut(name) {
+            *takes_password = true;
+        }
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -121,7 +139,7 @@ fn has_same_login(one: &Json, other: &Json) -> bool {
 
 /// Applies the file's edits of a user (`theirs`) to the API's (`ours`). A new entry is left out, because it could undo a
 /// restriction.
-fn merge_entries(base: &[Json], ours: &[Json], theirs: &[Json]) -> Vec<Json> {
+fn merge_entries([base, ours, theirs]: [&[Json]; 3], takes_password: bool) -> Vec<Json> {
     let merge = |(position, entry): (usize, &Json)| {
         let has_login = |old: &Json| has_same_login(old, entry);
         let in_place = (base.len() == theirs.len()).then_some(position);
@@ -130,6 +148,12 @@ fn merge_entries(base: &[Json], ours: &[Json], theirs: &[Json]) -> Vec<Json> {
         let mut merged = entry.clone();
         for field in LOGIN_FIELDS.into_iter().filter(|field| ours[at][field] != base[at][field]) {
             merged[field] = ours[at][field].clone();
+        }
+        if takes_password
+            && entry["pass"] != base[at]["pass"]
+            && entry["pass"].as_str().is_some_and(|it| !it.is_empty())
+        {
+            merged["pass"] = entry["pass"].clone();
         }
         merged["permissions"] = merge_permissions([&base[at], &ours[at], entry]).into();
         Some(normalized(&merged))

@@ -4,7 +4,7 @@ use std::process::Command;
 
 use serde_json::{Value, json};
 use weft_tests::server::Server;
-use weft_tests::tools;
+use weft_tests::{tools, wait};
 
 use super::link_lifetime::send_as;
 
@@ -36,6 +36,10 @@ fn user_changes_only_the_password_that_they_know() {
     server.kill_and_start();
     let logins = ["ann:first", &token, "ann:long enough", "ann:other"];
     assert_eq!(logins.map(|login| visible(&server, login)), [None, None, Some(2), Some(3)]);
+
+    server.rewrite(&server.ports().configuration(&USERS.replace("first", "from the file")));
+    wait::until("the file's password", 20, || visible(&server, "ann:from the file"));
+    assert_eq!(visible(&server, "ann:long enough"), None);
 }
 
 #[test]

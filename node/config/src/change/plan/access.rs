@@ -155,6 +155,11 @@ fn describe(kind: EffectKind, permissions: BTreeSet<UserPermission>) -> Vec<Chan
         let predicate = match kind {
             EffectKind::AccessGained => format!("gains {access}"),
             EffectKind::PathCovered => format!("has {access}, by a permission that exists already"),
+            EffectKind::PathUncovered if actions.iter().any(|action| action == Action::Playback.as_str()) => {
+                format!(
+                    "loses {access}, but keeps the footage recorded so far, by a pattern that matches only the old name"
+                )
+            }
             EffectKind::PathUncovered => format!("loses {access}, by a pattern that matches only the old name"),
             _ => format!("loses {access}"),
         };

@@ -233,6 +233,19 @@ fn users_are_merged_by_name() {
 }
 
 #[test]
+fn file_replaces_a_password_that_the_user_chose() {
+    let mut node = TestNode::new(&file_with("ann:1 bob:1"));
+    let own = UserEdit::Password(vec![node.id("ann")], fields(&json!({"pass": "2"})));
+    for edit in [own, UserEdit::Patch(node.id("bob"), fields(&json!({"pass": "2"})))] {
+        node.apply(&Edit::User(edit)).unwrap();
+    }
+    node.reload(&file_with("ann:1 bob:1"));
+    assert_eq!(node.logins(), "ann:2 bob:2");
+    node.reload(&file_with("ann:3 bob:3"));
+    assert_eq!(node.logins(), "ann:3 bob:2");
+}
+
+#[test]
 fn setup_ends_anonymous_access_for_good() {
     let mut node = TestNode::new(&json!({"paths": {}}));
     node.apply(&node.share("any", Action::Read, "door")).unwrap();
@@ -320,6 +333,7 @@ fn rendition_that_stays_visible_is_named() {
     }
     let both = Edit::Batch(["shop/till", "shop/till-sub"].map(|name| Edit::DeletePath(name.into())).into());
     assert_eq!(TestNode::new(SHOP).apply(&both).unwrap(), []);
+    assert_eq!(TestNode::new(&SHOP.replace("vault", "all_others")).apply(&both).unwrap(), []);
 }
 
 #[test]

@@ -62,8 +62,8 @@ pub(super) fn rendition_effects(sides: [PlanSide<'_>; 2], edit: Option<&Edit>) -
             }
             if !after.sees(viewer, new_name) {
                 let is_left = |target: &&PathName| {
-                    let is_renamed = name_after(&renames, target.as_str()) != target.as_str();
-                    !is_renamed && after.is_served(target) && after.permits(viewer, target)
+                    let [had_entry, has_entry] = sides.map(|side| side.shared.paths.contains_key(target.as_str()));
+                    (has_entry || !had_entry) && after.is_served(target) && after.permits(viewer, target)
                 };
                 for target in had.iter().filter(is_left) {
                     found.entry((EffectKind::RenditionLeft, viewer, old_name)).or_default().insert(target);
