@@ -20,7 +20,7 @@ pub(super) enum EntryClass {
     Refusal,
     /// Live video and snapshots with a login.
     Viewing,
-    /// The counts of those without one.
+    /// The counts of those without one, and playback without one.
     Anonymous,
 }
 
@@ -59,7 +59,7 @@ impl EntryClass {
         use AuditAct::{Export, Link, Login, Password, Snapshot, Use};
         match (event.result, event.act) {
             (AuditResult::Refused(_), _) => Self::Refusal,
-            (_, Use(Action::Read) | Snapshot) if event.user.is_empty() => Self::Anonymous,
+            (_, Use(Action::Read | Action::Playback) | Snapshot | Export) if event.user.is_empty() => Self::Anonymous,
             (_, Use(Action::Read) | Snapshot) => Self::Viewing,
             (_, Use(_) | Login | Password | Export | Link) => Self::Staff,
             _ => Self::Administration,
@@ -227,6 +227,12 @@ mod tests {
             assert_eq!(recorded, AUDIT_REFUSALS_MAX as usize);
         }
         assert_eq!(journal.entries.each_ref().map(VecDeque::len), [0, 1, AUDIT_ENTRIES_MAX, 0, 0]);
+    }
+
+    #[test]
+    fn anonymous_playback_is_not_among_staff() {
+        let class = |user| EntryClass::of(&AuditEvent::new(AuditAct::Export, user, None, "door"));
+        assert!(class("") == EntryClass::Anonymous && class("ann") == EntryClass::Staff);
     }
 
     #[test]

@@ -24,7 +24,7 @@ use weft_config::webhooks::AUDIT;
 pub use self::entry::{AuditAct, AuditEntry, AuditEvent, AuditFilter, AuditResult};
 use self::journal::{AuditJournal, EntryClass};
 use self::store::AuditFiles;
-use crate::auth::{AuthError, AuthRequest};
+use crate::auth::{Action, AuthError, AuthRequest};
 use crate::hooks::Hooks;
 use crate::limits::{AUDIT_COUNTS_MAX, AUDIT_LISTED_MAX, WEBHOOK_QUEUE_MAX};
 
@@ -97,7 +97,7 @@ impl AuditTrail {
     /// Records an act.
     pub fn record(&self, event: &AuditEvent) {
         let class = EntryClass::of(event);
-        if class == EntryClass::Anonymous {
+        if class == EntryClass::Anonymous && matches!(event.act, AuditAct::Use(Action::Read) | AuditAct::Snapshot) {
             return self.count(event);
         }
         let entry = self.journal.lock().admit(event, Instant::now());
