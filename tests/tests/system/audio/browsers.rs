@@ -3,8 +3,10 @@
 use serde_json::Value;
 use weft_tests::browser::{Browser, Role, number, screenshot};
 use weft_tests::cluster::{Cluster, Setup};
+use weft_tests::crowd;
 use weft_tests::deadline::Deadline;
 use weft_tests::process::Process;
+use weft_tests::server::Server;
 use weft_tests::signal::{self, H264, LEVEL, is_tone};
 use weft_tests::urls::Urls;
 
@@ -67,6 +69,20 @@ fn chromium_hears_aac_over_webrtc_and_g711_over_hls() {
             wait_in_step(&browser);
         }
     }
+}
+
+/// In a crowd, audio waits for the next frame.
+#[test]
+fn chromium_keeps_lip_sync_in_a_crowd() {
+    let _limit = Deadline::seconds(200);
+    let server = Server::with("capacityReaders: 1000");
+    let _crowd = crowd::start(&server, 100);
+    let _publisher = signal::publish(&format!("{H264} -c:a aac -ar 44100 -f flv"), 2, &server.rtmp("live/cam"));
+    server.wait_ready("live/cam");
+    let page = format!("{}/live/cam/?muted=false", server.webrtc());
+    let browser = Browser::open_webrtc(Role::Listen, &page, &screenshot("crowded-audio"));
+    hear(&browser);
+    wait_in_step(&browser);
 }
 
 /// Firefox runs Web Audio only with a sound device, so this checks the level that its decoder reports.

@@ -5,9 +5,9 @@ use weft_tests::browser::{Browser, Role, number, screenshot};
 use weft_tests::clients::Client::Ffmpeg9;
 use weft_tests::clients::Transport::Tcp;
 use weft_tests::deadline::Deadline;
-use weft_tests::decoded;
 use weft_tests::media::{Audio, Media, Video};
 use weft_tests::server::Server;
+use weft_tests::{crowd, decoded};
 
 const PATH: &str = "live/cam";
 
@@ -43,6 +43,19 @@ fn video_starts_before_next_keyframe() {
         let state = reader.wait_for("video with audio", 20, |state| plays(state) && number(state, "level") > 0.0);
         assert_eq!((&state["video"], &state["audio"]), (&"video/VP8".into(), &"audio/opus".into()), "{state}");
     }
+}
+
+/// In a crowd, packets are padded.
+#[test]
+fn firefox_plays_in_a_crowd() {
+    let _limit = Deadline::seconds(240);
+    let server = server("capacityReaders: 1000");
+    let _crowd = crowd::start(&server, 100);
+    let _publisher = Ffmpeg9.publish_looping(&server, Tcp, PATH, Media::new(Video::Vp8, Audio::Opus));
+    server.wait_ready(PATH);
+    let page = format!("{}/{PATH}/?muted=false", server.webrtc());
+    let reader = Browser::open_firefox(Role::Read, &page, &screenshot("webrtc-firefox-crowd"));
+    reader.wait_for("video with audio", 90, |state| number(state, "frames") > 100.0 && number(state, "level") > 0.0);
 }
 
 #[test]
