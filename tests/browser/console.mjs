@@ -115,7 +115,6 @@ const steps = {
     await go('config');
     await press('.revision:nth-of-type(2)');
     await press('button', 'Restore');
-    await press('.review summary');
     await sees('dialog del', hostile);
     await confirm('Restore');
     await sees('.revision:first-of-type', 'admin');

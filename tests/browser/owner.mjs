@@ -63,6 +63,8 @@ await run({
     await press('[value=never]', '', 'Space');
     await press('dialog .primary', 'Add');
     await sees('.kept', 'not recorded');
+    const { plan } = await (await api(ADMIN, 'PATCH', 'v3/config/path-defaults/patch?dryRun=true', { record: true })).json();
+    assert.deepEqual(plan.find(({ kind }) => kind === 'defaultOverridden').paths, ['office'], 'Never outlasts the default');
     await go('recordings');
     await press('.unrecorded a', 'office');
   },

@@ -65,7 +65,7 @@ export async function openConsole(folder, name, options) {
         && player.transport.startsWith(transport) && (player.video.getVideoPlaybackQuality().totalVideoFrames > 5 || (!player.video.videoWidth && player.video.currentTime > 0))).length === count, count, transport);
     },
 
-    /** Takes screenshots on a desktop and, in the dark theme, on a phone, and checks that nothing is wider than that. */
+    /** Takes screenshots on a desktop and, in the dark theme, on a phone, and checks that nothing is wider than that. With axe-core, in both themes. */
     async shots(suffix) {
       await shot(suffix);
       await page.emulateMediaFeatures([{ name: 'prefers-color-scheme', value: 'dark' }]);
@@ -75,6 +75,10 @@ export async function openConsole(folder, name, options) {
       await page.setViewport(DESKTOP);
       if (process.env.WEFT_AXE) await shot(`${suffix}-dark`);
       await page.emulateMediaFeatures([]);
+      if (!process.env.WEFT_AXE) return;
+      await page.setViewport(PHONE);
+      await shot(`${suffix}-phone-light`);
+      await page.setViewport(DESKTOP);
     },
 
     /** Prints `done: STEP` after each step, and `done: all` at the end. */

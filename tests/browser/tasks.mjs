@@ -32,6 +32,7 @@ await run({
     await sees('dialog legend', 'Step 2');
     await press('dialog .primary', 'Next');
     await press('[value=deleteOldest]', '', 'Space');
+    assert.equal(await page.$eval('[name=unit]', (unit) => unit.value), 'forever', 'the stated default is kept');
     await fill({ title: 'Till\n' });
     await sees('h1', 'Till');
     await go('wall');
@@ -69,7 +70,10 @@ await run({
   async 'a new password is reviewed in words'() {
     await go('path?path=counter');
     await press('button', 'Settings');
-    await fill({ password: 'other\n' });
+    await fill({ address: camera.replace('127.0.0.1', 'localhost'), password: 'right\n' });
+    await sees('.review p', 'Its sub stream comes from rtsp://localhost:');
+    await press('dialog button', 'Back');
+    await fill({ address: camera, password: 'other\n' });
     await press('.review summary');
     await sees('dialog ins', 'counter-sub.source: a password or another secret changes');
     await press('dialog button', 'Cancel');

@@ -28,8 +28,9 @@ export const auditView = {
     const rows = value?.items.slice(Number(offset), Number(offset) + PAGE_ROWS) ?? [];
     return [
       h('div.title', {}, h('h1', {}, path ? ['Who saw ', pathLink(path)] : 'Audit trail'),
-        h('label.check.end', {}, 'Before', h('input', { type: 'datetime-local', value: before, onchange: ({ target }) => refine({ before: target.value }) })),
-        h('button', { onclick: refresh }, 'Refresh'), searchBox('Search user, address, act, object')),
+        h('button.end', { onclick: refresh }, 'Refresh'),
+        h('label.check', {}, 'Before', h('input', { type: 'datetime-local', value: before, onchange: ({ target }) => refine({ before: target.value }) })),
+        searchBox('Search user, address, act, object')),
       error && alert('error', error),
       value && value.missingNodes.length > 0 && alert('warning', `The entries of ${value.missingNodes.join(', ')} are missing.`),
       value ? h('section.panel', {}, entryTable(rows), pager(value.items.length)) : !error && empty('Loading…'),
@@ -55,10 +56,10 @@ function entryTable(/** @type {AuditEntry[]} */ entries) {
     h('small', {}, reason, omitted > 0 && `; ${count(omitted, 'earlier refusal')} of any client not listed`),
   ];
   return table(entries, (entry) => entry.time + entry.node, [
-    { title: 'Time', cell: (entry) => time(entry.time) },
     { title: 'User', kind: 'wide', cell: entryUser },
-    { title: 'Act', cell: ({ act }) => act },
     { title: 'Object', kind: 'wide', cell: ({ act, object, detail }) => [(PATH_ACTS.includes(act) ? titleOf(object) : object) || '–', h('small', {}, detail)] },
+    { title: 'Act', cell: ({ act }) => act },
+    { title: 'Time', cell: (entry) => time(entry.time) },
     { title: 'Node', ofCluster: true, cell: ({ node }) => nodeLink(node) },
     { title: 'Result', cell: outcome },
   ]);

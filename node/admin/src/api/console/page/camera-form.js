@@ -126,6 +126,8 @@ class CameraForm {
       name && 'sourceNodes' in changed && h('p', {}, `It is reached from ${sourceNodes.join(', ') || 'any core node'}.`),
       Object.entries(KEY_EFFECTS).map(([key, [on, off]]) => key in changed && h('p', {}, isOn(changed[key]) ? on : off)),
       small.keys && h('p', {}, sub ? 'Its sub stream is removed.' : 'The wall plays its sub stream.'),
+      sub && small.source && h('p', {}, `Its sub stream comes from ${splitSource(small.source).address}, with the same login.`),
+      sub && !small.keys && changed.source === 'publisher' && alert('warning', `Its sub stream still comes from ${splitSource(sub.source).address}.`),
       subTrial?.tracks.length === 0 && alert('error', h('strong', {}, 'The sub stream cannot be read. '), sentence(subTrial.error || '')),
       mode === 'events' && 'recordPreRoll' in changes && !source.startsWith('onvif')
         && alert('warning', 'Only an ONVIF camera reports events. This one is recorded only when the API starts a clip.'),
@@ -135,6 +137,14 @@ class CameraForm {
     const titles = new Map([path, ...Object.keys({ ...small.batch?.add, ...small.batch?.patch })].map((one) => [one, title || path]));
     return { ...recording, body: { ...changed, ...changes, ...small.keys }, batch: small.batch, source, effects, titles };
   }
+}
+
+/** Says where a camera must send its stream. */
+async function publishingNote(/** @type {string} */ path) {
+  const keys = await get('v3/config/global/get');
+  const urls = ['rtmp', 'rtsp'].filter((name) => keys[name]).map((name) => `${name}://${location.hostname}:${keys[`${name}Address`].split(':').at(-1)}/${path}`);
+  return alert('notice', 'Set the camera or encoder to send to ', urls.length ? urls.map((url, at) => [at > 0 && ' or ', h('code', {}, url)]) : `the path ${path}`,
+    '. It needs a user who may publish, or a link from Share.');
 }
 
 export async function addCamera() {
@@ -181,8 +191,7 @@ export async function addCamera() {
         steps: [channels ? batchStep({ add: channels }) : pathStep('add', path, body, batch), ...steps],
         effects: [
           trial && trial !== seen && trialResult(trial, source),
-          !trial && alert('notice', 'Set the camera or encoder to send to ', h('code', {}, `rtmp://${location.hostname}/${path}`), ' or ',
-            h('code', {}, `rtsp://${location.hostname}:8554/${path}`), ', if the server has the default ports. It needs a user who may publish, or a link from Share.'),
+          !trial && await publishingNote(path),
           effects,
         ],
         done() {

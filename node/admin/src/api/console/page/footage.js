@@ -39,7 +39,8 @@ export const footageView = {
   lead(viewer, frame) {
     const title = h('div.title', {}, h('h1', {}, 'Recordings'),
       viewer.isAdministrator && h('button.end', { onclick: reporting(editRecordingDefaults) }, 'Defaults…'), searchBox('Search cameras'));
-    const recorded = viewer.items.filter(({ actions, kind, recording }) => actions.includes('playback') && kind === 'camera' && RECORDED.includes(recording));
+    const recorded = viewer.items.filter(({ actions, kind, recording }) => (
+      actions.includes('playback') && (kind === 'footage' || (kind === 'camera' && RECORDED.includes(recording)))));
     const pictures = picturePanel(recorded);
     if (!viewer.isAdministrator) return [title, pictures, h('section.panel', {}, staffTable(viewer.items), pager(viewer.itemCount))];
     if (!frame) return null;

@@ -32,14 +32,15 @@ async function grantedPaths() {
   return new Set(grants.map(({ path }) => path));
 }
 
-/** Returns `base`, with a number if necessary: a path that has no entry, stream, footage, permission or link, and none below it. */
+/** Returns `base`, with a number if necessary: a path that has no entry, stream, footage, viewer in the trail, permission or link. */
 export async function unusedPath(/** @type {string} */ base) {
   const granted = [...await grantedPaths()];
   for (let number = RESERVED.includes(base) ? 2 : 1; ; number += 1) {
     const path = number > 1 ? `${base}-${number}` : base;
     const name = inUrl(path);
     const isUsed = granted.some((other) => other === path || other?.startsWith(`${path}/`))
-      || await find(`v3/config/paths/get/${name}`) || await find(`v3/paths/get/${name}`) || (await find(`v3/recordings/segments/${name}?limit=1`))?.items.length;
+      || await find(`v3/config/paths/get/${name}`) || await find(`v3/paths/get/${name}`) || (await find(`v3/recordings/segments/${name}?limit=1`))?.items.length
+      || (await find(`cluster/audit?path=${name}`))?.items.length;
     if (!isUsed) return path;
   }
 }

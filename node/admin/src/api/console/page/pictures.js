@@ -48,7 +48,7 @@ async function load(path, wanted) {
 
 /** Shows the camera that the address names, or else the first that is being recorded. @type {(cameras: Camera[]) => Child} */
 export function picturePanel(cameras) {
-  const { camera: path = (cameras.find(({ recording }) => recording !== 'waiting') ?? cameras[0])?.name, day = '' } = route().parameters;
+  const { camera: path = (cameras.find(({ kind, recording }) => kind === 'camera' && recording !== 'waiting') ?? cameras[0])?.name, day = '' } = route().parameters;
   if (!path) return null;
   const { value, error } = loaded.use(`${path} ${day} ${Math.floor(performance.now() / REFRESH)}`, () => load(path, day).catch((failure) => {
     // Playback is off, or not permitted.
@@ -57,8 +57,12 @@ export function picturePanel(cameras) {
   }));
   const found = value?.subject === `${path} ${day}` && value;
   const names = new Set([...cameras.map(({ name }) => name), path]);
+  const label = (/** @type {string} */ name) => {
+    const renamed = cameras.find(({ formerNames }) => formerNames?.includes(name));
+    return renamed ? `${titleOf(renamed.name)}, as ${name}` : titleOf(name);
+  };
   const controls = h('div.buttons', {},
-    menu('Camera', [...names].map((name) => [name, titleOf(name)]), path, (camera) => refine({ camera })),
+    menu('Camera', [...names].map((name) => [name, label(name)]), path, (camera) => refine({ camera })),
     h('input', { type: 'date', 'aria-label': 'Day', value: found ? found.day : day, onchange: ({ target }) => refine({ camera: path, day: target.value }) }));
   /** @type {(title: string, moments: Moment[]) => Child} */
   const row = (title, moments) => moments.length > 0 && [

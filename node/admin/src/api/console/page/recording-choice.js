@@ -49,7 +49,8 @@ export class RecordingChoice {
     const [{ body: defaults, tag }, status, space] = await Promise.all([
       getTagged(`${DEFAULTS}/get`), get('v3/recordings/status'), get('v3/recordings/space/camera').catch(() => null)]);
     // If it is not known what somebody has set, everything counts as set.
-    const stated = await get(`cluster/config/revisions/${tag.match(/\d+/)}`).then(({ says }) => says.pathDefaults ?? {}, () => defaults);
+    const says = await get(`cluster/config/revisions/${tag.match(/\d+/)}`).then((revision) => revision.says, () => null);
+    const stated = Object.fromEntries(Object.entries(defaults).filter(([key]) => !says || `pathDefaults.${key}` in says));
     return new RecordingChoice(keys, { defaults, stated, status, freeBytes: space && Math.max(space.freeBytes - space.minFreeBytes, 0) });
   }
 
@@ -101,9 +102,9 @@ export class RecordingChoice {
     const recordWhenFull = form.get('whenFull') ?? (starts && this.isUndecided ? 'deleteOldest' : defaults.recordWhenFull);
     const setsWhenFull = isKept && recordWhenFull !== defaults.recordWhenFull;
     const changes = {
-      ...((mode === 'always') !== keys.record && { record: !keys.record }),
-      ...(recordPreRoll !== keys.recordPreRoll && { recordPreRoll }),
       // A stated value stays when the default changes.
+      ...((mode !== before || subject === 'new') && { record: mode === 'always' }),
+      ...((recordPreRoll !== keys.recordPreRoll || (mode === 'never' && subject === 'new')) && { recordPreRoll }),
       ...(isKept && (starts || secondsOf(recordDeleteAfter) !== secondsOf(keys.recordDeleteAfter)) && { recordDeleteAfter }),
       ...(setsWhenFull && subject === 'defaults' && { recordWhenFull }),
     };
@@ -114,7 +115,7 @@ export class RecordingChoice {
     ];
     const seconds = secondsOf(recordDeleteAfter);
     const effects = [
-      (starts || mode !== before) && h('p', {}, MODE_EFFECTS.get(mode)),
+      (subject === 'new' ? starts : mode !== before) && h('p', {}, MODE_EFFECTS.get(mode)),
       'recordDeleteAfter' in changes && h('p', {}, `${subject === 'defaults' ? 'By default, footage' : 'Footage'} is kept for ${keptFor(seconds)}.`),
       setsWhenFull && h('p', {}, `When the disk is full, ${recordWhenFull === 'stop' ? 'recording stops' : 'the oldest footage of any camera is deleted'}.`),
       needsPlayback && playbackEffect(),

@@ -17,16 +17,19 @@ const LOSSES = ['footageExpires', 'footageUnknown'];
 const pathsOf = ({ path, paths = [] }) => (path ? [path, ...paths] : paths);
 
 /**
- * Returns each consequence once. The changed keys are folded away.
+ * Returns each consequence once. The changed keys are folded away if a form has put them into words.
  * @type {(runs: DryRun[], plan?: Pick<Plan, 'hides' | 'titles'>) => Promise<Child>}
  */
-export async function consequences(runs, { hides, titles = new Map() } = {}) {
+export async function consequences(runs, plan) {
+  const { hides, titles = new Map() } = plan ?? {};
   const effects = runs.flatMap(({ plan = [] }) => plan);
   await loadTitles(effects.flatMap((effect) => pathsOf(effect).slice(0, 10)));
   const warnings = runs.flatMap((run) => run.warnings);
   /** The state of each sentence. @type {Map<string, string>} */
   const sentences = new Map();
-  for (const effect of effects.filter((one) => !hides?.(one))) {
+  // It is no news that a camera's viewers get its own sub stream.
+  const isOwn = (/** @type {Effect} */ effect) => effect.kind === 'renditionOpened' && pathsOf(effect).every((path) => titles.has(path));
+  for (const effect of effects.filter((one) => !hides?.(one) && !isOwn(one))) {
     const { kind, text, user } = effect;
     const withTitle = (/** @type {string} */ quoted) => {
       const name = quoted.slice(1, -1);
@@ -40,6 +43,6 @@ export async function consequences(runs, { hides, titles = new Map() } = {}) {
   const keys = runs.flatMap((run) => run.differences);
   return [
     [...sentences].map(([text, state]) => (state ? alert(state, sentence(text)) : h('p', {}, sentence(text)))),
-    keys.length > 0 && h('details', {}, h('summary', {}, 'Changed keys'), differences(keys)),
+    keys.length > 0 && h('details', { open: !plan }, h('summary', {}, 'Changed keys'), differences(keys)),
   ];
 }

@@ -10,6 +10,8 @@ import { unusedPath } from './path-name.js';
 /** The keys in which a sub stream follows its camera. */
 const FOLLOWED = ['sourceNodes', 'disabled', 'readerAudio'];
 
+const hostOf = (/** @type {string} */ address) => address.match(/:\/\/([^/?]*)/)?.[1] ?? '';
+
 /** Loads the entry of a camera's sub stream, if its `renditions` are one pulled path. */
 export async function subStreamOf(/** @type {Keys} */ { renditions }) {
   const name = renditions.length === 1 && (renditions[0].path ?? renditions[0]);
@@ -30,11 +32,14 @@ export const subStreamField = (keys, sub) => (sub || !keys.renditions.length) &&
  * @type {(form: FormData, path: string, camera: Keys, changed: Keys, sub: Keys | null) => Promise<{ keys?: Keys, batch?: Keys, source?: string }>}
  */
 export async function subStreamChanges(form, path, camera, changed, sub) {
-  const address = textOf(form, 'sub');
+  // A sub stream on the camera's host moves with it.
+  const [from, to] = [camera.source, changed.source ?? camera.source].map((source) => hostOf(splitSource(source).address));
+  const entered = textOf(form, 'sub');
+  const address = sub && from && to && entered === splitSource(sub.source).address && hostOf(entered) === from ? entered.replace(from, () => to) : entered;
   if (!address) return sub ? { keys: { renditions: [] }, batch: { delete: [sub.name] } } : {};
   if (!address.includes('://')) throw invalid(`The sub stream needs its protocol, as in rtsp://${address}`);
   const followed = (/** @type {Keys} */ keys) => Object.fromEntries(Object.entries(keys).filter(([key]) => FOLLOWED.includes(key)));
-  if (sub && address === splitSource(sub.source).address && !changed.source) {
+  if (sub && address === splitSource(sub.source).address && !(changed.source && to)) {
     return Object.keys(followed(changed)).length ? { batch: { patch: { [sub.name]: followed(changed) } } } : {};
   }
   const typed = splitSource(address);
