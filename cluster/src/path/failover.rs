@@ -127,7 +127,7 @@ impl Registry {
             ready_rank: shared.ready(now).iter().find(counts).map(|slot| slot.rank),
             has_standbys,
             is_fed: has_publisher || shared.pulled.load(Ordering::Acquire),
-            has_messages: shared.pending.load(Ordering::Acquire) > 0,
+            has_pending: shared.pending.load(Ordering::Acquire) > 0,
             overrides: policy.life.override_publisher,
             fails_back: policy.life.standby_return,
         }

@@ -10,7 +10,7 @@ use std::time::Duration;
 use weft_proto::id::{Epoch, PathName};
 use weft_proto::time::Now;
 
-use super::takeover::{TakeoverAction, TakeoverState};
+use super::takeover::TakeoverAction;
 use crate::epochs::EpochGuard;
 use crate::ownership::PathOwnership;
 
@@ -37,8 +37,8 @@ pub(crate) struct PathView {
     pub(crate) has_standbys: bool,
     /// The path has a publisher, a relay or a filler, or this node pulls its source, even if that does not respond.
     pub(crate) is_fed: bool,
-    /// A message is on its way to the path's actor, so a session may be about to start.
-    pub(crate) has_messages: bool,
+    /// A claim or a message to the path's actor is pending, so a session may be about to start.
+    pub(crate) has_pending: bool,
     /// `overridePublisher`.
     pub(crate) overrides: bool,
     /// `standbyReturn`.
@@ -182,13 +182,11 @@ impl RegistryCore {
     }
 
     fn check(&mut self, path: &PathName, view: &PathView, now: Now) -> Option<RegistryCommand> {
-        let PathView { agreed, active_rank, ready_rank, has_standbys, fails_back, .. } = *view;
-        let is_busy = view.has_messages || self.claims.contains_key(path);
-        let state = TakeoverState { agreed, active_rank, ready_rank, has_standbys, is_busy, fails_back };
-        if !state.needs_watching() {
+        let view = PathView { has_pending: view.has_pending || self.claims.contains_key(path), ..*view };
+        if !view.needs_watching() {
             self.watched.remove(path);
         }
-        match state.action() {
+        match view.action() {
             TakeoverAction::Wait => None,
             TakeoverAction::KeepPublishing => {
                 self.returning.remove(path);
@@ -259,7 +257,7 @@ impl RegistryCore {
         if view.is_fed || self.claims.contains_key(path) {
             return commands;
         }
-        if !view.has_messages {
+        if !view.has_pending {
             commands.push(RegistryCommand::HandOver);
         }
         // With `overridePublisher`, the path stays owned while it has readers, so a publisher that reconnects here needs

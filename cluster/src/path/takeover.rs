@@ -5,25 +5,9 @@
 
 use weft_proto::id::Epoch;
 
+use super::registry_core::PathView;
 use crate::failpoints::NO_DEMOTION;
 use crate::ownership::{OwnedBy, PathOwnership};
-
-/// One node's view of a path. Lower ranks are better.
-#[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct TakeoverState {
-    /// The committed ownership state.
-    pub(crate) agreed: PathOwnership,
-    /// The rank of this node's active publisher, if it has one.
-    pub(crate) active_rank: Option<u8>,
-    /// The best rank of this node's standbys that could take over now.
-    pub(crate) ready_rank: Option<u8>,
-    /// This node has standbys, ready or not.
-    pub(crate) has_standbys: bool,
-    /// A claim or a request to the path's actor is pending, so a publisher may be about to start.
-    pub(crate) is_busy: bool,
-    /// A better publisher gets the path back (`standbyReturn`).
-    pub(crate) fails_back: bool,
-}
 
 /// The next action of a node for a path.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -50,7 +34,7 @@ pub(crate) enum TakeoverAction {
     Unregister,
 }
 
-impl TakeoverState {
+impl PathView {
     /// Decides the next action.
     pub(crate) fn action(&self) -> TakeoverAction {
         let PathOwnership { owner, epoch, registered, is_next, best_elsewhere } = self.agreed;
@@ -60,13 +44,13 @@ impl TakeoverState {
                 Some(rank) if self.fails_back && rank < active => TakeoverAction::FailBack(rank),
                 _ => TakeoverAction::KeepPublishing,
             },
-            (OwnedBy::This, None, _) if self.is_busy => TakeoverAction::Wait,
+            (OwnedBy::This, None, _) if self.has_pending => TakeoverAction::Wait,
             (OwnedBy::This, None, Some(_)) => TakeoverAction::Promote(epoch),
             (OwnedBy::This, None, None) => TakeoverAction::HandOver,
             // The publisher missed the ownership change while it was being accepted.
             (OwnedBy::Other, Some(_), _) if !NO_DEMOTION.is_on() => TakeoverAction::Demote,
             (OwnedBy::Other, None, Some(rank)) if registered != Some(rank) => TakeoverAction::Register(rank),
-            (OwnedBy::Nobody, Some(_), _) if !self.is_busy => TakeoverAction::Reclaim,
+            (OwnedBy::Nobody, Some(_), _) if !self.has_pending => TakeoverAction::Reclaim,
             (OwnedBy::Nobody, None, Some(_)) if is_first => TakeoverAction::ClaimForStandby,
             (_, _, None) if registered.is_some() => TakeoverAction::Unregister,
             _ => TakeoverAction::Wait,
@@ -76,7 +60,7 @@ impl TakeoverState {
     /// Whether the path has to be checked again even if nothing else happens to it.
     pub(crate) fn needs_watching(&self) -> bool {
         let publishes_unowned = self.agreed.owner != OwnedBy::This && self.active_rank.is_some();
-        self.is_busy || self.has_standbys || publishes_unowned
+        self.has_pending || self.has_standbys || publishes_unowned
     }
 }
 
@@ -86,9 +70,9 @@ mod tests {
     use super::TakeoverAction::*;
     use super::*;
 
-    fn state(owner: OwnedBy, active_rank: Option<u8>, ready_rank: Option<u8>) -> TakeoverState {
+    fn state(owner: OwnedBy, active_rank: Option<u8>, ready_rank: Option<u8>) -> PathView {
         let agreed = PathOwnership { owner, epoch: Epoch(7), ..PathOwnership::default() };
-        TakeoverState { agreed, active_rank, ready_rank, has_standbys: ready_rank.is_some(), ..Default::default() }
+        PathView { agreed, active_rank, ready_rank, has_standbys: ready_rank.is_some(), ..Default::default() }
     }
 
     #[test]
@@ -110,7 +94,7 @@ mod tests {
         ];
         for (owner, active, ready, when_idle, when_busy) in cases {
             let idle = state(owner, active, ready);
-            let busy = TakeoverState { is_busy: true, ..idle };
+            let busy = PathView { has_pending: true, ..idle };
             assert_eq!([idle.action(), busy.action()], [when_idle, when_busy], "{idle:?}");
         }
     }
@@ -137,7 +121,7 @@ mod tests {
     #[test]
     fn failback_requires_setting_and_better_rank() {
         let actions = [(true, 4), (true, 5), (false, 4)].map(|(fails_back, rank)| {
-            let mut state = TakeoverState { fails_back, ..state(This, Some(5), None) };
+            let mut state = PathView { fails_back, ..state(This, Some(5), None) };
             state.agreed.best_elsewhere = Some(rank);
             state.action()
         });
@@ -150,6 +134,6 @@ mod tests {
         assert!(state(Nobody, Some(0), None).needs_watching());
         assert!(state(Other, Some(0), None).needs_watching(), "once demoted it has to be registered");
         assert!(state(Other, None, Some(5)).needs_watching());
-        assert!(TakeoverState { is_busy: true, ..state(This, None, None) }.needs_watching());
+        assert!(PathView { has_pending: true, ..state(This, None, None) }.needs_watching());
     }
 }

@@ -104,7 +104,7 @@ impl SimPaths {
             ready_rank: live.ready().map(|(_, rank)| rank).min(),
             has_standbys: live.standbys().next().is_some(),
             is_fed: active.is_some(),
-            has_messages: live.pending > 0,
+            has_pending: live.pending > 0,
             overrides: live.settings.override_publisher,
             fails_back: live.settings.standby_return,
         }
