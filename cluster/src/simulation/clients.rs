@@ -12,11 +12,10 @@ use tokio::task::spawn_local;
 use tokio::time::{Instant, sleep};
 use weft_proto::id::{Epoch, PathName};
 
-use super::checker::{Checker, paths, sources};
-use super::net::{Net, SimTransport};
+use super::checker::{paths, sources};
+use super::net::Net;
 use super::node::SimNode;
 use super::registry::SimRegistry;
-use crate::membership::Member;
 use crate::ownership::{Entry, EntryResponse, LOCAL_EPOCH, NodeId, PublisherKind};
 use crate::path::SessionId;
 
@@ -29,10 +28,8 @@ const PULL_TIME: Duration = Duration::from_millis(700);
 /// The clients of one process.
 #[derive(Clone)]
 pub(super) struct SimClients {
-    pub(super) member: Member<SimTransport>,
-    pub(super) registry: Arc<SimRegistry>,
+    pub(super) node: SimNode,
     pub(super) net: Net,
-    pub(super) checker: Checker,
     pub(super) readers: Readers,
 }
 
@@ -40,17 +37,13 @@ impl SimClients {
     /// Starts the node's registry and all clients.
     pub(super) fn start(&self, seed: u64) {
         let clients = self.clone();
-        self.node().start(seed.rotate_left(29), move |path, epoch| _ = spawn_local(clients.clone().pull(path, epoch)));
+        self.node.start(seed.rotate_left(29), move |path, epoch| _ = spawn_local(clients.clone().pull(path, epoch)));
         for n in 0..3 {
             spawn_local(self.clone().publisher(SmallRng::seed_from_u64(seed ^ n << 32)));
         }
         spawn_local(self.clone().viewer(SmallRng::seed_from_u64(seed.rotate_left(17))));
         spawn_local(self.clone().admin_client(SmallRng::seed_from_u64(!seed)));
-        spawn_local(self.node().run_redundant_publisher(SmallRng::seed_from_u64(seed.rotate_left(41))));
-    }
-
-    fn node(&self) -> SimNode {
-        SimNode { member: self.member.clone(), registry: self.registry.clone(), checker: self.checker.clone() }
+        spawn_local(self.node.clone().run_redundant_publisher(SmallRng::seed_from_u64(seed.rotate_left(41))));
     }
 
     async fn publisher(self, mut rng: SmallRng) {
@@ -60,7 +53,7 @@ impl SimClients {
             let path = &paths[rng.random_range(0..paths.len())];
             let rank = if rng.random_range(0..5) == 0 { rng.random_range(1..4) } else { 0 };
             let kind = if rng.random_range(0..4) == 0 { PublisherKind::Pulled } else { PublisherKind::Pushed };
-            if let Some(id) = self.node().publish(path, kind, rank).await {
+            if let Some(id) = self.node.publish(path, kind, rank).await {
                 self.stay(path, id, Duration::from_millis(rng.random_range(10..1500))).await;
             }
         }
@@ -68,8 +61,8 @@ impl SimClients {
 
     /// Pulls a source that the cluster has assigned to the node.
     async fn pull(self, path: PathName, epoch: Epoch) {
-        self.checker.count("paths assigned");
-        if let Some(id) = self.node().admit(&path, Some(epoch), 0).await {
+        self.node.checker.count("paths assigned");
+        if let Some(id) = self.node.admit(&path, Some(epoch), 0).await {
             self.stay(&path, id, PULL_TIME).await;
         }
     }
@@ -80,9 +73,9 @@ impl SimClients {
         loop {
             sleep(Duration::from_millis(rng.random_range(1..300))).await;
             let path = &paths[rng.random_range(0..paths.len())];
-            if let Some(id) = self.node().subscribe(path) {
+            if let Some(id) = self.node.subscribe(path) {
                 sleep(Duration::from_millis(rng.random_range(10..2000))).await;
-                self.node().unsubscribe(path, id);
+                self.node.unsubscribe(path, id);
             }
         }
     }
@@ -90,35 +83,36 @@ impl SimClients {
     /// Keeps a publisher connected for a while, and sends frames whenever it is the active one.
     async fn stay(&self, path: &PathName, id: SessionId, duration: Duration) {
         let until = Instant::now() + duration;
-        let node = self.node();
+        let node = self.node;
         let mut last = None;
         while Instant::now() < until {
             if !node.has_publisher(path, id) {
-                return self.checker.count("publishers replaced");
+                return self.node.checker.count("publishers replaced");
             }
-            if self.registry.active(path).is_some_and(|(active, publisher)| active == id && !publisher.is_leaving) {
+            if self.node.registry.active(path).is_some_and(|(active, publisher)| active == id && !publisher.is_leaving)
+            {
                 let epoch = self.send(path);
                 if last.replace(epoch).is_some_and(|last| last != epoch) {
-                    self.checker.count("paths reclaimed");
+                    self.node.checker.count("paths reclaimed");
                 }
             }
             sleep(Duration::from_millis(40)).await;
         }
-        self.registry.end(path, id);
+        self.node.registry.end(path, id);
     }
 
     /// Sends a frame to the readers on every node, and returns its epoch.
     fn send(&self, path: &PathName) -> Epoch {
-        let me = self.member.id();
-        let epoch = self.registry.paths.lock().guard(path).current();
+        let me = self.node.member.id();
+        let epoch = self.node.registry.paths.lock().guard(path).current();
         // Without a quorum, a node continues in whatever epoch the path has.
         let is_own = |grants: &BTreeSet<Epoch>| grants.contains(&epoch) || grants.contains(&LOCAL_EPOCH);
-        if !self.registry.paths.lock().grants.get(path).is_some_and(is_own) {
-            self.checker.violation(format_args!("{path}: {me} publishes in {epoch:?}, which is another node's"));
+        if !self.node.registry.paths.lock().grants.get(path).is_some_and(is_own) {
+            self.node.checker.violation(format_args!("{path}: {me} publishes in {epoch:?}, which is another node's"));
         }
         for (node, (process, _)) in self.readers.borrow().iter() {
             if *node == me {
-                self.checker.taken(*process, path, epoch);
+                self.node.checker.taken(*process, path, epoch);
             } else {
                 spawn_local(self.clone().relay(*node, path.clone(), epoch));
             }
@@ -127,7 +121,7 @@ impl SimClients {
     }
 
     async fn relay(self, node: NodeId, path: PathName, epoch: Epoch) {
-        if !self.net.carry(self.member.id(), node, true).await {
+        if !self.net.carry(self.node.member.id(), node, true).await {
             return;
         }
         let readers = self.readers.borrow();
@@ -139,10 +133,10 @@ impl SimClients {
         let mut paths = registry.paths.lock();
         let guard = paths.guard(&path);
         if guard.is_fenced_off(epoch) {
-            self.checker.count("frames fenced off");
+            self.node.checker.count("frames fenced off");
         } else {
             guard.note_relayed(epoch);
-            self.checker.taken(*process, &path, epoch);
+            self.node.checker.taken(*process, &path, epoch);
         }
     }
 
@@ -150,12 +144,12 @@ impl SimClients {
     async fn admin_client(self, mut rng: SmallRng) {
         loop {
             sleep(Duration::from_millis(rng.random_range(50..800))).await;
-            let acked_index = self.checker.acked_index();
-            if self.member.consensus().catch_up(Duration::from_secs(1)).await.is_err() {
+            let acked_index = self.node.checker.acked_index();
+            if self.node.member.consensus().catch_up(Duration::from_secs(1)).await.is_err() {
                 continue;
             }
-            let applied = self.member.consensus().state().applied();
-            self.checker.has_read(acked_index, applied.unwrap_or(0));
+            let applied = self.node.member.consensus().state().applied();
+            self.node.checker.has_read(acked_index, applied.unwrap_or(0));
             if rng.random_range(0..3) == 0 {
                 self.configure(&mut rng).await;
             }
@@ -163,7 +157,7 @@ impl SimClients {
     }
 
     async fn configure(&self, rng: &mut SmallRng) {
-        let state = self.member.consensus().state();
+        let state = self.node.member.consensus().state();
         let (expected, number) = (state.read().revision(), rng.random_range(0..u32::MAX));
         let entry = if state.read().level() < weft_proto::wire::SCALE_LEVEL {
             Entry::Configure { expected, document: format!("paths: {number}") }
@@ -172,11 +166,11 @@ impl SimClients {
             let requests = vec![(number.to_string(), String::new())];
             Entry::Amend(crate::ownership::Amendment { expected, requests, items, ..Default::default() }.into())
         };
-        let acked_index = self.checker.acked_index();
+        let acked_index = self.node.checker.acked_index();
         if let Ok((index, answer @ EntryResponse::Revision(_))) =
-            self.member.consensus().propose(entry.clone(), Duration::from_secs(2)).await
+            self.node.member.consensus().propose(entry.clone(), Duration::from_secs(2)).await
         {
-            self.checker.answered(acked_index, index, entry, answer);
+            self.node.checker.answered(acked_index, index, entry, answer);
         }
     }
 }

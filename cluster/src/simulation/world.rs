@@ -18,6 +18,7 @@ use super::clients::{Readers, SimClients};
 use super::disk::{DiskCopy, SimDisk};
 use super::faults;
 use super::net::{Net, SimTransport};
+use super::node::SimNode;
 use super::process::Process;
 use super::registry::SimRegistry;
 use super::sites::{COPY, EDGE, SimProjector, is_edge_host, node_on};
@@ -246,7 +247,8 @@ impl World {
             }
             *place.borrow_mut() = Some(member.clone());
             if !idle {
-                SimClients { member: member.clone(), registry, net, checker: checker.clone(), readers }.start(seed);
+                let node = SimNode { member: member.clone(), registry, checker: checker.clone() };
+                SimClients { node, net, readers }.start(seed);
             }
             let ended = member.run(incoming).await;
             checker.event(format_args!("{id} ends: {ended}"));
