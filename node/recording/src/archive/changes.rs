@@ -37,12 +37,17 @@ impl Archive {
         self.recorders.extend_fallback(path, length);
     }
 
-    /// Resumes the events that were running when this node stopped.
-    pub(crate) fn resume_events(&self) {
-        for (path, start) in self.saved_events.running(self.fabric.clock().wall().unix_micros()) {
-            if let Err(error) = self.recorders.change_event(&path, EventCommand::Start(start)) {
-                warn!(%path, "an event from before the restart is not recorded: {error}");
-            }
+    /// The requests that resume the events which outlast a restart.
+    pub(crate) fn running_events(&self) -> Vec<(PathName, EventStart)> {
+        self.saved_events.running(self.fabric.clock().wall().unix_micros())
+    }
+
+    /// Continues an event that began before this node started.
+    pub(crate) fn resume_event(&self, path: &PathName, start: EventStart) {
+        match self.recorders.change_event(path, EventCommand::Start(start)) {
+            Ok(Some(status)) => self.saved_events.note(path, &status, self.fabric.clock().wall().unix_micros()),
+            Ok(None) => {}
+            Err(error) => warn!(%path, "an event from before the restart is not recorded: {error}"),
         }
     }
 

@@ -2,6 +2,7 @@
 
 mod commands;
 mod edge_requests;
+mod missed_events;
 mod responder;
 
 use std::collections::BTreeSet;
@@ -74,7 +75,9 @@ impl Recording {
             damage: Arc::default(),
             edge_paths: Arc::default(),
         };
-        archive.resume_events();
+        for (path, start) in archive.running_events() {
+            archive.resume_event(&path, start);
+        }
         let retention = Arc::new(Retention::load(files.clone(), buckets, metrics));
         retention.set_revision(effective.revision);
         let status = StatusReporter::new(archive.clone(), retention.clone());
@@ -98,6 +101,7 @@ impl Recording {
             }
             if cluster.identity().is_some() {
                 spawn_local(report_unwritable(context.clone(), cluster.clone()));
+                spawn_local(watched.clone().fetch_missed_events());
             }
             spawn_local(retention.clone().keep_time(cluster.clone()));
             spawn_local(retention.clone().keep_disks(cluster.clone()));
@@ -151,6 +155,7 @@ impl Recording {
         self.retention.add_queries(router, move || recording.effective.load_full());
         self.evacuations.add_queries(router);
         self.add_command_queries(router);
+        self.add_event_queries(router);
     }
 
     /// Makes all nodes delete the held footage of one path, or of all. Returns the labels of those that did not answer.

@@ -136,6 +136,19 @@ fn event_follows_the_path_to_another_node() {
 }
 
 #[test]
+fn node_that_was_down_records_a_running_event() {
+    let mut cluster = Cluster::with(&["a", "b", "c"].map(|name| Setup::new(name).with_path("cam", KEYS)));
+    let api = cluster.nodes[0].api_address();
+    cluster.nodes[2].kill();
+    post(api, "events/start/cam?after=600&protect=true");
+    cluster.nodes[2].start();
+    cluster.wait("the node", |cluster| cluster.nodes[2].ready() == Some(200));
+    let _publisher = publish(&cluster.nodes[2], "cam");
+    cluster.wait("a protected clip", |_| segments(api).iter().any(|segment| segment["protected"] == true));
+    assert_eq!(post(api, "events/stop/cam")["node"], "c");
+}
+
+#[test]
 fn protected_segments_are_not_deleted() {
     let keys = "recordPath: 'recordings/%path/%s', recordSegmentDuration: 1s";
     let mut server = Server::with(&format!("pathDefaults: {{{keys}}}"));
