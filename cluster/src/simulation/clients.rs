@@ -83,10 +83,9 @@ impl SimClients {
     /// Keeps a publisher connected for a while, and sends frames whenever it is the active one.
     async fn stay(&self, path: &PathName, id: SessionId, duration: Duration) {
         let until = Instant::now() + duration;
-        let node = self.node;
         let mut last = None;
         while Instant::now() < until {
-            if !node.has_publisher(path, id) {
+            if !self.node.has_publisher(path, id) {
                 return self.node.checker.count("publishers replaced");
             }
             if self.node.registry.active(path).is_some_and(|(active, publisher)| active == id && !publisher.is_leaving)
