@@ -9,7 +9,8 @@ use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use parking_lot::RwLock;
+use parking_lot::{Mutex, RwLock};
+use tokio::time::Instant;
 use tracing::debug;
 use weft_cluster::SubscribeError;
 use weft_cluster::membership::{Cluster, RouteScope};
@@ -17,6 +18,7 @@ use weft_proto::id::PathName;
 use weft_proto::wire::load::{LoadReport, ViewerPort};
 
 use super::Services;
+use super::audience_limit::AudienceLimit;
 use crate::io::worker::Worker;
 use crate::io::worker::delay::WorkerDelay;
 
@@ -43,6 +45,7 @@ pub struct NodeCapacity {
     egress_bits_per_second: AtomicU64,
     cpu_permille: AtomicU32,
     workers: RwLock<Vec<Arc<WorkerDelay>>>,
+    audience_limit: Mutex<AudienceLimit>,
     /// Each [`ViewerBooking`] holds a reference.
     bookings: Arc<()>,
     /// The number of viewers redirected to other nodes.
@@ -109,6 +112,13 @@ impl NodeCapacity {
         self.worker_delay() >= SKIPPING_DELAY
     }
 
+    /// The used share in thousandths of the delay that a worker may have, or of the audience that last caused it.
+    fn measured_permille(&self, viewers: u32, booked: u32) -> u32 {
+        let of_delay = (self.worker_delay().div_duration_f64(DELAY_MAX) * 1000.0) as u32;
+        let limit = self.audience_limit.lock().update(Instant::now(), viewers, of_delay >= 1000);
+        of_delay.max(limit.map_or(0, |limit| viewers.saturating_add(booked).saturating_mul(1000) / limit.max(1)))
+    }
+
     /// Records the latest measurements.
     pub fn set_measured(&self, egress_bits_per_second: u64, cpu_permille: u32) {
         self.egress_bits_per_second.store(egress_bits_per_second, Ordering::Relaxed);
@@ -141,19 +151,18 @@ impl Services {
         self.fabric.viewers() >= AUDIENCE_MIN
     }
 
-    /// The used share of this node's tightest capacity in thousandths. Without a configured one, that is the delay
-    /// that its workers may have, once it has an audience.
+    /// The used share of this node's tightest capacity in thousandths. Without a configured one, it is measured once
+    /// the node has an audience.
     pub fn capacity_permille(&self) -> Option<u32> {
         self.permille_with(0)
     }
 
     fn permille_with(&self, booked: usize) -> Option<u32> {
-        let readers = u32::try_from(self.fabric.viewers() + booked).unwrap_or(u32::MAX);
+        let [viewers, booked] = [self.fabric.viewers(), booked].map(|count| u32::try_from(count).unwrap_or(u32::MAX));
         let egress = self.capacity.egress_bits_per_second.load(Ordering::Relaxed);
         let cpu_permille = self.capacity.cpu_permille.load(Ordering::Relaxed);
-        let of_delay = || (self.capacity.worker_delay().div_duration_f64(DELAY_MAX) * 1000.0) as u32;
-        let configured = self.config.load().balance.used_permille(readers, egress, cpu_permille);
-        configured.or_else(|| self.has_audience().then(of_delay))
+        let configured = self.config.load().balance.used_permille(viewers.saturating_add(booked), egress, cpu_permille);
+        configured.or_else(|| self.has_audience().then(|| self.capacity.measured_permille(viewers, booked)))
     }
 
     /// Refuses a new viewer if this node is full. Call it again after authentication, because many viewers can pass

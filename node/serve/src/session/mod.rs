@@ -9,6 +9,7 @@
 //! Only the loops depend on a transport, and no part depends on a protocol.
 
 pub mod attending;
+mod audience_limit;
 pub mod capacity;
 pub mod datagram_loop;
 mod deferred;
