@@ -6,7 +6,7 @@ import { openPage } from './chromium.mjs';
 
 export const [DESKTOP, PHONE] = [{ width: 1366, height: 768 }, { width: 390, height: 844 }];
 
-/** Opens a page. Screenshots go to `FOLDER/NAME-….png`. If WEFT_AXE names axe-core's script, it checks the page at each. */
+/** Opens a page. Screenshots go to `FOLDER/NAME-….png`. If AXE_SCRIPT names axe-core's script, it checks the page at each. */
 export async function openConsole(folder, name, options) {
   mkdirSync(folder, { recursive: true });
   const page = await openPage(DESKTOP, `${folder}/${name}.png`, options);
@@ -20,8 +20,8 @@ export async function openConsole(folder, name, options) {
   const sees = (selector, text = '') => until(find, selector, text);
   const shot = async (suffix) => {
     await page.screenshot({ path: `${folder}/${name}-${suffix}.png` });
-    if (!process.env.WEFT_AXE || !page.url().includes('/console/')) return;
-    await page.evaluate(readFileSync(process.env.WEFT_AXE, 'utf8'));
+    if (!process.env.AXE_SCRIPT || !page.url().includes('/console/')) return;
+    await page.evaluate(readFileSync(process.env.AXE_SCRIPT, 'utf8'));
     const { violations } = await page.evaluate(() => window.axe.run({ preload: false }));
     errors.push(...violations.map(({ id, nodes }) => `${suffix}: ${id} at ${nodes.map(({ target }) => target)}`));
   };
@@ -73,9 +73,9 @@ export async function openConsole(folder, name, options) {
       await until(() => [document.documentElement, ...document.querySelectorAll('dialog')].every((one) => one.scrollWidth <= one.clientWidth));
       await shot(`${suffix}-phone`);
       await page.setViewport(DESKTOP);
-      if (process.env.WEFT_AXE) await shot(`${suffix}-dark`);
+      if (process.env.AXE_SCRIPT) await shot(`${suffix}-dark`);
       await page.emulateMediaFeatures([]);
-      if (!process.env.WEFT_AXE) return;
+      if (!process.env.AXE_SCRIPT) return;
       await page.setViewport(PHONE);
       await shot(`${suffix}-phone-light`);
       await page.setViewport(DESKTOP);
