@@ -172,7 +172,7 @@ impl Muxers {
         self.running.lock().values().filter(|muxer| !muxer.has_ended()).cloned().collect()
     }
 
-    /// Sets the configuration for muxers started from now on.
+    /// Sets the configuration for muxers started from now on. Its idle time also applies to those that run.
     pub(crate) fn set_config(&self, config: MuxerConfig) {
         self.config.store(Arc::new(config));
     }

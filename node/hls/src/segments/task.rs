@@ -82,7 +82,7 @@ pub(super) async fn run(
         if let Some(reason) = subscription.ended() {
             break (reason.as_str(), reason == EndReason::PublisherGone);
         }
-        let mut idle_max = config.close_after.unwrap_or(SECONDARY_IDLE_MAX);
+        let mut idle_max = muxers.config.load().close_after.unwrap_or(SECONDARY_IDLE_MAX);
         if is_member && muxer.has_playlists() {
             let target = Duration::from_secs(muxer.read_state(|state| state.window.target_seconds()).into());
             idle_max = idle_max.min(MEMBER_IDLE_MIN.max(target * 3));

@@ -7,6 +7,7 @@ mod codecs;
 mod conformance;
 mod directory;
 pub(crate) mod http_streams;
+mod muxer_lifetime;
 mod plain_playlists;
 mod player_versions;
 mod request_limits;
