@@ -40,7 +40,6 @@ pub type RtpSource = SocketSource<true>;
 
 /// The client for one of the two kinds of source.
 pub struct SocketSource<const IS_RTP: bool> {
-    services: Arc<Services>,
     forwarder: Arc<UdpForwarder>,
 }
 
@@ -53,8 +52,8 @@ impl<const IS_RTP: bool> ProtocolServer for SocketSource<IS_RTP> {
         Ok(())
     }
 
-    fn new(services: Arc<Services>, (): ()) -> Result<Self, ServerError> {
-        Ok(Self { services, forwarder: Arc::default() })
+    fn new(_: Arc<Services>, (): ()) -> Result<Self, ServerError> {
+        Ok(Self { forwarder: Arc::default() })
     }
 
     fn commit(&self, (): ()) {}
@@ -101,7 +100,7 @@ impl<const IS_RTP: bool> ProtocolClient for SocketSource<IS_RTP> {
 impl<const IS_RTP: bool> SocketSource<IS_RTP> {
     async fn run(&self, pull: &PullContext) -> Result<std::convert::Infallible, SourceEnd> {
         let address = ListenAddress::parse(&pull.url).map_err(SourceEnd::Server)?;
-        let open = socket::SourceSocket::open(&address, self.services.config.load().udp_read_buffer_size);
+        let open = socket::SourceSocket::open(&address, pull.udp_read_buffer_size);
         if IS_RTP {
             let input = RtpInput::new(pull, matches!(address, ListenAddress::Unix(_))).map_err(SourceEnd::Server)?;
             Err(receive::run(pull, pull.step("no socket", open).await?, input).await)

@@ -106,7 +106,16 @@ fn with_source<T>(config: &Config, path: PathName, work: impl AsyncFnOnce(&LoneS
             PROTOCOLS.iter().find_map(|protocol| protocol.client_for(source.kind, &services)).ok_or(NO_CLIENT)?;
         let (stop, fabric) = (CancellationToken::new(), services.fabric.clone());
         let (url, record) = (source.url.clone(), SourceRegistry::default().record(&path, &source.url));
-        let pull = PullContext { path, url, config: *source, read_timeout: config.read_timeout, fabric, stop, record };
+        let pull = PullContext {
+            path,
+            url,
+            config: *source,
+            read_timeout: config.read_timeout,
+            udp_read_buffer_size: config.udp_read_buffer_size,
+            fabric,
+            stop,
+            record,
+        };
         Ok(work(&LoneSource { services, client, pull }).await)
     })
 }

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use actix_rt::ArbiterHandle;
+use arc_swap::ArcSwap;
 use tokio::sync::{oneshot, watch};
 use tokio_util::sync::{CancellationToken, DropGuard};
 use tracing::{debug, error};
@@ -52,7 +53,16 @@ impl SourceManager {
         let workers = pool.handles().into_iter().map(|handle| (handle, 0)).collect();
         let (fabric, hooks) = (services.fabric.clone(), services.hooks.clone());
         let fillers = Fillers::new(fabric.clone(), pool.handles());
-        let pulling = SourceTasks { fillers, fabric, hooks, workers, clients, registry, running: BTreeMap::new() };
+        let pulling = SourceTasks {
+            config: services.config.clone(),
+            fillers,
+            fabric,
+            hooks,
+            workers,
+            clients,
+            registry,
+            running: BTreeMap::new(),
+        };
         spawn_local(pulling.run(changes, stopped));
         Self { config, stop }
     }
@@ -73,6 +83,7 @@ impl SourceManager {
 }
 
 struct SourceTasks {
+    config: Arc<ArcSwap<Config>>,
     fabric: Fabric,
     hooks: Arc<Hooks>,
     fillers: Fillers,
@@ -210,13 +221,14 @@ impl SourceTasks {
         stop: CancellationToken,
     ) -> impl Future<Output = PullContext> + use<> {
         let (registry, fabric, hooks) = (self.registry.clone(), self.fabric.clone(), self.hooks.clone());
+        let udp_read_buffer_size = self.config.load().udp_read_buffer_size;
         async move {
             let SourceSpec { mut url, config, read_timeout } = spec;
             if config.needs_query() {
                 url = SourceConfig::with_query(&url, &hooks.reader_query(&path).await);
             }
             let record = registry.record(&path, &url);
-            PullContext { path, url, config, read_timeout, fabric, stop, record }
+            PullContext { path, url, config, read_timeout, udp_read_buffer_size, fabric, stop, record }
         }
     }
 

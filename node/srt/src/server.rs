@@ -101,7 +101,7 @@ impl ProtocolServer for SrtServer {
 
 impl ProtocolClient for SrtServer {
     fn pull<'a>(&'a self, pull: &'a PullContext) -> LocalBoxFuture<'a, SourceEnd> {
-        Box::pin(super::source::pull(pull, self.services.config.load().udp_read_buffer_size))
+        Box::pin(super::source::pull(pull))
     }
 
     fn local_address(&self, url: &str) -> Option<IpAddr> {

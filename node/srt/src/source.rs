@@ -40,15 +40,16 @@ const REPLACE_AFTER: Duration = Duration::from_secs(2);
 type DatagramOrigin = (SocketAddr, Option<IpAddr>);
 
 /// Pulls the stream until it ends, and returns the reason.
-pub(super) async fn pull(pull: &PullContext, read_buffer_bytes: Option<usize>) -> SourceEnd {
+pub(super) async fn pull(pull: &PullContext) -> SourceEnd {
     tokio::select! {
         biased;
         () = pull.stop.cancelled() => SourceEnd::Stopped,
-        Err(end) = run(pull, read_buffer_bytes) => end,
+        Err(end) = run(pull) => end,
     }
 }
 
-async fn run(pull: &PullContext, read_buffer_bytes: Option<usize>) -> Result<Infallible, SourceEnd> {
+async fn run(pull: &PullContext) -> Result<Infallible, SourceEnd> {
+    let read_buffer_bytes = pull.udp_read_buffer_size;
     let url = SrtUrlOptions::parse(&pull.url).map_err(|error| SourceEnd::Server(error.to_string()))?;
     let mut options = config::link_options(&pull.config.protocol_keys, SrtDirection::Receive, DATAGRAM_BYTES_MAX);
     options.latency = url.latency.unwrap_or(options.latency);

@@ -101,7 +101,7 @@ fn common(page: &mut String) {
 
 fn without_effect(page: &mut String) {
     page.push_str(
-        "\n## Keys without effect\n\nThese keys of MediaMTX are accepted. A value other than the default causes a warning.\n\n\
+        "\n## Keys without effect\n\nThese keys of MediaMTX are accepted. A value other than the default causes a warning if its feature is in use.\n\n\
          | Key | Level | Takes | Default | |\n|---|---|---|---|---|\n",
     );
     for (table, level) in [(&keys::GLOBAL, "top"), (&keys::PATH, "path")] {
@@ -162,7 +162,10 @@ fn default(key: &Key) -> String {
 }
 
 fn deprecated(page: &mut String, title: &str, table: &KeyTable) {
-    let _ = write!(page, "\n## {title}\n\nAccepted with a warning.\n\n| Key | Now |\n|---|---|\n");
+    let _ = write!(
+        page,
+        "\n## {title}\n\nAccepted, with a warning unless the value changes nothing.\n\n| Key | Now |\n|---|---|\n"
+    );
     for old in table.deprecated {
         let now = match old.now {
             Replacement::Is(new) => format!("`{new}`"),

@@ -53,7 +53,7 @@ pub struct Config {
     pub transcoder: super::transcode::TranscoderConfig,
     /// `udpMaxPayloadSize`: largest UDP payload sent, in bytes.
     pub udp_max_payload_size: usize,
-    /// `udpReadBufferSize`: receive buffer of UDP sockets in bytes; `None` keeps the system default.
+    /// `udpReadBufferSize`: receive buffer of UDP sockets in bytes; `None` leaves the choice to each socket.
     pub udp_read_buffer_size: Option<usize>,
     /// The `cluster:` section, for a node that is in a cluster.
     pub cluster: ClusterConfig,

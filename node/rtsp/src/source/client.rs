@@ -48,8 +48,9 @@ pub(super) async fn pull(pull: &PullContext, url: &Url, rtp_transport: RtpTransp
     client.uses_srtp = is_encrypted && offers_srtp(&session);
     // Without SRTP, media over UDP would leave the protection of TLS.
     let rtp_transport = if is_encrypted && !client.uses_srtp { RtpTransport::Connection } else { rtp_transport };
-    let mut datagrams = (rtp_transport != RtpTransport::Connection)
-        .then(|| UdpReceiver::new(RtspSourceSettings::of(&pull.config.protocol_keys).any_port));
+    let mut datagrams = (rtp_transport != RtpTransport::Connection).then(|| {
+        UdpReceiver::new(RtspSourceSettings::of(&pull.config.protocol_keys).any_port, pull.udp_read_buffer_size)
+    });
     let sections = setup::all(pull, &mut client, &session, rtp_transport, &mut datagrams).await;
     let sections = sections.map_err(AttemptError::in_setup)?;
     let RtspSourceSettings { range, scale, .. } = RtspSourceSettings::of(&pull.config.protocol_keys);

@@ -6,8 +6,10 @@ use std::net::{IpAddr, SocketAddr};
 use std::task::{Context, Poll};
 
 use bytes::BytesMut;
+use socket2::SockRef;
 use tokio::io::ReadBuf;
 use tokio::net::UdpSocket;
+use weft_base::sys::socket::{ignore_icmp_errors, request_receive_buffer};
 use weft_proto::rtsp::Ports;
 use weft_serve::pull::SourceEnd;
 
@@ -21,7 +23,7 @@ const DATAGRAM_BYTES_MAX: usize = 9216;
 /// The size of each chunk that datagrams are read into.
 const CHUNK_BYTES: usize = 64 << 10;
 
-/// The requested receive buffer size, large enough for a keyframe.
+/// The receive buffer size without `udpReadBufferSize`, large enough for a keyframe.
 const RECEIVE_BUFFER_BYTES: usize = 1 << 20;
 
 /// The maximum packets per batch, so that the RTSP connection is not starved.
@@ -37,6 +39,7 @@ const EMPTY_REPORT: [u8; 8] = [0x80, 201, 0, 1, 0, 0, 0, 0];
 /// The ports of all tracks.
 pub(super) struct UdpReceiver {
     any_port: bool,
+    receive_buffer_bytes: usize,
     pairs: Vec<TrackSockets>,
     buffer: BytesMut,
 }
@@ -62,8 +65,9 @@ struct SenderFilter {
 
 impl UdpReceiver {
     /// `any_port`: whether packets may come from any port of the server.
-    pub(super) fn new(any_port: bool) -> Self {
-        Self { any_port, pairs: Vec::new(), buffer: BytesMut::new() }
+    pub(super) fn new(any_port: bool, receive_buffer_bytes: Option<usize>) -> Self {
+        let receive_buffer_bytes = receive_buffer_bytes.unwrap_or(RECEIVE_BUFFER_BYTES);
+        Self { any_port, receive_buffer_bytes, pairs: Vec::new(), buffer: BytesMut::new() }
     }
 
     /// Binds a pair for a section: an even port and the next (RFC 3550 section 11).
@@ -81,7 +85,7 @@ impl UdpReceiver {
                 continue;
             }
             if let (Ok(rtp), Ok(rtcp)) = (socket(address, port), socket(address, port + 1)) {
-                self.pairs.push(TrackSockets { section, rtp, rtcp, from: None, group: None });
+                self.add(TrackSockets { section, rtp, rtcp, from: None, group: None });
                 return Ok(Ports { rtp: port, rtcp: port + 1 });
             }
         }
@@ -92,8 +96,14 @@ impl UdpReceiver {
     pub(super) fn join(&mut self, section: usize, group: MulticastTarget, from: [IpAddr; 2]) -> Result<(), SourceEnd> {
         let (rtp, rtcp) = group.join().map_err(|error| multicast::failed(&group, &error))?;
         let from = Some(SenderFilter { addresses: from.map(|address| address.to_canonical()), ports: None });
-        self.pairs.push(TrackSockets { section, rtp, rtcp, from, group: Some(group) });
+        self.add(TrackSockets { section, rtp, rtcp, from, group: Some(group) });
         Ok(())
+    }
+
+    fn add(&mut self, pair: TrackSockets) {
+        // The system may grant a smaller buffer.
+        let _ = request_receive_buffer(&SockRef::from(&pair.rtp), self.receive_buffer_bytes);
+        self.pairs.push(pair);
     }
 
     /// Sets the allowed senders for the most recently bound pair.
@@ -195,9 +205,7 @@ fn socket(address: IpAddr, port: u16) -> io::Result<UdpSocket> {
 
 /// Configures a socket for receiving media.
 pub(super) fn adopt(socket: std::net::UdpSocket) -> io::Result<UdpSocket> {
-    // The system may grant a smaller buffer.
-    let _ = socket2::SockRef::from(&socket).set_recv_buffer_size(RECEIVE_BUFFER_BYTES);
-    weft_base::sys::socket::ignore_icmp_errors(&socket)?;
+    ignore_icmp_errors(&socket)?;
     socket.set_nonblocking(true)?;
     UdpSocket::from_std(socket)
 }
@@ -207,9 +215,18 @@ mod tests {
     use super::*;
 
     #[tokio::test]
+    async fn receive_buffer_has_the_configured_size() {
+        let mut receiver = UdpReceiver::new(false, Some(30_000));
+        receiver.bind(0, [127, 0, 0, 1].into(), (32768, 60999)).unwrap();
+        let granted = SockRef::from(&receiver.pairs[0].rtp).recv_buffer_size().unwrap();
+        // Linux doubles the size.
+        assert!((30_000..=60_000).contains(&granted), "{granted}");
+    }
+
+    #[tokio::test]
     async fn unknown_senders_are_ignored() {
         let home: IpAddr = [127, 0, 0, 1].into();
-        let mut datagrams = UdpReceiver::new(false);
+        let mut datagrams = UdpReceiver::new(false, None);
         let ports = datagrams.bind(3, home, (32768, 60999)).unwrap();
         assert!(ports.rtp.is_multiple_of(2) && ports.rtcp == ports.rtp + 1);
         let (server, stranger) = (UdpSocket::bind((home, 0)).await.unwrap(), UdpSocket::bind((home, 0)).await.unwrap());

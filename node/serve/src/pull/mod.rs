@@ -41,6 +41,8 @@ pub struct PullContext {
     pub config: SourceConfig,
     /// How long the server may be silent before the attempt fails.
     pub read_timeout: Duration,
+    /// `udpReadBufferSize`, if it is set.
+    pub udp_read_buffer_size: Option<usize>,
     /// Where the media goes.
     pub fabric: Fabric,
     /// Cancelled when the source should stop.

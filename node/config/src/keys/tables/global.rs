@@ -42,12 +42,12 @@ pub(crate) static GENERAL: &[Key] = &[
         "512",
         "Packets queued for a reader. Weft bounds bytes and age instead: `groupMaxBytes`, `groupMaxAge`.",
     ),
-    key("udpMaxPayloadSize", Int(64, 1472), "1452", "Largest UDP payload sent.").served(),
+    key("udpMaxPayloadSize", Int(64, 1472), "1452", "Largest UDP payload sent over RTSP and SRT. WebRTC sends about 1,200 bytes, and a `udp://` forward 1,316.").served(),
     key(
         "udpReadBufferSize",
         Int(0, 1 << 30),
         "0",
-        "Receive buffer of UDP sockets in bytes; 0 keeps the system default.",
+        "Receive buffer in bytes of UDP listeners and of RTSP, SRT and UDP sources; 0 lets Weft choose. Open sockets keep their size.",
     )
     .served(),
     key("runOnConnect", Text, "", "A command run when a client connects.").served(),
@@ -95,13 +95,13 @@ pub(crate) static WEFT: &[Key] = &[
     key("logBudget", Budget, "25%", "Total memory for all stream logs and their HLS segments.").served().at_restart(),
     key("groupMaxBytes", Size, "32M", "A group of pictures that grows beyond this is cut.").served(),
     key("groupMaxAge", Duration(100, DAY), "20s", "A group of pictures that lasts longer than this is cut.").served(),
-    key("startMaxBytes", Size, "8M", "Maximum size of the cached group of pictures that a new reader starts with.")
+    key("startMaxBytes", Size, "8M", "Maximum size of the cached group of pictures that a new reader starts with, unless it gets the `whole` group.")
         .served(),
     key(
         "startMaxAge",
         Duration(0, DAY),
         "20s",
-        "Maximum age of the cached group of pictures that a new reader starts with.",
+        "Maximum age of the cached group of pictures that a new reader starts with, unless it gets the `whole` group.",
     )
     .served(),
     key(
