@@ -267,7 +267,7 @@ await run({
     await go('path?path=shop/door');
     await sees('[data-key="Who may see it"] tr', 'guardLive, Recordings');
     await press('[data-key="Who saw it"] a', 'All');
-    await sees('tr', 'guard127.0.0.1read');
+    await sees('tr', 'guard127.0.0.1shop/doorHTTPread');
     await page.goBack();
     await (await sees('[data-key="Who saw it"] td')).scrollIntoView();
     await shots('access');
