@@ -35,9 +35,9 @@ mergeWrite: 0s
 drainDelay: 5s
 # Packets queued for a reader. Weft bounds bytes and age instead: `groupMaxBytes`, `groupMaxAge`. (not yet)
 writeQueueSize: 512
-# Largest UDP payload sent.
+# Largest UDP payload sent over RTSP and SRT. WebRTC sends about 1,200 bytes, and a `udp://` forward 1,316.
 udpMaxPayloadSize: 1452
-# Receive buffer of UDP sockets in bytes; 0 keeps the system default.
+# Receive buffer in bytes of UDP listeners and of RTSP, SRT and UDP sources; 0 lets Weft choose. Open sockets keep their size.
 udpReadBufferSize: 0
 # A command run when a client connects.
 runOnConnect: ''
@@ -73,9 +73,9 @@ logBudget: 25%
 groupMaxBytes: 32M
 # A group of pictures that lasts longer than this is cut.
 groupMaxAge: 20s
-# Maximum size of the cached group of pictures that a new reader starts with.
+# Maximum size of the cached group of pictures that a new reader starts with, unless it gets the `whole` group.
 startMaxBytes: 8M
-# Maximum age of the cached group of pictures that a new reader starts with.
+# Maximum age of the cached group of pictures that a new reader starts with, unless it gets the `whole` group.
 startMaxAge: 20s
 # Allow injecting network faults between nodes through the API, for drills: `/cluster/faults`.
 chaos: no
