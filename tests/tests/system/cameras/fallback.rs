@@ -118,7 +118,7 @@ fn fallback_makes_way_on_a_full_disk() {
     // A path with `recordWhenFull: stop` gets the space that the fallback footage has.
     let fallback = starts().split_off(clip.len());
     change(node.api_address(), "PATCH", "paths/patch/yard", &json!({"record": true}));
-    wait::until("a full disk", 120, || node.log().contains("`recordMinFree` reserves").then_some(()));
+    wait::until("a full disk", 120, || node.log().contains("No space left for recordings").then_some(()));
     assert!(starts().starts_with(&clip) && starts().iter().all(|segment| !fallback.contains(segment)));
 
     // Under `deleteOldest` it is ordinary footage, for which older footage goes.

@@ -161,9 +161,10 @@ fn unavailable_content_gets_clear_errors() {
     let token = playlist.split_once('?').unwrap().1;
     let text = get(hls, &playlist).text();
     let id = &text.lines().find(|line| line.contains("_main_seg")).unwrap()[..12];
-    // A segment outside this epoch's range is a 404. One from an unknown epoch may appear later.
+    // A segment outside this epoch's range is a 404, as is one from before the start. One from an unknown epoch may appear later.
     assert_eq!(get(hls, &format!("/cam/{id}_main_seg99999.mp4?{token}")).status, 404);
-    let unknown = get(hls, &format!("/cam/00000000000f_main_seg1.mp4?{token}"));
+    assert_eq!(get(hls, &format!("/cam/00000000000f_main_seg1.mp4?{token}")).status, 404);
+    let unknown = get(hls, &format!("/cam/00000000000f_main_seg99999999999.mp4?{token}"));
     assert_eq!((unknown.status, unknown.header("retry-after")), (503, Some("1")));
     let method = fetch(hls, "POST", &playlist, "Content-Length: 0\r\n", 5).unwrap();
     assert_eq!(method.status, 405);
