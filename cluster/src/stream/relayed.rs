@@ -213,25 +213,48 @@ fn entry(unit: RelayedUnit, generation: u32, now: Now) -> Entry {
 #[cfg(test)]
 mod tests {
     use weft_proto::id::PathName;
-    use weft_proto::media::marks::Cadence;
+    use weft_proto::media::Marks;
+    use weft_proto::media::marks::{Cadence, SegmentMark};
     use weft_proto::time::WallClock;
 
     use super::super::testing::{at, relayed_frames, tracks};
     use super::super::{Budget, LogLimits, StreamSettings, TimeOrigin};
     use super::*;
 
-    /// This node was partitioned for four seconds in an old epoch, and then receives the others' backlog at once.
-    #[test]
-    fn backlog_of_new_epoch_is_withheld() {
+    /// Returns a function that relays units into a new stream, and returns the epoch and number of its newest one.
+    fn relay_into_new_stream() -> impl FnMut(Vec<RelayedUnit>, Now) -> (u64, u64) {
         let settings = StreamSettings { log: LogLimits::default(), cadence: Cadence::default() };
         let born = TimeOrigin::new(at(0), WallClock::default());
         let stream = Stream::new(PathName::new("cam").unwrap(), Epoch(1), born, &settings, &Budget::new(64 << 20));
         let (mut generation, mut last) = (stream.begin_relay(tracks()), None);
-        let mut relay = |mut units: Vec<RelayedUnit>, now| {
+        move |mut units, now| {
             stream.relay(&mut generation, &mut last, &mut units, now).unwrap();
             let newest = stream.newest().unwrap();
             (newest.epoch.0, newest.seq)
-        };
+        }
+    }
+
+    /// The frames of an owner that continues its log within a group.
+    fn continued_frames(epoch: u64, frames: std::ops::Range<u64>) -> Vec<RelayedUnit> {
+        let mut units = relayed_frames(epoch, frames);
+        units[0].relayed.marks = Some(Marks { segment: Some(SegmentMark::default()), part: None });
+        units
+    }
+
+    /// The owner of epoch 1 was cut off during epoch 2, and returns with the frames that it has had meanwhile.
+    #[test]
+    fn continuation_of_another_log_starts_at_a_keyframe() {
+        let mut relay = relay_into_new_stream();
+        assert_eq!(relay(relayed_frames(2, 0..60), at(60)), (2, 59));
+        assert_eq!(relay(continued_frames(3, 90..100), at(100)), (2, 59));
+        assert_eq!(relay(relayed_frames(3, 100..110), at(110)), (3, 109));
+        assert_eq!(relay(continued_frames(4, 110..112), at(112)), (4, 111), "this log is continued");
+    }
+
+    /// This node was partitioned for four seconds in an old epoch, and then receives the others' backlog at once.
+    #[test]
+    fn backlog_of_new_epoch_is_withheld() {
+        let mut relay = relay_into_new_stream();
         assert_eq!(relay(relayed_frames(1, 0..110), at(110)), (1, 109));
         assert_eq!(relay(relayed_frames(2, 10..125), at(110)), (1, 109));
         assert_eq!(relay(relayed_frames(2, 125..130), at(111)), (2, 129));

@@ -228,14 +228,15 @@ impl Writer {
         }
     }
 
-    /// Whether to drop a unit of another epoch because it would take readers back in time. That happens if this node
-    /// kept its publisher during a partition. Readers resume at the first group after everything they have received.
+    /// Whether to drop a unit of another epoch because it would take readers back in time, or continues a log that this
+    /// node does not have. That happens if one side kept its publisher during a partition. Readers resume at the first
+    /// group after everything they have received.
     pub(super) fn withholds(&mut self, unit: &RelayedUnit, log: &Log, now: Now) -> bool {
         let (epoch, relayed) = (unit.position.epoch, &unit.relayed);
+        let since = self.withheld.filter(|(of, _)| *of == epoch).map(|(_, since)| since);
+        let continues = relayed.marks.and_then(|marks| marks.segment).is_some_and(|segment| !segment.discontinuity);
         // With B-frames, the next frame of the same stream may be shown before the last one.
-        let continues = unit.position.seq == self.next_seq
-            && relayed.marks.and_then(|marks| marks.segment).is_some_and(|segment| !segment.discontinuity);
-        if epoch == self.epoch || continues && self.withheld.is_none() {
+        if epoch == self.epoch || continues && unit.position.seq == self.next_seq && since.is_none() {
             return false;
         }
         let track = relayed.unit.track;
@@ -245,10 +246,10 @@ impl Writer {
         let of_track = log.from(log.first()).filter(|entry| entry.unit.track == track);
         let latest = of_track.map(|entry| shown(&entry.tracks, &entry.unit)).max();
         let own = shown(&relayed.tracks, &relayed.unit);
-        let since = self.withheld.filter(|(of, _)| *of == epoch).map(|(_, since)| since);
         let is_back =
             latest.is_some_and(|latest| own <= latest) && since.is_none_or(|since| now.since(since) < WITHHELD_MAX);
-        if is_back || since.is_some() && !relayed.group_start {
+        let lacks_references = continues && latest.is_some() && !relayed.unit.random_access;
+        if is_back || lacks_references || since.is_some() && !relayed.group_start {
             self.withheld = Some((epoch, since.unwrap_or(now)));
             return true;
         }
