@@ -361,13 +361,13 @@ impl Cursor {
         self.squeeze = TimeCompression::new(from_micros, live, paced.max(BURST));
     }
 
-    /// A publisher starts each dependent track with a random access point, so a new generation need not wait for one,
-    /// unless a relay has lost its beginning.
+    /// A new publisher starts each dependent track with a random access point or continues it, so only a relay that has lost
+    /// its beginning makes a reader wait.
     fn follow_generation(&mut self, entry: &Entry) {
         if entry.generation != self.generation {
             self.generation = entry.generation;
-            self.waiting = 0;
             self.unstarted = dependent_tracks(entry);
+            self.waiting &= self.unstarted;
             self.squeeze = self.squeeze.filter(|squeeze| squeeze.covers(entry.dts_micros));
         }
         if entry.missed {

@@ -97,6 +97,20 @@ fn backlog_within_group_is_compressed() {
 }
 
 #[test]
+fn live_reader_starts_at_a_keyframe() {
+    let mut log = Log::new(LogLimits::default());
+    let push = |log: &mut Log, n: u64, generation: u32| {
+        log.push(Arc::new(Entry { generation, ..Arc::into_inner(entry(n, n.is_multiple_of(10), 1000)).unwrap() }));
+    };
+    (0..4).for_each(|n| push(&mut log, n, 1));
+    let mut cursor = Cursor::new(Join { from: Start::Live, ..PLAYER }, StartLimits::default());
+    read(&mut cursor, &log, at(3));
+    // A standby continues the group.
+    (4..12).for_each(|n| push(&mut log, n, if n < 7 { 1 } else { 2 }));
+    assert_eq!(read(&mut cursor, &log, at(11)), [10, 11]);
+}
+
+#[test]
 fn new_publisher_whose_keyframe_was_lost_starts_at_the_next() {
     // The relay notices the gap at the first unit behind it, which may be audio.
     for first_track in [0, 1] {
