@@ -1,6 +1,7 @@
 //! The changes that users request: events, protection and deletion.
 
 use std::collections::BTreeSet;
+use std::io;
 use std::ops::Range;
 use std::time::Duration;
 
@@ -42,13 +43,21 @@ impl Archive {
         self.saved_events.running(self.fabric.clock().wall().unix_micros())
     }
 
-    /// Continues an event that began before this node started.
+    /// Continues an event that began in this node's absence, unless a stop has overtaken the news of it.
     pub(crate) fn resume_event(&self, path: &PathName, start: EventStart) {
-        match self.recorders.change_event(path, EventCommand::Start(start)) {
-            Ok(Some(status)) => self.saved_events.note(path, &status, self.fabric.clock().wall().unix_micros()),
-            Ok(None) => {}
-            Err(error) => warn!(%path, "an event from before the restart is not recorded: {error}"),
+        if !self.recorders.has_event_just_ended(path)
+            && let Err(error) = self.change_event(path, EventCommand::Start(start))
+        {
+            warn!(%path, "an event that began in this node's absence is not recorded: {error}");
         }
+    }
+
+    fn change_event(&self, path: &PathName, command: EventCommand) -> io::Result<Option<EventStatus>> {
+        let status = self.recorders.change_event(path, command)?;
+        if let Some(status) = &status {
+            self.saved_events.note(path, status, self.fabric.clock().wall().unix_micros());
+        }
+        Ok(status)
     }
 
     async fn event_on(
@@ -86,9 +95,8 @@ impl Archive {
         path: &PathName,
         command: EventCommand,
     ) -> Result<Option<EventStatus>, ArchiveError> {
-        let status = self.recorders.change_event(path, command)?;
+        let status = self.change_event(path, command)?;
         if let Some(status) = &status {
-            self.saved_events.note(path, status, self.fabric.clock().wall().unix_micros());
             self.log_event(path.clone(), status.dates.clone()).await;
         }
         if let Some(EventStatus { dates, is_protected: true, .. }) = &status {

@@ -124,6 +124,10 @@ impl<T> PreRoll<T> {
         self.groups.drain(..).flat_map(|group| group.units).collect()
     }
 
+    pub(super) fn is_empty(&self) -> bool {
+        self.groups.is_empty()
+    }
+
     pub(super) fn clear(&mut self) {
         while self.drop_oldest() {}
     }

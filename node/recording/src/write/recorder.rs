@@ -44,6 +44,9 @@ const CONVERSION_WAIT: Duration = Duration::from_secs(10);
 /// A shorter silence is just the interval between two frames, and does not end a part.
 const SILENCE_MIN: Duration = Duration::from_millis(250);
 
+/// How often a pre-roll whose publisher has left looks for an event.
+const LATE_EVENT_INTERVAL: Duration = Duration::from_millis(250);
+
 /// The shortest interval between two warnings about lost frames.
 const WARN_EVERY: Duration = Duration::from_secs(60);
 
@@ -145,7 +148,7 @@ impl Recorder {
 
     /// Records until the publisher has gone or recording is switched off, and completes the last segment.
     pub(super) async fn run(
-        mut self,
+        &mut self,
         fabric: &Fabric,
         (conversions, renditions): (&Arc<Conversions>, &Renditions),
         video_track: Option<u8>,
@@ -206,6 +209,19 @@ impl Recorder {
         self.end_run().await;
         if self.config.enabled {
             self.report_state("stopped");
+        }
+    }
+
+    /// Holds the pre-roll after [`Self::run`] for as long as an event can reach back to it. An alarm may come just after the
+    /// camera has been cut off.
+    pub(super) async fn keep_pre_roll(mut self, fabric: &Fabric, path_event: impl Fn() -> Option<EventWindow>) {
+        self.stop = None;
+        let expires = self.read_until.after(self.config.pre_roll);
+        while !self.pre_roll.is_empty() && fabric.clock().now() < expires {
+            sleep(LATE_EVENT_INTERVAL).await;
+            let event = path_event().filter(|event| !event.is_fallback && event.from <= self.read_until);
+            self.open_clip(event);
+            self.close_clip(event).await;
         }
     }
 

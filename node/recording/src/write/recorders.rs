@@ -59,7 +59,7 @@ pub(crate) struct Recorders {
     /// Notified when a publisher of this node may need a copy.
     pub(crate) needs_copy: Notify,
     /// Locked after `publishers`. Each event has a task that removes it.
-    events: Mutex<BTreeMap<PathName, EventWindow>>,
+    events: Arc<Mutex<BTreeMap<PathName, EventWindow>>>,
     /// The bytes in the pre-rolls of all paths.
     pre_roll_bytes: Arc<AtomicUsize>,
     /// Each recorder holds a receiver until its last file is closed.
@@ -93,7 +93,7 @@ impl Recorders {
             thread,
             publishers: Mutex::default(),
             needs_copy: Notify::new(),
-            events: Mutex::default(),
+            events: Arc::default(),
             pre_roll_bytes: Arc::default(),
             running: watch::Sender::default(),
         });
@@ -167,6 +167,11 @@ impl Recorders {
         };
         let is_recording = self.set_event(path, event, &mut publishers, &mut events);
         Ok(Some(event.status(now, clock.wall(), is_recording)))
+    }
+
+    /// Whether a path's event has ended within the last [`KEYFRAME_WAIT`].
+    pub(crate) fn has_event_just_ended(&self, path: &PathName) -> bool {
+        self.events.lock().get(path).is_some_and(|event| !event.is_fallback && event.until <= self.fabric.clock().now())
     }
 
     /// Records a path as fallback footage for this long, unless it has an event.
@@ -340,15 +345,17 @@ impl Recorders {
                     pre_roll.reserve = FALLBACK_LOOKBACK;
                 }
                 let clips = (publisher.event.clone(), pre_roll);
-                let recorder = Recorder::new(path.clone(), publisher.recorded.clone(), settings, writer, clips);
+                let mut recorder = Recorder::new(path.clone(), publisher.recorded.clone(), settings, writer, clips);
                 let (fabric, running) = (self.fabric.clone(), self.running.subscribe());
                 let (conversions, renditions) = (self.conversions.clone(), self.renditions.clone());
                 let video_track = self.config.load().path(path).and_then(|(_, config)| config.recorded_track);
                 // In a cluster, input that still waits in a socket would leave a hole when the path moves.
                 let tolerates_delay = self.config.load().mode == Mode::Standalone;
+                let (events, path) = (self.events.clone(), path.clone());
                 self.thread.spawn(async move {
                     recorder.run(&fabric, (&conversions, &renditions), video_track, from, tolerates_delay).await;
                     drop(running);
+                    recorder.keep_pre_roll(&fabric, || events.lock().get(&path).copied()).await;
                 });
                 publisher.recorder = Some(sender);
             }

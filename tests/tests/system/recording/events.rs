@@ -13,6 +13,7 @@ use weft_tests::server::Server;
 use weft_tests::{http, wait};
 
 use super::{assert_unbroken, decode, files, publish, write_plain_segment};
+use crate::cluster::edges::{add_path, join_scoped, wait_rejoined};
 
 const KEYS: &str = "recordPreRoll: 60s, recordPartDuration: 200ms";
 
@@ -146,6 +147,37 @@ fn node_that_was_down_records_a_running_event() {
     let _publisher = publish(&cluster.nodes[2], "cam");
     cluster.wait("a protected clip", |_| segments(api).iter().any(|segment| segment["protected"] == true));
     assert_eq!(post(api, "events/stop/cam")["node"], "c");
+}
+
+#[test]
+fn edge_that_was_away_records_a_running_event() {
+    let mut cluster = Cluster::form_with_real_timers(&["a"]);
+    let shop = join_scoped(&mut cluster, &Setup::new("shop"));
+    let api = cluster.nodes[0].api_address();
+    add_path(&cluster, "shop/door", &json!({"recordPartDuration": "200ms"}));
+    cluster.wait("the path on the edge", |cluster| cluster.nodes[shop].get("/v3/config/paths/get/shop/door").is_some());
+    cluster.nodes[shop].freeze();
+    cluster.wait("the edge to be down", |cluster| cluster.sees(0, shop, "down"));
+    post(api, "events/start/shop/door?after=600");
+    cluster.nodes[shop].thaw();
+    wait_rejoined(&cluster, shop);
+    let _publisher = publish(&cluster.nodes[shop], "shop/door");
+    cluster.wait("a clip", |cluster| cluster.nodes[shop].log().contains("clip started"));
+    assert_eq!(post(api, "events/stop/shop/door")["node"], "shop");
+}
+
+#[test]
+fn event_after_the_publisher_has_left_records_its_pre_roll() {
+    let server = Server::with_paths("", &format!("  cam: {{{KEYS}}}\n"));
+    let publisher = publish(&server, "cam");
+    server.wait_ready("cam");
+    watch(&server, 50);
+    drop(publisher);
+    server.wait_log(&["publisher left"]);
+    post(server.api_address(), "events/start/cam?after=1&protect=true");
+    server.wait_log(&["clip ended"]);
+    assert!(decode(&clips(&server.folder().join("recordings/cam"))[0]) >= 50);
+    assert_eq!(segments(server.api_address())[0]["protected"], true);
 }
 
 #[test]
