@@ -10,35 +10,36 @@ use crate::channel::wanted_profile;
 /// Some cameras put the password, or a hash that works as one, into the URL under such a name.
 const SECRET_NAMES: [&str; 3] = ["pass", "pwd", "auth"];
 
-/// Returns `None` if the stream cannot be saved without a password.
+/// Returns `None` if the stream needs a login that `source` lacks.
 pub(crate) fn to_saved(path: &str, source: &Url, stream: &ReportedAddress) -> Option<SavedStream> {
+    if stream.login.is_some() && login(source).is_none() {
+        return None;
+    }
     let target = stream.target.to_ascii_lowercase();
     let (_, password) = login(source).unwrap_or_default();
     let is_in_target = |secret: &str| !secret.is_empty() && target.contains(&secret.to_ascii_lowercase());
     let has_password = is_in_target(&password) || source.password().is_some_and(is_in_target);
-    let needs_reported_login = stream.login.is_some() && login(source).is_none();
-    if has_password || needs_reported_login || SECRET_NAMES.into_iter().any(is_in_target) {
-        return None;
-    }
+    let is_secret = has_password || SECRET_NAMES.into_iter().any(is_in_target);
     Some(SavedStream {
         path: path.to_owned(),
         address: address_of(source),
         profile: wanted_profile(source),
         is_encrypted: stream.scheme == "rtsps",
         port: stream.port,
-        target: stream.target.clone(),
+        target: if is_secret { String::new() } else { stream.target.clone() },
+        secret_target: is_secret.then(|| stream.target.clone()),
     })
 }
 
 /// Returns `None` if the stream was saved for another source.
 pub(crate) fn from_saved(saved: SavedStream, source: &Url) -> Option<ReportedAddress> {
+    let target = saved.secret_target.unwrap_or(saved.target);
     // Without the slash, a target such as `@elsewhere/` would change the host.
-    if saved.address != address_of(source) || saved.profile != wanted_profile(source) || !saved.target.starts_with('/')
-    {
+    if saved.address != address_of(source) || saved.profile != wanted_profile(source) || !target.starts_with('/') {
         return None;
     }
     let scheme = if saved.is_encrypted { "rtsps" } else { "rtsp" };
-    Some(ReportedAddress { scheme: scheme.to_owned(), port: saved.port, target: saved.target, login: None })
+    Some(ReportedAddress { scheme: scheme.to_owned(), port: saved.port, target, login: None })
 }
 
 fn address_of(source: &Url) -> String {
@@ -56,9 +57,12 @@ mod tests {
     }
 
     #[test]
-    fn passwords_are_not_saved() {
+    fn targets_with_passwords_are_secret() {
         for target in ["s@cret/main", "main?p=s%40cret", "user=admin_password=hash"] {
-            assert_eq!(save(&format!("rtsp://camera/{target}")), None);
+            let url = format!("rtsp://camera/{target}");
+            let saved = save(&url).unwrap();
+            assert_eq!(saved.target, "");
+            assert_eq!(from_saved(saved, &Url::parse(SOURCE).unwrap()), ReportedAddress::parse(&url));
         }
         assert_eq!(save("rtsp://viewer:x@camera/main"), save("rtsp://camera/main"));
     }

@@ -168,13 +168,14 @@ async fn keep_history(
         let entries = cameras.history.prune(exists);
         let own: Vec<WorkingEvents> = entries.iter().filter(|entry| is_own(&entry.path)).cloned().collect();
         send(&cluster, own, |entry| &entry.path, WorkingCameraEvents);
-        let streams = cameras.streams.prune(exists);
+        let mut streams = cameras.streams.prune(exists);
         let own: Vec<SavedStream> = streams.iter().filter(|stream| is_own(&stream.path)).cloned().collect();
         send(&cluster, own, |stream| &stream.path, CameraStreams);
         if has_new_events {
             let _ = events_file.save_in_background(&entries).await;
         }
         if has_new_streams {
+            streams.retain(|stream| stream.secret_target.is_none());
             let _ = streams_file.save_in_background(&streams).await;
         }
     }

@@ -16,6 +16,7 @@
 | drops-pulls | holds each request for notifications, and then closes the connection |
 | denies-OPERATION | calls the login wrong for that request |
 | new-password, locked | refuses every login; says that it has locked the client out |
+| secret-urls | puts a hash of the password into the URLs of its streams |
 | push-only | has no pull points, and posts its notifications |
 | recorder | has eight channels, with the profiles main1 to main8, and allows three subscriptions |
 | mute | has no back channel |
@@ -111,7 +112,9 @@ class Camera:
             case "GetProfiles":
                 return "".join(profile(*it, is_media2="ver20" in request.tag) for it in [("sub", 320), ("main", 640)])
             case "GetStreamUri":
-                return f"<Uri>rtsp://{REPORTED_HOST}:{self.rtsp_port}/{request.findtext('{*}ProfileToken')}</Uri>"
+                name = request.findtext("{*}ProfileToken")
+                query = "?password=h4sh" if "secret-urls" in self.habits else ""
+                return f"<Uri>rtsp://{REPORTED_HOST}:{self.rtsp_port}/{name}{query}</Uri>"
             case "GetDeviceInformation":
                 return "<Manufacturer>Acme</Manufacturer><Model>M1</Model><FirmwareVersion>1.2</FirmwareVersion>"
         raise SoapFaultError("ActionNotSupported")

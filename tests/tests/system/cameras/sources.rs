@@ -5,6 +5,7 @@ use std::net::{Ipv4Addr, TcpListener};
 use std::process::Command;
 
 use serde_json::json;
+use weft_tests::cluster::Cluster;
 use weft_tests::deadline::Deadline;
 use weft_tests::onvif::{LOGIN, OnvifCamera};
 use weft_tests::server::Server;
@@ -12,6 +13,7 @@ use weft_tests::urls::Urls as _;
 use weft_tests::{namespace, ports, tools};
 
 use super::{pulled_by_first, request, wait_events};
+use crate::cluster::edges::{contents, holds, play};
 use crate::recording::support::{assert_says, run_weft};
 
 fn width(url: &str) -> String {
@@ -114,25 +116,46 @@ fn picture_survives_failing_requests() {
     OnvifCamera::at(addresses, &["off"]).wait("main opened", 1);
 }
 
-#[test]
-fn saved_stream_outlives_the_onvif_service() {
-    let _limit = Deadline::seconds(150);
-    let camera = OnvifCamera::start(&[]);
-    let mut cluster = pulled_by_first(&camera.source());
-    let file = cluster.nodes[1].data().join("camera-streams.json");
-    let saved = cluster.wait_for("the shared stream", |_| std::fs::read_to_string(&file).ok());
-    assert!(saved.contains("/main") && !saved.contains("w0rd"), "{saved}");
-
-    // The second node has never reached the service, and after its restart it has only the file.
-    camera.add_habit("off");
-    cluster.nodes[1].kill();
-    cluster.nodes[1].start();
+fn move_to_second(cluster: &Cluster) {
     let change = json!({"sourceNodes": ["b"]});
     cluster.wait("the change", |cluster| {
         cluster.nodes[0].send("PATCH", "/v3/config/paths/patch/door", &change).status == 200
     });
     cluster.wait_owner("door", Some("b"));
     cluster.wait_readable("door");
+}
+
+#[test]
+fn saved_stream_with_a_password_is_shared_but_not_stored() {
+    let _limit = Deadline::seconds(120);
+    let camera = OnvifCamera::start(&["secret-urls"]);
+    let cluster = pulled_by_first(&camera.source());
+    cluster.wait("the shared stream", |cluster| cluster.nodes[1].data().join("camera-streams.json").exists());
+    camera.add_habit("off");
+    move_to_second(&cluster);
+    for node in &cluster.nodes {
+        assert!(!holds(&contents(&node.data()), "h4sh") && !node.log().contains("h4sh"));
+    }
+}
+
+#[test]
+fn saved_stream_outlives_the_onvif_service() {
+    let _limit = Deadline::seconds(150);
+    let camera = OnvifCamera::start(&[]);
+    let mut cluster = pulled_by_first(&camera.source());
+    let file = cluster.nodes[1].data().join("camera-streams.json");
+    let viewer = play(&cluster.nodes[0], "door?rendition=sub");
+    let saved = cluster
+        .wait_for("the shared streams", |_| std::fs::read_to_string(&file).ok().filter(|it| it.contains("/sub")));
+    drop(viewer);
+    assert!(saved.contains("/main") && !saved.contains("w0rd"), "{saved}");
+
+    // The second node has never reached the service, and after its restart it has only the file.
+    camera.add_habit("off");
+    cluster.nodes[1].kill();
+    cluster.nodes[1].start();
+    move_to_second(&cluster);
+    assert_eq!(width(&cluster.nodes[1].rtsp("door?rendition=sub")), "320");
     let api = cluster.nodes[1].api_address();
     wait_events(api, "door", "failing");
 

@@ -51,7 +51,7 @@ async fn pull_controlled(
     camera: Option<Box<DeviceChannel>>,
 ) -> SourceEnd {
     if pull.path.is_companion() {
-        return super::pull(pull).await;
+        return pull_sub_stream(services, pull, camera.as_deref()).await;
     }
     let stop = CancellationToken::new();
     let stopper = stop.clone().drop_guard();
@@ -62,6 +62,18 @@ async fn pull_controlled(
     drop(stopper);
     let _ = timeout(RELEASE_TIMEOUT, task).await;
     end
+}
+
+/// The main stream has the camera's events and controls.
+async fn pull_sub_stream(services: &Services, pull: &PullContext, camera: Option<&DeviceChannel>) -> SourceEnd {
+    let save = async {
+        OptionFuture::from(camera.map(|camera| camera.save_stream(&services.cameras.streams, pull))).await;
+        std::future::pending().await
+    };
+    tokio::select! {
+        end = super::pull(pull) => end,
+        never = save => never,
+    }
 }
 
 /// `pull` is stopped when the stream ends.
