@@ -40,6 +40,7 @@ struct Pipeline {
     merger: Option<AudioMerger>,
     segmenter: Segmenter,
     aligned: Option<AlignedVideo>,
+    has_warned_of_size: bool,
 }
 
 /// Runs until the stream ends or the muxer is idle.
@@ -58,7 +59,8 @@ pub(super) async fn run(
         None => Segmenter::new(config.variant, muxer.renditions().to_vec(), config.segment_bytes_max),
     };
     let merger = muxer.is_converted().then(|| AudioMerger::new(muxers.services.clone(), muxer.stream().clone()));
-    let (mut pipeline, clock) = (Pipeline { merger, segmenter, aligned }, muxers.services.fabric.clock());
+    let mut pipeline = Pipeline { merger, segmenter, aligned, has_warned_of_size: false };
+    let clock = muxers.services.fabric.clock();
     let is_member = muxer.key().member().is_some();
     if is_member {
         spawn_local(keep_group_history(muxers.clone(), muxer.clone()));
@@ -97,7 +99,7 @@ pub(super) async fn run(
         )
         .await;
     };
-    let (Pipeline { mut merger, mut segmenter, mut aligned }, mut cuts) = (pipeline, Vec::new());
+    let (Pipeline { mut merger, mut segmenter, mut aligned, .. }, mut cuts) = (pipeline, Vec::new());
     if let Some(merger) = &mut merger {
         merger.finish(&mut segmenter, &mut cuts);
     }
@@ -137,7 +139,7 @@ fn once<F: Future<Output = ()> + 'static>(
 async fn feed(
     muxer: &Muxer,
     subscription: &mut Subscription,
-    Pipeline { merger, segmenter, aligned }: &mut Pipeline,
+    Pipeline { merger, segmenter, aligned, has_warned_of_size }: &mut Pipeline,
     uses_capture_time: bool,
 ) {
     let (mut batch, mut cuts) = (Vec::new(), Vec::new());
@@ -166,6 +168,10 @@ async fn feed(
         }
         if let Some(aligned) = aligned {
             Box::pin(aligned.fill(&mut cuts)).await;
+        }
+        if cuts.contains(&SegmenterEvent::TooLarge) && !std::mem::replace(has_warned_of_size, true) {
+            let advice = "raise `hlsSegmentMaxSize`, or send keyframes more often";
+            warn!(path = %muxer.path(), "an HLS segment is too large, and becomes a gap: {advice}");
         }
         ready.append(&mut cuts);
         // The first playlist has the whole backlog, or a player would take its end for the live edge.

@@ -48,6 +48,12 @@ fn first_viewer_waits_for_a_long_segment() {
 }
 
 #[test]
+fn oversized_segments_are_reported() {
+    let (server, _publisher) = live_with("hlsSegmentMaxSize: 1K\nhlsAlwaysRemux: yes\n");
+    server.wait_log(&["HLS segment is too large", "hlsSegmentMaxSize", "cam"]);
+}
+
+#[test]
 fn api_lists_and_kicks_sessions() {
     let _limit = Deadline::seconds(60);
     let (server, _publisher) = live();
