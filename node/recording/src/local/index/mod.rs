@@ -169,6 +169,7 @@ impl SegmentIndex {
         kind: FileChange,
         change: impl FnOnce() -> io::Result<T>,
     ) -> io::Result<T> {
+        self.summaries.lock().forget(file);
         let (folder, name) = file.split_at(file.rfind('/').map_or(0, |slash| slash + 1));
         let known =
             self.folders.lock().get(&template.for_search()).and_then(|folders| Some(folders.get(folder)?.0.clone()));

@@ -43,6 +43,11 @@ pub(super) fn summarize(cache: &Mutex<SummaryCache>, segment: FoundSegment) -> i
 }
 
 impl SummaryCache {
+    pub(super) fn forget(&mut self, file: &str) {
+        self.recent.remove(file);
+        self.older.remove(file);
+    }
+
     fn get(&mut self, file: &str, version: FileVersion) -> Option<SegmentSummary> {
         if let Some((version, summary)) = self.older.remove(file) {
             self.insert(version, summary);
@@ -55,5 +60,24 @@ impl SummaryCache {
             self.older = std::mem::take(&mut self.recent);
         }
         self.recent.insert(summary.file.clone(), (version, summary));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use weft_proto::recording::FileTemplate;
+
+    use super::super::{FileChange, SegmentIndex};
+    use super::*;
+
+    #[test]
+    fn removed_file_is_forgotten() {
+        let (index, file) = (SegmentIndex::default(), "cam/1.mp4");
+        let version = FileVersion { start: WallClock::default(), length: 1, modified: SystemTime::UNIX_EPOCH };
+        let summary =
+            SegmentSummary { file: file.into(), start_micros: 0, duration_micros: 1, link: None, tracks_checksum: 0 };
+        index.summaries.lock().insert(version, summary);
+        index.change(&FileTemplate::new("%path/%s", "mp4").unwrap(), file, FileChange::Remove, || Ok(())).unwrap();
+        assert_eq!(index.summaries.lock().get(file, version), None);
     }
 }
