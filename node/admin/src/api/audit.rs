@@ -122,7 +122,7 @@ pub(super) fn show_session(row: &Value) {
 pub(super) fn log_in(is_new: bool) {
     update(|AuditedRequest { trail, event, .. }| {
         event.result = AuditResult::Done;
-        if is_new { trail.record_anew(event) } else { trail.record(event) }
+        if is_new { trail.record_first(event) } else { trail.record(event) }
     });
 }
 

@@ -125,8 +125,11 @@ impl AuditJournal {
 
     /// The entries that have not been stored, and the open counts, oldest first.
     pub(super) fn unstored(&self, class: EntryClass) -> Vec<AuditEntry> {
-        let counts = self.counts.values().filter(|_| class == EntryClass::Anonymous);
-        self.entries[class as usize].iter().chain(counts).cloned().collect()
+        let mut entries = Vec::from(self.entries[class as usize].clone());
+        if class == EntryClass::Anonymous {
+            entries.extend(self.counts.values().cloned());
+        }
+        entries
     }
 
     /// Counts an anonymous viewer, and returns the number of open counts. `stamp` completes the entry of a new one.

@@ -121,7 +121,7 @@ impl AuditTrail {
     }
 
     /// Records an act as the first of its series.
-    pub fn record_anew(&self, event: &AuditEvent) {
+    pub fn record_first(&self, event: &AuditEvent) {
         self.journal.lock().end_series(event);
         self.record(event);
     }

@@ -15,13 +15,13 @@ const HOLD_TIME: Duration = Duration::from_secs(20);
 pub(super) struct AudienceLimit(Option<(u32, Instant)>);
 
 impl AudienceLimit {
-    /// Returns the limit, if there is one. It is not lowered, or an audience that has just left could not return.
-    pub(super) fn update(&mut self, now: Instant, viewers: u32, is_behind: bool) -> Option<u32> {
-        self.0.take_if(|(_, until)| *until <= now);
-        if is_behind {
-            self.0 = Some((self.0.map_or(viewers, |(limit, _)| limit), now + HOLD_TIME));
-        }
-        self.0.map(|(limit, _)| limit)
+    /// Notes that the node is behind. A limit is not lowered, or an audience that has just left could not return.
+    pub(super) fn note_behind(&mut self, now: Instant, viewers: u32) {
+        self.0 = Some((self.get(now).unwrap_or(viewers), now + HOLD_TIME));
+    }
+
+    pub(super) fn get(&self, now: Instant) -> Option<u32> {
+        self.0.filter(|(_, until)| now < *until).map(|(limit, _)| limit)
     }
 }
 
@@ -32,8 +32,13 @@ mod tests {
     #[test]
     fn limit_outlasts_a_fast_phase() {
         let (mut limit, start) = (AudienceLimit::default(), Instant::now());
-        let mut at =
-            |seconds, viewers, is_behind| limit.update(start + Duration::from_secs(seconds), viewers, is_behind);
+        let mut at = |seconds, viewers, is_behind| {
+            let now = start + Duration::from_secs(seconds);
+            if is_behind {
+                limit.note_behind(now, viewers);
+            }
+            limit.get(now)
+        };
         assert_eq!(at(0, 1400, false), None);
         assert_eq!(at(1, 1500, true), Some(1500));
         assert_eq!(at(15, 1500, false), Some(1500));

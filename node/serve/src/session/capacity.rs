@@ -115,7 +115,7 @@ impl NodeCapacity {
     /// The used share in thousandths of the delay that a worker may have, or of the audience that last caused it.
     fn measured_permille(&self, viewers: u32, booked: u32) -> u32 {
         let of_delay = (self.worker_delay().div_duration_f64(DELAY_MAX) * 1000.0) as u32;
-        let limit = self.audience_limit.lock().update(Instant::now(), viewers, of_delay >= 1000);
+        let limit = self.audience_limit.lock().get(Instant::now());
         of_delay.max(limit.map_or(0, |limit| viewers.saturating_add(booked).saturating_mul(1000) / limit.max(1)))
     }
 
@@ -143,7 +143,17 @@ impl Services {
     pub async fn measure_worker(self: Arc<Self>, worker: Rc<Worker>) {
         let delay = Arc::<WorkerDelay>::default();
         self.capacity.workers.write().push(delay.clone());
-        delay.measure(&worker, || if self.has_audience() { PROBE_INTERVAL } else { IDLE_PROBE_INTERVAL }).await;
+        let after_probe = |average| {
+            if !self.has_audience() {
+                return IDLE_PROBE_INTERVAL;
+            }
+            if average >= DELAY_MAX {
+                let viewers = u32::try_from(self.fabric.viewers()).unwrap_or(u32::MAX);
+                self.capacity.audience_limit.lock().note_behind(Instant::now(), viewers);
+            }
+            PROBE_INTERVAL
+        };
+        delay.measure(&worker, after_probe).await;
     }
 
     /// Whether the node has so many viewers that they may be what limits it.

@@ -208,8 +208,9 @@ impl NodeReport {
             false => Default::default(),
         };
         let is_core = scope.is_all() && console.backends.others.referral().is_none();
+        let address = if is_core { ConsoleAddress::of(&console.backends.config.in_force().config) } else { None };
         Self {
-            console: ConsoleAddress::of(&console.backends.config.in_force().config).filter(|_| is_core),
+            console: address,
             load,
             history: console.meter.lock().history(),
             links,

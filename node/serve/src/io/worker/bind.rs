@@ -100,7 +100,7 @@ pub fn udp(
         socket.set_multicast_ttl_v4(MULTICAST_TTL).or_else(|_| socket.set_multicast_hops_v6(MULTICAST_TTL))?;
         ignore_icmp_errors(&socket)?;
         socket.bind(&address.into())?;
-        SocketTurns::start_anew(address, IpProtocol::Udp);
+        SocketTurns::reset(address, IpProtocol::Udp);
         Ok(socket)
     })
     .map_err(wrap)

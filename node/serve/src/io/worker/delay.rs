@@ -64,10 +64,10 @@ impl WorkerDelay {
         self.0.lock().average_at(Instant::now())
     }
 
-    /// Measures the worker, with a pause of `interval` between two probes. Never returns.
-    pub async fn measure(&self, worker: &Worker, interval: impl Fn() -> Duration) {
+    /// Measures the worker. `after_probe` gets the average, and returns the pause until the next probe. Never returns.
+    pub async fn measure(&self, worker: &Worker, after_probe: impl Fn(Duration) -> Duration) {
         loop {
-            let (now, interval) = (Instant::now(), interval());
+            let (now, interval) = (Instant::now(), after_probe(self.get()));
             self.0.lock().run(now, interval);
             sleep_until(now + interval).await;
             worker.take_turn().await;
@@ -118,7 +118,7 @@ mod tests {
         };
         tokio::select! {
             biased;
-            () = delay.measure(&worker, || Duration::from_millis(25)) => {}
+            () = delay.measure(&worker, |_| Duration::from_millis(25)) => {}
             () = stall => {}
         }
     }

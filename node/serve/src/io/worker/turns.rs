@@ -27,7 +27,7 @@ impl SocketTurns {
     }
 
     /// Gives a newly bound socket its own queue. An earlier one on that address may still be read for its sessions.
-    pub(super) fn start_anew(address: SocketAddr, protocol: IpProtocol) {
+    pub(super) fn reset(address: SocketAddr, protocol: IpProtocol) {
         QUEUES.lock().remove(&(address, protocol));
     }
 

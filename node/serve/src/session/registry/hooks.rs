@@ -49,9 +49,11 @@ impl<D: ?Sized> SessionRecord<D> {
         let is_reading = role == Some(Role::Reader);
         let subject = is_reading.then(|| (path.clone(), user.clone()));
         if watching.as_ref().map(|(known, _)| known) != subject.as_ref() {
-            let mut event = AuditEvent::viewing(AuditAct::Use(Action::Read), &user, self.peer.ip(), path.as_str());
-            self.kind.protocol.clone_into(&mut event.detail);
-            *watching = subject.map(|subject| (subject, trail.record_session(event)));
+            *watching = subject.map(|subject| {
+                let mut event = AuditEvent::viewing(AuditAct::Use(Action::Read), &user, self.peer.ip(), path.as_str());
+                self.kind.protocol.clone_into(&mut event.detail);
+                (subject, trail.record_session(event))
+            });
         }
         let (kind, id) = (self.kind.name.to_owned(), self.id.to_string());
         hooks.update(path, HookClient { kind, id, peer: Some(self.peer), user, query }, is_reading);

@@ -122,7 +122,7 @@ class CameraForm {
     const effects = [
       name && 'title' in changed && h('p', {}, `Its name becomes “${title || path}”.`),
       await titleWarning(changed.title, path),
-      name && 'source' in changed && h('p', {}, source.includes('://') ? 'It is connected anew, with this address and login.' : 'It now has to send its stream here.'),
+      name && 'source' in changed && h('p', {}, source.includes('://') ? 'It reconnects with this address and login.' : 'It now has to send its stream here.'),
       name && 'sourceNodes' in changed && h('p', {}, `It is reached from ${sourceNodes.join(', ') || 'any core node'}.`),
       Object.entries(KEY_EFFECTS).map(([key, [on, off]]) => key in changed && h('p', {}, isOn(changed[key]) ? on : off)),
       small.keys && h('p', {}, sub ? 'Its sub stream is removed.' : 'The wall plays its sub stream.'),
