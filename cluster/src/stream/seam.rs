@@ -72,6 +72,10 @@ impl Seam {
         let anchor_rate = logs[anchor].track.clock_rate;
         let by_arrival = time_zero(standby)?.saturating_sub(time_zero(path)?);
         let offset_micros = anchor_rate.to_micros(logs[anchor].overlap(by_arrival, i64::MAX)?.offset);
+        // A still image also matches a log that ended long before the standby began.
+        if by_arrival.saturating_sub(offset_micros) > LAG_MICROS_MAX {
+            return None;
+        }
         let reached_micros = logs[anchor].path.last()?.dts_micros;
 
         let seams = logs.iter().map(|logs| logs.seam(offset_micros, reached_micros));

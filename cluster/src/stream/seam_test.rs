@@ -145,6 +145,14 @@ fn standby_that_lags_by_more_than_two_seconds_is_not_joined() {
 }
 
 #[test]
+fn still_image_is_not_joined_to_a_log_that_ended_long_ago() {
+    let still = Connection { is_still: true, ..Connection::default() };
+    let waiting = standby(still, 0);
+    still.send(&waiting, waiting.generation(), 300..330);
+    assert_eq!(path(still, 70).join(&waiting, at(330)), None);
+}
+
+#[test]
 fn lagging_standby_that_turns_out_to_differ_waits_for_its_keyframe() {
     let same = Connection::default();
     let taken_over = path(same, 70);
