@@ -7,5 +7,5 @@ mod app;
 mod cli;
 mod limits;
 
-pub use app::{greet, serve};
+pub use app::{ReleasingAllocator, greet, serve};
 pub use cli::{complain, run};

@@ -2,15 +2,16 @@
 
 use std::process::ExitCode;
 
-use mimalloc::MiMalloc;
 use weft_base::exit::Exit;
 use weft_base::sys::large_blocks::MapLargeBlocks;
 use weft_base::sys::run_main;
+use weft_node::ReleasingAllocator;
 use weft_serve::io::telemetry::heap::{self, CountingAllocator};
 use weft_serve::io::telemetry::{logs, panics};
 
 #[global_allocator]
-static ALLOCATOR: CountingAllocator<MapLargeBlocks<MiMalloc>> = CountingAllocator(MapLargeBlocks(MiMalloc));
+static ALLOCATOR: CountingAllocator<MapLargeBlocks<ReleasingAllocator>> =
+    CountingAllocator(MapLargeBlocks(ReleasingAllocator));
 
 fn main() -> ExitCode {
     run_main(weft)

@@ -75,6 +75,7 @@ pub(crate) use self::configuration::{
     OfflineChange, has_ended_secret, own_edits, restore_contents, restore_storages, stored_config,
 };
 pub(crate) use self::inspect_url::inspect_source;
+pub use self::memory::ReleasingAllocator;
 pub(crate) use self::preflight::{doubtful, missing};
 pub(crate) use self::problems::machine::FREE_BYTES_MIN;
 pub(crate) use self::problems::voters::describe_spare;
