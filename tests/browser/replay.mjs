@@ -48,7 +48,7 @@ await run({
     await go('path?path=old');
     await sees('h1', 'old');
     await press('button', 'Settings');
-    await press('[name=record]', '', 'Space');
+    await press('[value=always]', '', 'Space');
     await page.keyboard.press('Enter');
     await sees('dialog [data-state=warning]', 'cannot play recordings of M-JPEG');
   },
