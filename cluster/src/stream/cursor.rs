@@ -313,6 +313,8 @@ impl Cursor {
         !is_compressed || point.bytes <= self.limits.bytes_max && age <= self.limits.age_max.as_micros() as i64
     }
 
+    /// A new reader also gets the rest of the current group, because its first entry begins a generation. It cannot decode
+    /// that, but GStreamer lines tracks up by their first packets, and clients give up on a connection without any.
     fn start_live(&mut self, log: &Log, now: Now) {
         self.next = log.head();
         self.wait_for_group(log, now);
@@ -361,13 +363,13 @@ impl Cursor {
         self.squeeze = TimeCompression::new(from_micros, live, paced.max(BURST));
     }
 
-    /// A new publisher starts each dependent track with a random access point or continues it, so only a relay that has lost
-    /// its beginning makes a reader wait.
+    /// A publisher starts each dependent track with a random access point, so a new generation need not wait for one,
+    /// unless a relay has lost its beginning.
     fn follow_generation(&mut self, entry: &Entry) {
         if entry.generation != self.generation {
             self.generation = entry.generation;
+            self.waiting = 0;
             self.unstarted = dependent_tracks(entry);
-            self.waiting &= self.unstarted;
             self.squeeze = self.squeeze.filter(|squeeze| squeeze.covers(entry.dts_micros));
         }
         if entry.missed {

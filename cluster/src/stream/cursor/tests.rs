@@ -97,17 +97,16 @@ fn backlog_within_group_is_compressed() {
 }
 
 #[test]
-fn live_reader_starts_at_a_keyframe() {
+fn live_reader_gets_packets_at_once() {
     let mut log = Log::new(LogLimits::default());
-    let push = |log: &mut Log, n: u64, generation: u32| {
-        log.push(Arc::new(Entry { generation, ..Arc::into_inner(entry(n, n.is_multiple_of(10), 1000)).unwrap() }));
+    let push = |log: &mut Log, n: u64| {
+        log.push(Arc::new(Entry { generation: 1, ..Arc::into_inner(entry(n, n == 0, 1000)).unwrap() }));
     };
-    (0..4).for_each(|n| push(&mut log, n, 1));
+    (0..4).for_each(|n| push(&mut log, n));
     let mut cursor = Cursor::new(Join { from: Start::Live, ..PLAYER }, StartLimits::default());
     read(&mut cursor, &log, at(3));
-    // A standby continues the group.
-    (4..12).for_each(|n| push(&mut log, n, if n < 7 { 1 } else { 2 }));
-    assert_eq!(read(&mut cursor, &log, at(11)), [10, 11]);
+    (4..6).for_each(|n| push(&mut log, n));
+    assert_eq!(read(&mut cursor, &log, at(5)), [4, 5]);
 }
 
 #[test]
