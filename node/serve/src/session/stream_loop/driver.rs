@@ -28,8 +28,8 @@ const LINGER: Duration = Duration::from_millis(500);
 /// How long a pending request survives a half-close. Scripts close their write half and then read the reply.
 const HALF_CLOSE_GRACE: Duration = Duration::from_secs(1);
 
-/// A session yields after this many steps in a row, so that pipelined requests do not delay the worker's other clients.
-/// A frame takes about two steps.
+/// A session yields after this many steps in a row, so that it does not delay the worker's other clients. A frame takes
+/// about two steps.
 const STEPS_PER_TURN: usize = 16;
 
 /// Runs a session over a read half and a write half, which may belong to two connections.
@@ -44,6 +44,8 @@ pub struct StreamLoop<S, R, W> {
     closed_at: Option<Now>,
     /// The input may hold a complete message.
     has_input: bool,
+    /// The steps that remain of this turn.
+    steps_left: usize,
     /// Bytes read and written that were already added to the record.
     counted: (u64, u64),
     /// Finds the socket in the read half, if it is accessible.
@@ -71,6 +73,7 @@ impl<S: StreamSession, R: AsyncRead + Unpin, W: AsyncWrite + Unpin> StreamLoop<S
             opened_at,
             closed_at: None,
             has_input: false,
+            steps_left: 0,
             counted: (0, 0),
             socket_of: None,
             batcher: None,
@@ -102,7 +105,9 @@ impl<S: StreamSession, R: AsyncRead + Unpin, W: AsyncWrite + Unpin> StreamLoop<S
 
     /// Runs steps until the session ends, has to wait, or has had its turn.
     fn poll_turn(&mut self, cx: &mut Context<'_>) -> Poll<SessionEnd> {
-        for _ in 0..STEPS_PER_TURN {
+        self.steps_left = STEPS_PER_TURN;
+        while self.steps_left > 0 {
+            self.steps_left -= 1;
             if let Err(end) = ready!(self.poll_step(cx)) {
                 return Poll::Ready(end);
             }
@@ -269,10 +274,15 @@ impl<S: StreamSession, R: AsyncRead + Unpin, W: AsyncWrite + Unpin> StreamLoop<S
     }
 
     fn poll_read(&mut self, cx: &mut Context<'_>) -> StepPoll {
-        let chunk = if self.session.publication().is_some() { PUBLISHER_CHUNK_BYTES } else { REQUEST_CHUNK_BYTES };
+        let is_publishing = self.session.publication().is_some();
+        let chunk = if is_publishing { PUBLISHER_CHUNK_BYTES } else { REQUEST_CHUNK_BYTES };
         let count = ready!(poll_read_chunk(&mut self.reader, cx, self.session.input(), chunk))?;
         if count == 0 {
             return Poll::Ready(Err(SessionEnd::Closed));
+        }
+        // A chunk of pipelined requests takes a whole turn.
+        if count > chunk / 2 && !is_publishing {
+            self.steps_left = 0;
         }
         let connection = self.session.connection();
         connection.read_bytes += count as u64;
