@@ -129,7 +129,7 @@ fn doctor_distinguishes_own_node_from_conflicts() {
     };
     let healthy = [("ok", "only the running node"), ("ok", "node.pem is valid"), ("ok", "all 2 nodes answer")];
     cluster.wait("a good report", |it| finds(&it.nodes[0], "", &healthy) && weft(&it.nodes[0], "doctor").0 == 0);
-    assert!(finds(&cluster.nodes[0], " --data elsewhere", &[("error", "already in use by weft")]));
+    assert!(finds(&cluster.nodes[0], " --data elsewhere", &[("warning", "a node with another data folder")]));
     let (own, other) = (&cluster.nodes[0], cluster.nodes[1].api_address());
     let elsewhere = format!(" --data elsewhere --api http://{other}");
     assert!(finds(own, &elsewhere, &[("note", "runs with other settings")]));

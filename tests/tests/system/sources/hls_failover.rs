@@ -190,7 +190,7 @@ fn killed_node_sources_fail_over() {
         cluster.wait_pulled(&sources.origin, &sources.playlists);
         assert_eq!(others.iter().map(count).collect::<Vec<_>>(), kept, "a source was moved off a healthy node");
     }
-    sources.assert_overlap(OVERLAP_MAX);
+    sources.assert_overlap(MOVE_OVERLAP_MAX);
     back.print();
     gaps.print();
     back.assert_median(Duration::from_secs(4));
