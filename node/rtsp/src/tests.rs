@@ -143,7 +143,7 @@ async fn pipelined_requests_yield_to_other_clients() {
     let admitted = node.services.admission.admit(peer.ip()).unwrap();
     assert!(StreamLoop::new(session, admitted, &requests[..], &mut responses).run().now_or_never().is_none());
     let answered = String::from_utf8(responses).unwrap().matches("200 OK").count();
-    assert!((1..1000).contains(&answered), "{answered}");
+    assert!((1..100).contains(&answered), "{answered}");
 }
 
 #[actix::test]

@@ -280,9 +280,9 @@ impl<S: StreamSession, R: AsyncRead + Unpin, W: AsyncWrite + Unpin> StreamLoop<S
         if count == 0 {
             return Poll::Ready(Err(SessionEnd::Closed));
         }
-        // A chunk of pipelined requests takes a whole turn.
+        // After a chunk of pipelined requests, one more step writes the responses, and then the turn is over.
         if count > chunk / 2 && !is_publishing {
-            self.steps_left = 0;
+            self.steps_left = self.steps_left.min(1);
         }
         let connection = self.session.connection();
         connection.read_bytes += count as u64;
