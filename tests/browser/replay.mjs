@@ -49,6 +49,7 @@ await run({
     await sees('h1', 'old');
     await press('button', 'Settings');
     await press('[value=always]', '', 'Space');
+    await press('[value=deleteOldest]', '', 'Space');
     await page.keyboard.press('Enter');
     await sees('dialog [data-state=warning]', 'cannot play recordings of M-JPEG');
   },

@@ -21,7 +21,8 @@ const BYTES_MAX: u64 = 64 << 20;
 
 /// Starts a server with a publisher, and measures its baseline memory.
 fn start_with_stream() -> (Server, Process, u64) {
-    let server = Server::start();
+    // Without a capacity, a node that a flood slows down on a busy machine is full, and refuses the other reader.
+    let server = Server::with("capacityReaders: 10000");
     let publisher = ffmpeg::publish(&server, "cam", 1);
     server.wait_ready("cam");
     Player::start(server.rtsp_address(), &server.rtsp("cam")).video(5);
