@@ -351,7 +351,8 @@ impl Recorders {
                 let video_track = self.config.load().path(path).and_then(|(_, config)| config.recorded_track);
                 // In a cluster, input that still waits in a socket would leave a hole when the path moves.
                 let tolerates_delay = self.config.load().mode == Mode::Standalone;
-                let (events, path) = (self.events.clone(), path.clone());
+                let events = self.events.clone();
+                let path = path.clone();
                 self.thread.spawn(async move {
                     recorder.run(&fabric, (&conversions, &renditions), video_track, from, tolerates_delay).await;
                     drop(running);

@@ -72,7 +72,8 @@ mod tests {
 
     #[test]
     fn removed_file_is_forgotten() {
-        let (index, file) = (SegmentIndex::default(), "cam/1.mp4");
+        let index = SegmentIndex::default();
+        let file = "cam/1.mp4";
         let version = FileVersion { start: WallClock::default(), length: 1, modified: SystemTime::UNIX_EPOCH };
         let summary =
             SegmentSummary { file: file.into(), start_micros: 0, duration_micros: 1, link: None, tracks_checksum: 0 };

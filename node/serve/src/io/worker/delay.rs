@@ -67,7 +67,8 @@ impl WorkerDelay {
     /// Measures the worker. `after_probe` gets the average, and returns the pause until the next probe. Never returns.
     pub async fn measure(&self, worker: &Worker, after_probe: impl Fn(Duration) -> Duration) {
         loop {
-            let (now, interval) = (Instant::now(), after_probe(self.get()));
+            let interval = after_probe(self.get());
+            let now = Instant::now();
             self.0.lock().run(now, interval);
             sleep_until(now + interval).await;
             worker.take_turn().await;
