@@ -6,9 +6,10 @@ use weft_proto::id::{Epoch, PathName};
 use weft_proto::media::Payload;
 use weft_proto::media::marks::Cadence;
 use weft_proto::time::{Now, WallClock};
+use weft_proto::wire::relay::PathProgress;
 
 use super::super::testing::{at, tracks, unit};
-use super::super::{Budget, LogLimits, Stream, StreamSettings, TimeOrigin};
+use super::super::{Budget, LogLimits, PriorProgress, Stream, StreamSettings, TimeOrigin};
 use super::*;
 
 const GROUP_FRAMES: u64 = 50;
@@ -150,6 +151,17 @@ fn still_image_is_not_joined_to_a_log_that_ended_long_ago() {
     let waiting = standby(still, 0);
     still.send(&waiting, waiting.generation(), 300..330);
     assert_eq!(path(still, 70).join(&waiting, at(330)), None);
+}
+
+#[test]
+fn log_that_another_owner_has_replaced_is_not_continued() {
+    let camera = Connection::default();
+    for (epoch, is_continued) in [(Epoch(1), true), (Epoch(2), false)] {
+        let stream = path(camera, 70);
+        let behind = PathProgress { epoch, path_micros: 0, ..stream.reached().unwrap() };
+        stream.resume_after(&PriorProgress::Reached(behind), at(80));
+        assert_eq!(stream.join(&standby(camera, 80), at(80)).is_some(), is_continued, "{epoch:?}");
+    }
 }
 
 #[test]

@@ -147,10 +147,12 @@ impl Stream {
     }
 }
 
-/// Whether the log reaches as far as that of any node, and a segment mark in it has told the writer how to go on.
+/// Whether the log reaches as far as that of any node, in time and in epochs, and a segment mark in it has told the writer
+/// how to go on. After a partition, an earlier owner's log can be the longer one.
 fn can_continue(log: &[Arc<Entry>], writer: &Writer) -> bool {
     let Some(progress) = writer.reached() else { return false };
-    let is_furthest = log.iter().any(|entry| entry.dts_micros >= progress.path_micros);
+    let is_furthest = log.iter().any(|entry| entry.dts_micros >= progress.path_micros)
+        && log.last().is_some_and(|last| last.position.epoch >= writer.epoch_elsewhere);
     let has_mark = log.iter().any(|entry| entry.marks.is_some_and(|marks| marks.segment.is_some()));
     is_furthest && has_mark && progress.numbers.settled && !writer.has_older_peers
 }

@@ -52,6 +52,8 @@ pub struct Writer {
     next_epoch: Option<Epoch>,
     /// The epoch whose units are being withheld, and since when. It may resume at its next group.
     withheld: Option<(Epoch, Now)>,
+    /// The latest epoch of which another node is known to have units.
+    pub(super) epoch_elsewhere: Epoch,
     next_seq: u64,
     /// The sequence number of the current group's first unit.
     group: u64,
@@ -107,6 +109,7 @@ impl Writer {
             epoch,
             next_epoch: None,
             withheld: None,
+            epoch_elsewhere: Epoch::default(),
             next_seq: 0,
             group: 0,
             origin,
@@ -233,6 +236,7 @@ impl Writer {
     /// group after everything they have received.
     pub(super) fn withholds(&mut self, unit: &RelayedUnit, log: &Log, now: Now) -> bool {
         let (epoch, relayed) = (unit.position.epoch, &unit.relayed);
+        self.epoch_elsewhere = self.epoch_elsewhere.max(epoch);
         let since = self.withheld.filter(|(of, _)| *of == epoch).map(|(_, since)| since);
         let continues = relayed.marks.and_then(|marks| marks.segment).is_some_and(|segment| !segment.discontinuity);
         // With B-frames, the next frame of the same stream may be shown before the last one.

@@ -24,7 +24,7 @@ const CONNECT_TIMEOUT: Duration = Duration::from_millis(250);
 const RETRY_DELAY: Duration = Duration::from_millis(5);
 
 impl<T: Transport> Member<T> {
-    /// Queries all live nodes and those about to connect. Returns the furthest progress reported.
+    /// Queries all live nodes and those about to connect. Returns the furthest progress, with the latest epoch of any.
     pub(crate) async fn reached(&self, path: &PathName) -> Option<PathProgress> {
         let (now, voters) = (self.now(), self.consensus().raft_status().voters);
         // Skip nodes that have gone silent or just lost their lifeline.
@@ -45,7 +45,10 @@ impl<T: Transport> Member<T> {
         let unheard = join_all(unheard.into_iter().map(|node| self.ask_once_connected(node, path)));
         let (heard, unheard) = tokio::join!(heard, unheard);
         let answers = heard.into_iter().chain(unheard).filter_map(|answer| answer.ok().flatten());
-        answers.max_by_key(|reached| (reached.path_micros, reached.epoch))
+        let answers: Vec<PathProgress> = answers.collect();
+        let epoch = answers.iter().map(|reached| reached.epoch).max()?;
+        let furthest = answers.into_iter().max_by_key(|reached| (reached.path_micros, reached.epoch))?;
+        Some(PathProgress { epoch, ..furthest })
     }
 
     async fn ask_reached(&self, node: NodeId, path: &PathName) -> Result<Option<PathProgress>, CallError> {

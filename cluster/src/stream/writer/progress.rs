@@ -21,6 +21,7 @@ const RESTARTS_MAX: u64 = 100;
 impl Writer {
     /// Adopts another node's progress if it is further along.
     pub fn reached_elsewhere(&mut self, reached: &PathProgress) {
+        self.epoch_elsewhere = self.epoch_elsewhere.max(reached.epoch);
         if self.latest_micros.is_none_or(|latest| reached.path_micros > latest) {
             self.latest_micros = Some(reached.path_micros);
             self.stamper = Stamper::new(self.cadence, reached.numbers, true);
