@@ -10,7 +10,7 @@ workload:
     - {path: cam, publishOn: {nodes: [a]}, standbyOn: {nodes: [b]}}
 method:
   - {action: partition, direction: to, selector: {nodes: [a]}, at: 500ms, duration: 2800ms}
-  - {action: publisher-stall, at: 2s..3600ms, duration: 4s}
+  - {action: publisher-stall, at: 2s..3s, duration: 4s}
   - {action: wait, duration: 2s}
 verdict:
   expect: pass
