@@ -14,6 +14,9 @@ use crate::amount::Amount;
 /// Space may take this long to return, which is longer than a download holds a file.
 const RETURN_WITHIN: Duration = Duration::from_secs(45);
 
+/// The time that a search has to find a segment that was closed to be deleted.
+const FOUND_WITHIN: Duration = Duration::from_secs(5);
+
 /// One disk that is recorded to.
 pub(crate) struct DiskSpace {
     pub(crate) device: u64,
@@ -22,6 +25,8 @@ pub(crate) struct DiskSpace {
     account: Mutex<SpaceAccount>,
     /// The need for which the outstanding space was first deleted, and when.
     first_deletion: Mutex<Option<(SpaceNeed, Instant)>>,
+    /// When a segment last waited for its next keyframe, to be closed and deleted.
+    closing_at: Mutex<Option<Instant>>,
 }
 
 /// Free bytes.
@@ -50,12 +55,22 @@ impl DiskSpace {
             eviction: tokio::sync::Mutex::default(),
             account: Mutex::default(),
             first_deletion: Mutex::default(),
+            closing_at: Mutex::default(),
         }
     }
 
     /// Takes in a writer's measurement.
     pub(super) fn observe(&self, free: u64) {
         self.account.lock().observe(free);
+    }
+
+    pub(super) fn note_closing_segment(&self) {
+        *self.closing_at.lock() = Some(Instant::now());
+    }
+
+    /// Whether there will soon be a segment to delete, although a search has found none.
+    pub(super) fn has_closing_segment(&self) -> bool {
+        self.closing_at.lock().is_some_and(|at| at.elapsed() < FOUND_WITHIN)
     }
 
     pub(super) fn add_written(&self, bytes: u64) {

@@ -69,9 +69,9 @@ impl SpaceGuard {
         self.segment_bytes_max
     }
 
-    /// Ensures that writing a part of `bytes` to `file` leaves the reserve free. With zero bytes, checks that the file
-    /// may be created. A disk that reports no size, as some FUSE mounts do, is not limited.
-    pub(super) fn admit(&mut self, file: &str, bytes: u64) -> Result<(), WriteError> {
+    /// Ensures that adding a part of `bytes` to a `file` of `length` leaves the reserve free. With zero bytes, checks that
+    /// the file may be created. A disk that reports no size, as some FUSE mounts do, is not limited.
+    pub(super) fn admit(&mut self, file: &str, length: u64, bytes: u64) -> Result<(), WriteError> {
         let config = self.context.files.config.load_full();
         let Some(settings) = config.paths.record(&self.path).map(|(_, record)| record) else { return Ok(()) };
         let Some((folder, volume)) = volume_of(file).filter(|(_, volume)| volume.total_bytes > 0) else {
@@ -85,17 +85,23 @@ impl SpaceGuard {
         // A stopped recorder needs the headroom before it creates a file, so that the file gets more than one part.
         need.needed = reserve.saturating_add(if self.is_stopped && bytes == 0 { need.headroom() } else { bytes });
         let makes_way = settings.deletes_oldest || self.is_fallback;
-        let mut must_close = false;
-        let fits = if volume.free_bytes >= need.needed {
+        let may_borrow = !self.is_stopped && volume.free_bytes >= bytes.saturating_add(reserve / 2);
+        let mut was_refused = false;
+        let has_space = if volume.free_bytes >= need.needed {
             if makes_way && need.is_due(volume.free_bytes) {
-                must_close = requests.was_refused(&disk, &need);
+                was_refused = requests.was_refused(&disk, &need);
                 requests.request(&disk, &need);
             }
             true
         } else {
-            let may_borrow = !self.is_stopped && volume.free_bytes >= bytes.saturating_add(reserve / 2);
             requests.demand(&disk, &need, may_borrow, settings.deletes_oldest)
         };
+        // Only open segments are left to delete. Small ones stay open, or each keyframe would begin a file.
+        let must_close = makes_way && (was_refused || !has_space) && length > need.headroom() / 4;
+        if must_close {
+            disk.note_closing_segment();
+        }
+        let fits = has_space || may_borrow && settings.deletes_oldest && disk.has_closing_segment();
         self.is_stopped = !fits || self.is_stopped && bytes == 0;
         self.context
             .readings
@@ -103,11 +109,11 @@ impl SpaceGuard {
             .lock()
             .insert(self.id, SpaceSample { free_bytes: volume.free_bytes, is_stopped: self.is_stopped });
         let shares = OPEN_SHARE * self.context.files.open.lock().len().max(1) as u64;
-        self.segment_bytes_max = if makes_way { need.usable() / shares } else { u64::MAX };
-        if must_close {
-            // Only open segments are left to delete. Small ones stay open, or each keyframe would begin a file.
-            self.segment_bytes_max = self.segment_bytes_max.min(need.headroom() / 4);
-        }
+        self.segment_bytes_max = match (must_close, makes_way) {
+            (true, _) => 0,
+            (false, true) => need.usable() / shares,
+            (false, false) => u64::MAX,
+        };
         if fits {
             disk.add_written(bytes);
             return Ok(());

@@ -133,7 +133,7 @@ impl SegmentWriter {
         let (name, file) = loop {
             let name = self.name(template, start, attempt);
             attempt += 1;
-            self.space.admit(&name, 0)?;
+            self.space.admit(&name, 0, 0)?;
             // The cleaner may remove a folder between its creation and the file's.
             let is_transient =
                 |error: &io::Error| matches!(error.kind(), ErrorKind::AlreadyExists | ErrorKind::NotFound);
@@ -169,7 +169,7 @@ impl SegmentWriter {
         if open.is_displaced && !was_displaced {
             info!(path = %self.path, file = open.name, "the open segment was moved or hidden: a new one begins");
         }
-        self.space.admit(&open.name, bytes.len() as u64)?;
+        self.space.admit(&open.name, open.length, bytes.len() as u64)?;
         let offset = open.length;
         open.append(bytes, &self.context)?;
         if let Some(index) = &mut open.index {

@@ -6,12 +6,13 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use serde_json::{Value, json};
+use weft_tests::clients::{Client, Transport};
 use weft_tests::problems::{wait_codes, wait_end, wait_start};
 use weft_tests::server::Server;
 use weft_tests::{namespace, tools, wait};
 
-use super::publish;
 use super::support::{call, change, count_existing, wait_status, write_days};
+use super::{MEDIA, publish};
 
 const CAM: &str = "paths/patch/cam";
 
@@ -95,6 +96,22 @@ fn one_linked_file_stops_nothing() {
             let _publisher = publish(server, "cam");
             wait::until("further deletions", 30, || (!files[38].exists()).then_some(()));
             wait_codes(server.api_address(), &[]);
+        });
+    });
+}
+
+#[test]
+fn disk_that_fills_between_keyframes_leaves_no_gap() {
+    namespace::alone(|| {
+        with_archive("recordWhenFull: deleteOldest, recordMinFree: 4M", |server, disk, files| {
+            files.iter().for_each(|file| fs::remove_file(file).unwrap());
+            // This leaves space for two seconds, and the keyframes are four seconds apart.
+            fs::write(disk.join("other"), vec![0; 3600 << 10]).unwrap();
+            let media = MEDIA.with_group_seconds(4).with_kilobits(2000);
+            let _publisher = Client::Ffmpeg.publish(server, Transport::Tcp, "cam", media);
+            let log = || server.process.log();
+            wait::until("two deletions", 60, || (log().matches("the oldest recordings").count() >= 2).then_some(()));
+            assert!(!log().contains("cannot record"), "{}", log());
         });
     });
 }
