@@ -1,6 +1,7 @@
 //! Checks the architecture: which crates and modules may use each other, and what each must not contain.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
 use std::process::Command;
 
 use serde_json::Value;
@@ -40,10 +41,13 @@ fn cargo(arguments: &[&str]) -> String {
     String::from_utf8_lossy(&output.stdout).into_owned()
 }
 
+fn metadata() -> Value {
+    serde_json::from_str(&cargo(&["metadata", "--format-version", "1", "--no-deps", "--offline"])).expect("JSON")
+}
+
 /// Maps each of Weft's crates to its direct dependencies, excluding dev-dependencies.
 fn dependencies() -> BTreeMap<String, BTreeSet<String>> {
-    let metadata: Value =
-        serde_json::from_str(&cargo(&["metadata", "--format-version", "1", "--no-deps", "--offline"])).expect("JSON");
+    let metadata = metadata();
     let name = |item: &Value| item["name"].as_str().expect("a name").to_owned();
     let used_by = |package: &Value| {
         let all = package["dependencies"].as_array().expect("dependencies").iter();
@@ -395,6 +399,19 @@ fn product_needs_no_test_support() {
         let manifest = std::fs::read_to_string(root().join(&folder).join("Cargo.toml")).expect("a manifest");
         let adds_dependency = manifest.lines().any(|line| line.starts_with("testing =") && line.contains("dep:"));
         assert!(!adds_dependency, "{folder}: `testing` must not enable an optional dependency");
+    }
+}
+
+/// Cargo builds nothing if any member of the workspace lacks a library or a program that it declares.
+#[test]
+fn image_context_has_every_crate() {
+    let ignored = std::fs::read_to_string(root().join(".dockerignore")).unwrap();
+    let copied: Vec<_> = ignored.lines().filter_map(|line| Some(root().join(line.strip_prefix("!/")?))).collect();
+    let metadata = metadata();
+    let targets = metadata["packages"].as_array().unwrap().iter().flat_map(|it| it["targets"].as_array().unwrap());
+    for target in targets.filter(|target| target["kind"][0] != "test") {
+        let source = Path::new(target["src_path"].as_str().unwrap());
+        assert!(copied.iter().any(|folder| source.starts_with(folder)), ".dockerignore omits {}", source.display());
     }
 }
 
