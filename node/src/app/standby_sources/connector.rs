@@ -8,7 +8,7 @@ use std::time::Duration;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::{CancellationToken, DropGuard};
 use weft_cluster::fitness::Task;
-use weft_cluster::membership::{Cluster, OwnerChangeReason, OwnershipHistory};
+use weft_cluster::membership::{Cluster, OwnerChangeReason, OwnershipHistory, PathHistory};
 use weft_cluster::ownership::NodeId;
 use weft_cluster::path::{Identity, SessionInfo};
 use weft_cluster::task::spawn_local;
@@ -75,19 +75,37 @@ impl StandbyConnector {
     /// Whether the owner loses the stream soon, and not through a move, a drain or its own failure.
     async fn displaces_owner(&self, path: &PathName, relay: ReaderHandle) -> bool {
         let Some(owner) = self.fabric.owner(path) else { return false };
-        let incarnation = self.serving_incarnation(owner);
         let before = self.history.of(path);
-        let has_left = timeout(DISPLACEMENT_WINDOW, relay.publisher_leaves()).await.is_ok();
-        drop(relay);
-        // Some cameras only stop sending, so that the owner hands the path over.
-        if !has_left && self.history.of(path) == before {
-            return false;
+        let loses_stream = async {
+            let has_left = timeout(DISPLACEMENT_WINDOW, relay.publisher_leaves()).await.is_ok();
+            drop(relay);
+            // Some cameras only stop sending, so that the owner hands the path over.
+            if !has_left && self.history.of(path) == before {
+                return false;
+            }
+            sleep(if has_left { COMMIT_WAIT } else { VERDICT_WAIT }).await;
+            true
+        };
+        tokio::select! {
+            biased;
+            () = self.await_other_cause(path, owner, before.as_ref()) => false,
+            has_lost = loses_stream => has_lost,
         }
-        sleep(if has_left { COMMIT_WAIT } else { VERDICT_WAIT }).await;
-        let after = self.history.of(path);
-        let was_moved =
-            after != before && matches!(after.and_then(|it| it.before), Some((_, OwnerChangeReason::Moved)));
-        !was_moved && incarnation.is_some() && self.serving_incarnation(owner) == incarnation
+    }
+
+    /// Returns when the source is moved, or its owner is drained or fails. It looks at each change of the state, because
+    /// a drain can be undone at once, and the history has only the last change.
+    async fn await_other_cause(&self, path: &PathName, owner: NodeId, before: Option<&PathHistory>) {
+        let Some(incarnation) = self.serving_incarnation(owner) else { return };
+        loop {
+            let seen = self.cluster.state().applied();
+            let change = self.history.of(path).filter(|after| Some(after) != before).and_then(|after| after.before);
+            let was_moved = matches!(change, Some((_, OwnerChangeReason::Moved)));
+            if was_moved || self.serving_incarnation(owner) != Some(incarnation) {
+                return;
+            }
+            self.cluster.state().wait_for_change(seen).await;
+        }
     }
 
     /// Returns a node's incarnation, unless it is down or being drained.

@@ -54,6 +54,13 @@ fn planned_takeover_by_a_new_standby_is_no_displacement() {
     cluster.wait("one connection", |cluster| cluster.owner_of("cam") == Some(first) && cameras.readers("cam") == 1);
     assert_eq!(cluster.nodes[2].send("POST", &drain.replace("drain", "undrain"), &json!({})).status, 200);
     cluster.wait_standby("cam", 1 - first);
+
+    // This drain is undone as soon as it has had its effect.
+    let drain = format!("/cluster/nodes/{}/drain", cluster.nodes[first].name);
+    assert_eq!(cluster.nodes[2].send("POST", &drain, &json!({})).status, 200);
+    cluster.wait("the takeover", |cluster| cluster.owner_of("cam") == Some(1 - first));
+    assert_eq!(cluster.nodes[2].send("POST", &drain.replace("drain", "undrain"), &json!({})).status, 200);
+    cluster.wait_standby("cam", first);
     assert!(cluster.nodes.iter().all(|node| !node.log().contains("backs off")));
 }
 
