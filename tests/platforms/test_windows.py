@@ -145,8 +145,10 @@ def test_start_and_doctor_explain(windows: Wine, processes: Processes) -> None:
     assert "only the running node" in report and "WARN" not in report, report
     assert "-Protocol TCP -LocalPort 21554,21888,21889,21935\n" in report, report
     taken = "port 21554 (TCP) is already in use by weft (pid"
-    report = attempt(*windows.command("doctor", "--data", "other", "--json"), cwd=node.folder).stdout
-    assert taken in report
+    # If a node answered at the API's address, the doctor would only say that the ports are that node's.
+    other = ["--data", "other", "--set", "apiAddress=127.0.0.1:21998"]
+    report = attempt(*windows.command("doctor", *other, "--json"), cwd=node.folder).stdout
+    assert taken in report, report
     # Windows itself would allow a narrower address on the same port.
     second = attempt(*windows.command("--data", "other", "--set", "rtspAddress=127.0.0.1:21554"), cwd=node.folder)
     assert second.returncode == 3 and "is already in use by weft (pid" in second.stdout, second
