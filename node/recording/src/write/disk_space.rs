@@ -116,7 +116,8 @@ impl DiskSpace {
     pub(super) fn overdue(&self) -> Option<(PathBuf, u64)> {
         let (need, deleted_at) = self.first_deletion.lock().clone()?;
         let FreeSpace { reported, expected } = self.measure(&need.folder).ok()?;
-        let is_late = deleted_at.elapsed() >= RETURN_WITHIN || reported < need.needed - need.reserve / 2;
+        // Writers stop before they have borrowed half of the reserve, so the limit must be lower than that.
+        let is_late = deleted_at.elapsed() >= RETURN_WITHIN || reported < need.needed - need.reserve / 3;
         (is_late && expected > reported).then_some((need.folder, expected - reported))
     }
 }
