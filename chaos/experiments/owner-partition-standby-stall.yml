@@ -2,7 +2,7 @@ kind: Experiment
 metadata:
   name: owner-partition-standby-stall
   description: >-
-    A standby replaces the partitioned owner, and stalls soon after the owner has returned. The owner's log is not the one
+    A standby replaces the partitioned owner, and stalls just before the owner returns. The owner's log is not the one
     that readers have, so it resumes at a keyframe.
   labels: {rule: fencing}
 workload:

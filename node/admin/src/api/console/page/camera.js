@@ -102,7 +102,7 @@ function footageFacts({ name, kind, recording, retentionSeconds, formerNames = [
   return h('p.soft.kept', {},
     kind === 'camera' && !RECORDED.includes(recording) && 'This camera is not recorded. ',
     isKept && `Footage is kept for ${keptFor(retentionSeconds)}. `, allowed && ['The disk has room for ', allowed, '. '],
-    open?.timeline.root.hidden === false && [h('a', { href: href('recordings', { camera: name }) }, 'See its pictures'), '. '],
+    open?.timeline.root.hidden === false && [h('a', { href: href('recordings', { camera: name }) }, 'Browse its recordings'), '. '],
     names.length > 0 && ['Footage from before it was renamed: ', names.map((path, index) => [index > 0 && ', ', pathLink(path, path)]), '.']);
 }
 
