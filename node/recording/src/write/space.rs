@@ -46,6 +46,8 @@ pub(super) struct SpaceGuard {
     context: Arc<WriteContext>,
     is_stopped: bool,
     segment_bytes_max: u64,
+    /// The latest segment that ends early to be deleted, while the disk is short of space.
+    closed_early: Option<String>,
     /// Whether the recorder writes fallback footage now.
     pub(super) is_fallback: bool,
 }
@@ -61,7 +63,15 @@ impl SpaceReadings {
 impl SpaceGuard {
     pub(super) fn new(path: PathName, context: Arc<WriteContext>) -> Self {
         let id = context.readings.next_id.fetch_add(1, Ordering::Relaxed);
-        Self { id, path, context, is_stopped: false, segment_bytes_max: u64::MAX, is_fallback: false }
+        Self {
+            id,
+            path,
+            context,
+            is_stopped: false,
+            segment_bytes_max: u64::MAX,
+            closed_early: None,
+            is_fallback: false,
+        }
     }
 
     /// The size at which the open segment should end early.
@@ -96,9 +106,13 @@ impl SpaceGuard {
         } else {
             requests.demand(&disk, &need, may_borrow, settings.deletes_oldest)
         };
-        // Only open segments are left to delete. Small ones stay open, or each keyframe would begin a file.
-        let must_close = makes_way && (was_refused || !has_space) && length > need.headroom() / 4;
+        if !need.is_due(volume.free_bytes) {
+            self.closed_early = None;
+        }
+        // Only open segments are left to delete.
+        let must_close = makes_way && (was_refused || !has_space) && length > 0 && self.may_close_early(file);
         if must_close {
+            self.closed_early = Some(file.to_owned());
             disk.note_closing_segment();
         }
         let fits = has_space || may_borrow && settings.deletes_oldest && disk.has_closing_segment();
@@ -126,6 +140,11 @@ impl SpaceGuard {
             false => FREE_SPACE,
         };
         Err(WriteError::Full { folder: folder.display().to_string(), free_bytes: volume.free_bytes, reserve, advice })
+    }
+
+    /// Closing has not helped while the previous segment remains, and each keyframe would begin another file.
+    fn may_close_early(&self, file: &str) -> bool {
+        self.closed_early.as_deref().is_none_or(|closed| closed == file || !Path::new(closed).exists())
     }
 }
 

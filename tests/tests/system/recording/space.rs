@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::net::SocketAddr;
+use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -15,6 +16,7 @@ use super::support::{call, change, count_existing, wait_status, write_days};
 use super::{MEDIA, publish};
 
 const CAM: &str = "paths/patch/cam";
+const CROWD: [&str; 4] = ["a", "b", "c", "d"];
 
 /// Runs a test with a disk of 8 MB, of which 40 old segments of `cam` take 5. They come newest first.
 fn with_archive(keys: &str, test: impl FnOnce(&Server, &Path, &[PathBuf])) {
@@ -112,6 +114,62 @@ fn disk_that_fills_between_keyframes_leaves_no_gap() {
             let log = || server.process.log();
             wait::until("two deletions", 60, || (log().matches("the oldest recordings").count() >= 2).then_some(()));
             assert!(!log().contains("cannot record"), "{}", log());
+        });
+    });
+}
+
+/// Runs a test with four paths that record 1 MB a second in all, on a disk that has 4 MB left for them.
+fn with_crowded_disk(prepare: impl FnOnce(&Path), test: impl FnOnce(&Server, &Path)) {
+    let disk = tempfile::tempdir().unwrap();
+    tools::run(Command::new("mount").args(["-t", "tmpfs", "-o", "size=160m", "disk"]).arg(disk.path()));
+    fs::write(disk.path().join("other"), vec![0; 116 << 20]).unwrap();
+    let recordings = disk.path().join("recordings");
+    fs::create_dir(&recordings).unwrap();
+    prepare(&recordings);
+    let defaults = format!(
+        "pathDefaults: {{record: yes, recordPath: '{}', recordPartDuration: 200ms, recordMinFree: 40M, \
+         recordWhenFull: deleteOldest}}",
+        recordings.join("%path/%s").display()
+    );
+    let server = Server::with_paths(&defaults, "");
+    let media = MEDIA.with_group_seconds(1).with_kilobits(2000);
+    let _publishers = CROWD.map(|path| Client::Ffmpeg.publish(&server, Transport::Tcp, path, media));
+    test(&server, &recordings);
+    tools::run(Command::new("umount").arg("--lazy").arg(disk.path()));
+}
+
+#[test]
+fn many_small_open_segments_leave_no_gap() {
+    namespace::alone(|| {
+        with_crowded_disk(
+            |_| {},
+            |server, _| {
+                let log = || server.process.log();
+                wait::until("deletions", 60, || (log().matches("the oldest recordings").count() >= 4).then_some(()));
+                assert!(!log().contains("cannot record"), "{}", log());
+            },
+        );
+    });
+}
+
+#[test]
+fn segments_that_cannot_be_deleted_close_early_once() {
+    namespace::alone(|| {
+        // Weft deletes nothing in a linked folder.
+        let link_folders = |recordings: &Path| {
+            for path in CROWD {
+                let folder = recordings.with_file_name(path);
+                fs::create_dir(&folder).unwrap();
+                symlink(folder, recordings.join(path)).unwrap();
+            }
+        };
+        with_crowded_disk(link_folders, |server, recordings| {
+            let log = || server.process.log();
+            wait::until("all stop", 60, || (log().matches("cannot record").count() >= CROWD.len()).then_some(()));
+            for path in CROWD {
+                let files = fs::read_dir(recordings.join(path)).unwrap().count();
+                assert!((1..=2).contains(&files), "{path} has {files} files: {}", log());
+            }
         });
     });
 }
