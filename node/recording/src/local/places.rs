@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use parking_lot::Mutex;
 use weft_base::sys::file_names;
@@ -47,6 +47,8 @@ pub(crate) struct Places {
     /// Places that an entry of `paths` uses come first.
     pub(crate) all: Vec<Arc<Place>>,
     noted: NotedPaths,
+    /// The real folders of the named paths that record through a symbolic link.
+    link_targets: OnceLock<BTreeSet<PathBuf>>,
 }
 
 /// The paths in each place whose retention is remembered.
@@ -81,7 +83,7 @@ impl Places {
                 all.push(Arc::new(place));
             }
         }
-        Self { config, all, noted }
+        Self { config, all, noted, link_targets: OnceLock::new() }
     }
 
     /// The places after a change of the configuration.
@@ -112,6 +114,9 @@ impl Places {
         if is_assigned && is_named(path) {
             return true;
         }
+        if !is_named(path) && self.link_targets().contains(Path::new(&place.real.root(Some(path)).folder)) {
+            return false;
+        }
         let example = place.real.format(path, EXAMPLE_DATE, 0);
         // Without this, a pattern would take the folder `cam/2027` of an earlier `recordPath` for a path.
         let is_folder_of = |inner: &PathName, place: &Place, outer: &PathName| {
@@ -127,6 +132,17 @@ impl Places {
         let first_spelling = || self.all.iter().find(|other| other.real == place.real);
         (is_assigned || first_spelling().is_some_and(|first| first.template == place.template))
             && !self.all.iter().any(is_taken)
+    }
+
+    fn link_targets(&self) -> &BTreeSet<PathBuf> {
+        let target_of = |name: PathName| {
+            let template =
+                template_of(&self.config, &name).filter(|_| self.config.record(&name).needs_recorder(false))?;
+            let folder = template.root(Some(&name)).folder;
+            let is_link = folder != template.root(None).folder && Path::new(folder.trim_end_matches('/')).is_symlink();
+            is_link.then(|| fs::canonicalize(folder).ok())?
+        };
+        self.link_targets.get_or_init(|| self.config.paths.names().filter_map(target_of).collect())
     }
 
     /// Returns the template by which a file is a segment of a path, if it is one.

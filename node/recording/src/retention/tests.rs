@@ -156,6 +156,19 @@ async fn linked_folder_is_listed_and_cleaned_on_request() {
 }
 
 #[actix::test]
+async fn target_of_a_linked_folder_is_no_other_path() {
+    let disk = Disk::new("paths: {cam: {record: yes, recordDeleteAfter: 0s}, alias: {}, all_others: {record: yes}}");
+    let names = ["r/disk2/cam/1700000000.mp4", "r/yard/1700000000.mp4"];
+    names.into_iter().for_each(|name| disk.touch(name));
+    for (link, target) in [("r/cam", "r/disk2/cam"), ("r/alias", "r/yard")] {
+        symlink(disk.folder.path().join(target), disk.folder.path().join(link)).unwrap();
+    }
+    disk.clean(0).await;
+    assert_eq!(names.map(|name| disk.has(name)), [true, false]);
+    assert_eq!(disk.holder.paths().await.unwrap(), [cam()]);
+}
+
+#[actix::test]
 async fn unreachable_reserve_deletes_nothing() {
     let disk = Disk::new("paths: {cam: {recordMinFree: 100%, recordWhenFull: deleteOldest}}");
     disk.touch("r/cam/1700000000.mp4");
