@@ -139,6 +139,8 @@ await jump(failover - 3000);
 await shows(failover - 4000, failover);
 await shows(failover + 3000, failover + 30000);
 await page.keyboard.press(' ');
+// A seek to the last five seconds would go live.
+await until((date) => Date.now() > date, failover + 14000);
 await jump(failover + 6000);
 await shows(failover + 4000, failover + 7000);
 await page.keyboard.press('ArrowLeft');
