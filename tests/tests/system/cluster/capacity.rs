@@ -131,8 +131,12 @@ fn viewers_that_arrive_together_are_redirected() {
 
 /// Stops the server for long enough to make its readers skip. Between two stops, it has no time to catch up.
 fn stall(server: &Server, times: u32) {
+    stall_with_breaks(server, times, Duration::from_millis(10));
+}
+
+fn stall_with_breaks(server: &Server, times: u32, running: Duration) {
     for _ in 0..times {
-        thread::sleep(Duration::from_millis(10));
+        thread::sleep(running);
         server.process.signal(Signal::Stop);
         thread::sleep(Duration::from_millis(700));
         server.process.signal(Signal::Continue);
@@ -152,11 +156,14 @@ fn node_that_falls_behind_is_full() {
 
     let _hundredth = Player::start(server.rtsp_address(), &server.rtsp(crowd::PATH)).in_background();
     wait::until("a stall that refuses nobody", 60, || {
+        wait::until("the end of earlier stalls", 60, || (describe() == "200").then_some(()));
         stall(&server, 1);
         (describe() == "200").then_some(())
     });
+    // A fast machine sends its whole backlog in 10 ms, and then has nothing to skip.
+    let mut breaks = [10, 2, 1, 2, 4].map(Duration::from_millis).into_iter().cycle();
     wait::until("refusals, and skipped frames", 60, || {
-        stall(&server, 3);
+        stall_with_breaks(&server, 3, breaks.next().unwrap());
         let is_full = first_requests(addresses, crowd::PATH, "") == ["453", "503", "503"];
         (is_full && server.api("/cluster/problems").body.contains("nodeOverloaded")).then_some(())
     });
