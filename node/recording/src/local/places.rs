@@ -136,11 +136,13 @@ impl Places {
 
     fn link_targets(&self) -> &BTreeSet<PathBuf> {
         let target_of = |name: PathName| {
-            let template =
-                template_of(&self.config, &name).filter(|_| self.config.record(&name).needs_recorder(false))?;
+            if !self.config.record(&name).needs_recorder(false) {
+                return None;
+            }
+            let template = template_of(&self.config, &name)?;
             let folder = template.root(Some(&name)).folder;
             let is_link = folder != template.root(None).folder && Path::new(folder.trim_end_matches('/')).is_symlink();
-            is_link.then(|| fs::canonicalize(folder).ok())?
+            if is_link { fs::canonicalize(folder).ok() } else { None }
         };
         self.link_targets.get_or_init(|| self.config.paths.names().filter_map(target_of).collect())
     }
