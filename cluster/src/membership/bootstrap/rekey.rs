@@ -20,7 +20,7 @@ use crate::identity::{Authority, AuthoritySeed, CaCertificate, LeafKey};
 use crate::membership::member::Member;
 use crate::membership::transport::NodeTransport;
 use crate::mesh::Transport;
-use crate::ownership::{Entry, FleetChange, MemberState};
+use crate::ownership::{Entry, FleetChange};
 
 /// The timeout for one step on one member, which writes a few files.
 const STEP_TIMEOUT: Duration = Duration::from_secs(5);
@@ -163,16 +163,21 @@ impl Member<NodeTransport> {
         }
     }
 
-    /// Returns the members that are present, or an error if a core member is unreachable.
+    /// Returns the members that are running, or an error if a core member is unreachable. An edge or pool node is
+    /// tried even if its first heartbeat has not arrived.
     fn all_members(&self) -> Result<Vec<NodeId>, RekeyError> {
         let members = self.consensus().state().read().members().clone();
-        let is_there = |node: NodeId, state: MemberState| state.is_running() && (node == self.id() || self.hears(node));
-        let (present, away): (Vec<_>, Vec<_>) =
-            members.iter().partition(|(node, member)| is_there(*node, member.state));
-        match away.into_iter().find(|(node, _)| self.consensus().state().read().is_core(*node)) {
-            Some((_, member)) => Err(RekeyError::Away(member.facts.name.clone())),
-            None => Ok(present.into_iter().map(|(node, _)| node).collect()),
+        let mut running = Vec::new();
+        for (node, member) in members.iter() {
+            let is_there = member.state.is_running() && (node == self.id() || self.hears(node));
+            if !is_there && self.consensus().state().read().is_core(node) {
+                return Err(RekeyError::Away(member.facts.name.clone()));
+            }
+            if member.state.is_running() {
+                running.push(node);
+            }
         }
+        Ok(running)
     }
 
     async fn command(&self, node: NodeId, own: &RekeySender, step: Rekey) -> Result<Vec<u8>, RekeyError> {

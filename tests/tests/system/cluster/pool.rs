@@ -159,8 +159,6 @@ fn waits_for_its_cluster_and_follows_a_rekey() {
     wait_ready(&cluster, at);
     assert_eq!(pool_of(&cluster.nodes[0])[0]["address"], address);
 
-    // A rekey removes a pool node whose first heartbeat has not arrived.
-    cluster.wait("a heartbeat of p", |cluster| pool_of(&cluster.nodes[0])[0]["clockOffsetMs"].is_number());
     administer(&cluster, "rekey");
     // Only new connections show which keys a node has.
     cluster.nodes[0].terminate();
