@@ -55,6 +55,7 @@ pub(crate) use self::index::FileChange;
 use self::index::SegmentIndex;
 pub(crate) use self::ledger::{Safety, UploadLedger};
 use self::memory::NodeMemory;
+use self::places::link_target;
 pub(crate) use self::places::{PlaceUsers, Places, Series, SeriesKey, template_of};
 pub(crate) use self::placing::{free_name, segment_names};
 pub(crate) use self::protection::is_protected;
@@ -151,6 +152,7 @@ impl LocalFiles {
         self.open.lock().insert(file.to_owned());
         self.begun.lock().push(BegunFile { path: path.clone(), name: file.to_owned(), start_micros });
         self.note_place(template, path);
+        self.note_link(template, path);
         self.add_sample(template, file);
     }
 
@@ -165,6 +167,28 @@ impl LocalFiles {
             self.memory.change(|known| known.record_paths.insert(place.to_string()));
             *self.places.lock() = None;
         }
+    }
+
+    /// A pattern matches both a link and its target. Only a recording shows which of them is a path.
+    fn note_link(&self, template: &FileTemplate, path: &PathName) {
+        let (config, linked) = (self.config.load(), self.linked_paths());
+        let leads_here = |other: &&PathName| {
+            let folder = fs::canonicalize(template.root(Some(path)).folder);
+            folder.is_ok_and(|folder| link_target(&config, other) == Some(folder))
+        };
+        match link_target(&config, path) {
+            Some(_) if linked.contains(path) => return,
+            Some(_) => self.memory.change(|known| known.linked_paths.insert(path.to_string())),
+            None => {
+                let Some(other) = linked.iter().find(leads_here) else { return };
+                self.memory.change(|known| known.linked_paths.remove(other.as_str()));
+            }
+        }
+        *self.places.lock() = None;
+    }
+
+    fn linked_paths(&self) -> BTreeSet<PathName> {
+        self.memory.read(|known| known.linked_paths.iter().flat_map(|path| PathName::new(path)).collect())
     }
 
     pub(crate) fn request_survey(&self) {

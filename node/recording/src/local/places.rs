@@ -47,7 +47,9 @@ pub(crate) struct Places {
     /// Places that an entry of `paths` uses come first.
     pub(crate) all: Vec<Arc<Place>>,
     noted: NotedPaths,
-    /// The real folders of the named paths that record through a symbolic link.
+    /// The paths that have recorded through a symbolic link.
+    linked_paths: BTreeSet<PathName>,
+    /// The real folders of those, and of the named paths that will.
     link_targets: OnceLock<BTreeSet<PathBuf>>,
 }
 
@@ -68,7 +70,12 @@ pub(crate) struct Series {
 pub(crate) type SeriesKey = (usize, PathName, &'static str);
 
 impl Places {
-    pub(super) fn new(config: Arc<Config>, earlier: impl Iterator<Item = FileTemplate>, noted: NotedPaths) -> Self {
+    pub(super) fn new(
+        config: Arc<Config>,
+        earlier: impl Iterator<Item = FileTemplate>,
+        noted: NotedPaths,
+        linked_paths: BTreeSet<PathName>,
+    ) -> Self {
         let mut used = BTreeMap::<FileTemplate, PlaceUsers>::new();
         for (entry, record) in config.paths.records() {
             let Ok(template) = &record.template else { continue };
@@ -83,12 +90,13 @@ impl Places {
                 all.push(Arc::new(place));
             }
         }
-        Self { config, all, noted, link_targets: OnceLock::new() }
+        Self { config, all, noted, linked_paths, link_targets: OnceLock::new() }
     }
 
     /// The places after a change of the configuration.
     pub(crate) fn under(&self, config: Arc<Config>) -> Self {
-        Self::new(config, self.all.iter().map(|place| place.template.clone()), self.noted.clone())
+        let earlier = self.all.iter().map(|place| place.template.clone());
+        Self::new(config, earlier, self.noted.clone(), self.linked_paths.clone())
     }
 
     /// The roots to which a configuration records, each with the settings that are used there.
@@ -135,16 +143,10 @@ impl Places {
     }
 
     fn link_targets(&self) -> &BTreeSet<PathBuf> {
-        let target_of = |name: PathName| {
-            if !self.config.record(&name).needs_recorder(false) {
-                return None;
-            }
-            let template = template_of(&self.config, &name)?;
-            let folder = template.root(Some(&name)).folder;
-            let is_link = folder != template.root(None).folder && Path::new(folder.trim_end_matches('/')).is_symlink();
-            if is_link { fs::canonicalize(folder).ok() } else { None }
-        };
-        self.link_targets.get_or_init(|| self.config.paths.names().filter_map(target_of).collect())
+        self.link_targets.get_or_init(|| {
+            let named = self.config.paths.names().filter(|name| self.config.record(name).needs_recorder(false));
+            named.chain(self.linked_paths.clone()).filter_map(|path| link_target(&self.config, &path)).collect()
+        })
     }
 
     /// Returns the template by which a file is a segment of a path, if it is one.
@@ -200,4 +202,12 @@ impl Series {
 /// Returns the path's template, if the path is configured and the template is valid.
 pub(crate) fn template_of<'a>(config: &'a Config, path: &PathName) -> Option<&'a FileTemplate> {
     config.paths.record(path)?.1.template.as_ref().ok()
+}
+
+/// Returns the real folder of a path, if the folder that only this path uses is a symbolic link.
+pub(super) fn link_target(config: &Config, path: &PathName) -> Option<PathBuf> {
+    let template = template_of(config, path)?;
+    let folder = template.root(Some(path)).folder;
+    let is_link = folder != template.root(None).folder && Path::new(folder.trim_end_matches('/')).is_symlink();
+    if is_link { fs::canonicalize(folder).ok() } else { None }
 }
