@@ -120,6 +120,16 @@ pub fn run(command: &mut Command) -> String {
     String::from_utf8_lossy(&output.stdout).into_owned()
 }
 
+/// Mounts an empty disk of a size such as `8m`. The test needs a mount namespace of its own.
+pub fn mount_disk(folder: &Path, size: &str) {
+    run(Command::new("mount").args(["-t", "tmpfs", "-o", &format!("size={size}"), "disk"]).arg(folder));
+}
+
+/// Unmounts a disk, even if a server has files open on it.
+pub fn unmount(folder: &Path) {
+    run(Command::new("umount").arg("--lazy").arg(folder));
+}
+
 /// The program of an earlier release, which is built from the repository's history at first use.
 pub fn release(commit: &str) -> PathBuf {
     let output = Command::new(crate::rust_files::root().join("tests/runner/build-release"))

@@ -90,8 +90,7 @@ fn owner_takes_every_default_in_browser() {
         let _publisher = Ffmpeg9.publish_looping(&cameras, Tcp, "cam", Media::new(Video::H264, Audio::Aac));
         cameras.wait_ready("cam");
         let disk = tempfile::tempdir().unwrap();
-        let size = format!("size={DISK_BYTES}");
-        tools::run(Command::new("mount").args(["-t", "tmpfs", "-o", &size, "disk"]).arg(disk.path()));
+        tools::mount_disk(disk.path(), &DISK_BYTES.to_string());
         let place = disk.path().join("%path/%s");
         let server = Server::with(&format!(
             "playbackAddress: 127.0.0.1:{}\npathDefaults: {{recordPath: '{}', recordSegmentDuration: 5s}}",
@@ -102,6 +101,6 @@ fn owner_takes_every_default_in_browser() {
         command.args([printed_link(&server), cameras.rtsp("cam"), DISK_BYTES.to_string()]);
         command.arg(tools::target().join("screenshots"));
         finish_script(command, 480);
-        tools::run(Command::new("umount").arg("--lazy").arg(disk.path()));
+        tools::unmount(disk.path());
     });
 }

@@ -95,7 +95,7 @@ fn full_disk_loses_no_entry() {
         let mut server = Server::with(USERS);
         let folder = server.folder().join("data/audit");
         fs::create_dir_all(&folder).unwrap();
-        tools::run(Command::new("mount").args(["-t", "tmpfs", "-o", "size=64k", "disk"]).arg(&folder));
+        tools::mount_disk(&folder, "64k");
         fs::write(folder.join("filler"), [0; 1 << 20]).unwrap_err();
         let acts = |server: &Server| summaries(&server.api("/cluster/audit?search=backup").json(), &["act"]);
         assert_eq!(
@@ -111,6 +111,6 @@ fn full_disk_loses_no_entry() {
         wait::until("the entry", 20, || fs::read(folder.join("administration.jsonl")).ok().filter(|it| !it.is_empty()));
         server.kill_and_start();
         assert_eq!(acts(&server), ["backup"]);
-        tools::run(Command::new("umount").arg("--lazy").arg(&folder));
+        tools::unmount(&folder);
     });
 }

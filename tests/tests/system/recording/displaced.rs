@@ -1,8 +1,6 @@
 //! A segment ends when its name no longer leads to it, and footage below a mount point is reported.
 
 use std::fs;
-use std::path::Path;
-use std::process::Command;
 
 use weft_tests::numbered::NumberedPublisher;
 use weft_tests::problems::{wait_end, wait_start};
@@ -14,14 +12,6 @@ use super::{assert_unbroken, files, playback_address, publish, wait_files, wait_
 
 /// Segments last an hour.
 const PATHS: &str = "  cam: {record: yes, recordPartDuration: 200ms, recordPath: 'r/%path/%s%f'}\n";
-
-fn mount_disk(folder: &Path) {
-    tools::run(Command::new("mount").args(["-t", "tmpfs", "disk"]).arg(folder));
-}
-
-fn unmount(folder: &Path) {
-    tools::run(Command::new("umount").arg("--lazy").arg(folder));
-}
 
 #[test]
 fn renamed_folder_loses_no_frame() {
@@ -48,7 +38,7 @@ fn late_mount_reports_hidden_footage() {
         wait_spans(playback, "cam", 1, 0.3);
         let hidden = files(&folder).remove(0);
         let content = fs::read(&hidden).unwrap();
-        mount_disk(&root);
+        tools::mount_disk(&root, "1g");
         wait_files(&folder, 1);
         wait_spans(playback, "cam", 1, 0.3);
 
@@ -59,10 +49,10 @@ fn late_mount_reports_hidden_footage() {
         wait_end(api, "footageHidden");
 
         // No segment is open this time.
-        mount_disk(&folder);
+        tools::mount_disk(&folder, "1g");
         wait_start(api, "footageHidden", &["r/cam was mounted"]);
         assert_says(recordings(api, "forget r"), 0, &["Forgot"]);
         wait_end(api, "footageHidden");
-        unmount(&root);
+        tools::unmount(&root);
     });
 }

@@ -4,7 +4,6 @@ use std::fs;
 use std::net::SocketAddr;
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
 use serde_json::{Value, json};
 use weft_tests::clients::{Client, Transport};
@@ -21,7 +20,7 @@ const CROWD: [&str; 4] = ["a", "b", "c", "d"];
 /// Runs a test with a disk of 8 MB, of which 40 old segments of `cam` take 5. They come newest first.
 fn with_archive(keys: &str, test: impl FnOnce(&Server, &Path, &[PathBuf])) {
     let disk = tempfile::tempdir().unwrap();
-    tools::run(Command::new("mount").args(["-t", "tmpfs", "-o", "size=8m", "disk"]).arg(disk.path()));
+    tools::mount_disk(disk.path(), "8m");
     let files = write_days(&disk.path().join("cam"), 1..=40);
     files.iter().for_each(|file| fs::write(file, vec![0; 128 << 10]).unwrap());
     let place = disk.path().join("%path/%s");
@@ -31,7 +30,7 @@ fn with_archive(keys: &str, test: impl FnOnce(&Server, &Path, &[PathBuf])) {
         place.display()
     );
     test(&Server::with_paths(&defaults, &format!("  cam: {{record: yes, {keys}}}\n")), disk.path(), &files);
-    tools::run(Command::new("umount").arg("--lazy").arg(disk.path()));
+    tools::unmount(disk.path());
 }
 
 fn planned(api: SocketAddr, keys: &Value, kind: &str) -> Option<Value> {
@@ -121,7 +120,7 @@ fn disk_that_fills_between_keyframes_leaves_no_gap() {
 /// Runs a test with four paths that record 1 MB a second in all, on a disk that has 4 MB left for them.
 fn with_crowded_disk(prepare: impl FnOnce(&Path), test: impl FnOnce(&Server, &Path)) {
     let disk = tempfile::tempdir().unwrap();
-    tools::run(Command::new("mount").args(["-t", "tmpfs", "-o", "size=160m", "disk"]).arg(disk.path()));
+    tools::mount_disk(disk.path(), "160m");
     fs::write(disk.path().join("other"), vec![0; 116 << 20]).unwrap();
     let recordings = disk.path().join("recordings");
     fs::create_dir(&recordings).unwrap();
@@ -135,7 +134,7 @@ fn with_crowded_disk(prepare: impl FnOnce(&Path), test: impl FnOnce(&Server, &Pa
     let media = MEDIA.with_group_seconds(1).with_kilobits(2000);
     let _publishers = CROWD.map(|path| Client::Ffmpeg.publish(&server, Transport::Tcp, path, media));
     test(&server, &recordings);
-    tools::run(Command::new("umount").arg("--lazy").arg(disk.path()));
+    tools::unmount(disk.path());
 }
 
 #[test]
