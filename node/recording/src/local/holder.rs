@@ -153,7 +153,7 @@ impl LocalFiles {
             return Ok(Deletion::Protected);
         }
         self.ledger.cancel(&found.file);
-        match self.remove(template, &found.file) {
+        match self.remove(template, &found.file, None) {
             // Another node that shares the folder was faster.
             Err(error) if error.kind() == ErrorKind::NotFound => Ok(Deletion::NotFound),
             removed => removed.map(|()| Deletion::Deleted),

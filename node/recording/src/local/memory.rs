@@ -30,9 +30,6 @@ pub(crate) struct KnownPlaces {
     pub(crate) markers: BTreeMap<String, String>,
     /// The mount point above each folder of recordings.
     pub(crate) mounts: BTreeMap<String, PathBuf>,
-    /// The paths that have recorded through a symbolic link, until another one records into its target.
-    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
-    pub(super) linked_paths: BTreeSet<String>,
     /// One segment of each folder on each disk, which shows whether a mount [hides](super::hidden) footage.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(super) samples: Vec<SampleSegment>,

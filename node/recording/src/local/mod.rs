@@ -55,7 +55,6 @@ pub(crate) use self::index::FileChange;
 use self::index::SegmentIndex;
 pub(crate) use self::ledger::{Safety, UploadLedger};
 use self::memory::NodeMemory;
-use self::places::link_target;
 pub(crate) use self::places::{PlaceUsers, Places, Series, SeriesKey, template_of};
 pub(crate) use self::placing::{free_name, segment_names};
 pub(crate) use self::protection::is_protected;
@@ -152,7 +151,6 @@ impl LocalFiles {
         self.open.lock().insert(file.to_owned());
         self.begun.lock().push(BegunFile { path: path.clone(), name: file.to_owned(), start_micros });
         self.note_place(template, path);
-        self.note_link(template, path);
         self.add_sample(template, file);
     }
 
@@ -169,28 +167,6 @@ impl LocalFiles {
         }
     }
 
-    /// A pattern matches both a link and its target. Only a recording shows which of them is a path.
-    fn note_link(&self, template: &FileTemplate, path: &PathName) {
-        let (config, linked) = (self.config.load(), self.linked_paths());
-        let leads_here = |other: &&PathName| {
-            let folder = fs::canonicalize(template.root(Some(path)).folder);
-            folder.is_ok_and(|folder| link_target(&config, other) == Some(folder))
-        };
-        match link_target(&config, path) {
-            Some(_) if linked.contains(path) => return,
-            Some(_) => self.memory.change(|known| known.linked_paths.insert(path.to_string())),
-            None => {
-                let Some(other) = linked.iter().find(leads_here) else { return };
-                self.memory.change(|known| known.linked_paths.remove(other.as_str()));
-            }
-        }
-        *self.places.lock() = None;
-    }
-
-    fn linked_paths(&self) -> BTreeSet<PathName> {
-        self.memory.read(|known| known.linked_paths.iter().flat_map(|path| PathName::new(path)).collect())
-    }
-
     pub(crate) fn request_survey(&self) {
         self.needs_survey.store(true, Ordering::Relaxed);
     }
@@ -199,19 +175,18 @@ impl LocalFiles {
         self.open.lock().contains(file)
     }
 
-    /// Deletes a segment and any folders below the template's root that become empty.
-    pub(crate) fn remove(&self, template: &FileTemplate, file: &str) -> io::Result<()> {
+    /// Deletes a segment, and any folders that become empty below the template's root, or below the folder of `kept`.
+    pub(crate) fn remove(&self, template: &FileTemplate, file: &str, kept: Option<&PathName>) -> io::Result<()> {
         self.index.change(template, file, FileChange::Remove, || fs::remove_file(file))?;
         // A mark that stays behind takes no space.
         let _ = self.set_fallback(template, file, false);
-        remove_empty_folders(template, file);
+        remove_empty_folders(&template.root(kept).folder, file);
         Ok(())
     }
 }
 
-/// Removes the folders above a file that is gone, as far as they are below the template's root.
-pub(crate) fn remove_empty_folders(template: &FileTemplate, file: &str) {
-    let root = template.root(None).folder;
+/// Removes the folders above a file that is gone, as far as they are below `root`.
+pub(crate) fn remove_empty_folders(root: &str, file: &str) {
     let mut folders = Path::new(file).ancestors().skip(1).take_while(|folder| folder.as_os_str().len() > root.len());
     // Stops at the first folder that is not empty.
     let _ = folders.try_for_each(fs::remove_dir);

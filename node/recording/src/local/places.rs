@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 
 use parking_lot::Mutex;
 use weft_base::sys::file_names;
@@ -47,10 +47,6 @@ pub(crate) struct Places {
     /// Places that an entry of `paths` uses come first.
     pub(crate) all: Vec<Arc<Place>>,
     noted: NotedPaths,
-    /// The paths that have recorded through a symbolic link.
-    linked_paths: BTreeSet<PathName>,
-    /// The real folders of those, and of the named paths that will.
-    link_targets: OnceLock<BTreeSet<PathBuf>>,
 }
 
 /// The paths in each place whose retention is remembered.
@@ -70,12 +66,7 @@ pub(crate) struct Series {
 pub(crate) type SeriesKey = (usize, PathName, &'static str);
 
 impl Places {
-    pub(super) fn new(
-        config: Arc<Config>,
-        earlier: impl Iterator<Item = FileTemplate>,
-        noted: NotedPaths,
-        linked_paths: BTreeSet<PathName>,
-    ) -> Self {
+    pub(super) fn new(config: Arc<Config>, earlier: impl Iterator<Item = FileTemplate>, noted: NotedPaths) -> Self {
         let mut used = BTreeMap::<FileTemplate, PlaceUsers>::new();
         for (entry, record) in config.paths.records() {
             let Ok(template) = &record.template else { continue };
@@ -90,13 +81,12 @@ impl Places {
                 all.push(Arc::new(place));
             }
         }
-        Self { config, all, noted, linked_paths, link_targets: OnceLock::new() }
+        Self { config, all, noted }
     }
 
     /// The places after a change of the configuration.
     pub(crate) fn under(&self, config: Arc<Config>) -> Self {
-        let earlier = self.all.iter().map(|place| place.template.clone());
-        Self::new(config, earlier, self.noted.clone(), self.linked_paths.clone())
+        Self::new(config, self.all.iter().map(|place| place.template.clone()), self.noted.clone())
     }
 
     /// The roots to which a configuration records, each with the settings that are used there.
@@ -122,9 +112,6 @@ impl Places {
         if is_assigned && is_named(path) {
             return true;
         }
-        if !is_named(path) && self.link_targets().contains(Path::new(&place.real.root(Some(path)).folder)) {
-            return false;
-        }
         let example = place.real.format(path, EXAMPLE_DATE, 0);
         // Without this, a pattern would take the folder `cam/2027` of an earlier `recordPath` for a path.
         let is_folder_of = |inner: &PathName, place: &Place, outer: &PathName| {
@@ -140,13 +127,6 @@ impl Places {
         let first_spelling = || self.all.iter().find(|other| other.real == place.real);
         (is_assigned || first_spelling().is_some_and(|first| first.template == place.template))
             && !self.all.iter().any(is_taken)
-    }
-
-    fn link_targets(&self) -> &BTreeSet<PathBuf> {
-        self.link_targets.get_or_init(|| {
-            let named = self.config.paths.names().filter(|name| self.config.record(name).needs_recorder(false));
-            named.chain(self.linked_paths.clone()).filter_map(|path| link_target(&self.config, &path)).collect()
-        })
     }
 
     /// Returns the template by which a file is a segment of a path, if it is one.
@@ -193,6 +173,19 @@ impl Series {
             && config.record(&self.path).options.format == self.format
     }
 
+    /// The deepest folder that has all of its files.
+    pub(crate) fn folder(&self) -> String {
+        self.place.template.root(Some(&self.path)).folder
+    }
+
+    /// The name of an example file, without links. It is the same for series that share their files.
+    pub(crate) fn real_name(&self) -> PathBuf {
+        let folder = self.folder();
+        let example = self.place.template.format(&self.path, EXAMPLE_DATE, 0);
+        let name = format!("{}.{}", &example[folder.len()..], self.format.extension());
+        fs::canonicalize(&folder).unwrap_or_else(|_| folder.into()).join(name)
+    }
+
     /// Names the series among those of its path below one root.
     pub(crate) fn pattern(&self) -> String {
         format!("{}.{}", self.place.pattern, self.format.extension())
@@ -202,12 +195,4 @@ impl Series {
 /// Returns the path's template, if the path is configured and the template is valid.
 pub(crate) fn template_of<'a>(config: &'a Config, path: &PathName) -> Option<&'a FileTemplate> {
     config.paths.record(path)?.1.template.as_ref().ok()
-}
-
-/// Returns the real folder of a path, if the folder that only this path uses is a symbolic link.
-pub(super) fn link_target(config: &Config, path: &PathName) -> Option<PathBuf> {
-    let template = template_of(config, path)?;
-    let folder = template.root(Some(path)).folder;
-    let is_link = folder != template.root(None).folder && Path::new(folder.trim_end_matches('/')).is_symlink();
-    if is_link { fs::canonicalize(folder).ok() } else { None }
 }

@@ -1,14 +1,11 @@
 //! Segments are found by what is stored, not by today's configuration.
 
-use weft_base::sys::fs::symlink;
 use weft_media::testing::cam;
 use weft_proto::id::PathName;
-use weft_proto::time::WallClock;
 use weft_proto::wire::recording::SegmentFile;
 
-use super::{LocalFiles, template_of};
 use crate::holder::Deletion;
-use crate::testing::{Disk, START};
+use crate::testing::Disk;
 
 async fn paths(disk: &Disk) -> Vec<String> {
     disk.holder.paths().await.unwrap().iter().map(PathName::to_string).collect()
@@ -33,28 +30,9 @@ async fn file_has_one_path() {
          door: {recordPath: 'FOLDER/link/%path/%s'}}",
     );
     ["r/site/cam/1700000000.mp4", "r/yard/1700000000.mp4"].into_iter().for_each(|name| disk.touch(name));
-    symlink(disk.folder.path().join("r"), disk.folder.path().join("link")).unwrap();
+    weft_base::sys::fs::symlink(disk.folder.path().join("r"), disk.folder.path().join("link")).unwrap();
     assert_eq!(paths(&disk).await, ["cam", "yard"]);
     assert_eq!(disk.starts().await.len(), 1);
     let name = format!("{}/r/site/cam/1700000000.mp4", disk.folder.path().display());
     assert!(disk.holder.read(SegmentFile { path: PathName::new("site/cam").unwrap(), name }, 0..1).await.is_err());
-}
-
-#[actix::test]
-async fn folder_with_two_names_belongs_to_the_path_that_recorded_last() {
-    let disk = Disk::new("paths: {all_others: {record: yes}}");
-    disk.touch("r/disk2/cam/1700000000.mp4");
-    symlink(disk.folder.path().join("r/disk2/cam"), disk.folder.path().join("r/cam")).unwrap();
-    disk.write(&mut disk.writer(), &disk.events()).unwrap();
-    assert_eq!(paths(&disk).await, ["cam"]);
-
-    let files = &disk.context.files;
-    let restarted = LocalFiles::load(files.config.clone(), &files.data_folder, files.problems.clone());
-    let config = files.config.load_full();
-    assert_eq!(restarted.paths(&restarted.places(&config)), [cam()].into());
-
-    let target = PathName::new("disk2/cam").unwrap();
-    let template = template_of(&config, &target).unwrap();
-    files.add_open(template, &target, &template.format(&target, WallClock::from_unix_micros(START), 0), START);
-    assert_eq!(paths(&disk).await, ["cam", "disk2/cam"]);
 }

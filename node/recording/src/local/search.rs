@@ -41,7 +41,7 @@ impl LocalFiles {
     pub(crate) fn current_places(&self, config: &Arc<Config>) -> Arc<Places> {
         let earlier = self.memory.read(|known| known.record_paths.clone());
         let earlier = earlier.iter().filter_map(|text| file_names::template(text, "mp4").ok());
-        let places = Arc::new(Places::new(config.clone(), earlier, self.noted.clone(), self.linked_paths()));
+        let places = Arc::new(Places::new(config.clone(), earlier, self.noted.clone()));
         *self.places.lock() = Some((places.clone(), Instant::now()));
         places
     }

@@ -105,7 +105,7 @@ impl Retention {
     /// Blocks.
     pub(super) fn delete_file(
         &self,
-        Candidate { series, follows, file, bytes, .. }: &Candidate,
+        Candidate { series, follows, file, bytes, has_twin, .. }: &Candidate,
         judged_by: &Config,
         deletions: &mut Deletions,
     ) {
@@ -113,7 +113,7 @@ impl Retention {
         if self.files.config.load().record(follows) != judged_by.record(follows) || self.is_pinned(file) {
             return;
         }
-        match self.files.remove(&series.place.template, file) {
+        match self.files.remove(&series.place.template, file, has_twin.then_some(path)) {
             Ok(()) => {
                 deletions.done.add(path, Amount::of(*bytes));
                 debug!(%path, file, "segment deleted");

@@ -10,6 +10,7 @@
 //! | `note_files`, `timekeeper` | Store the notes; the log of the clock |
 //! | `scan`, `survey` | Judge the files of this node; keep their notes up to date |
 //! | `disk`, `eviction` | Delete them by age; for space |
+//! | `twins` | Protects files that a link gives a second name |
 //! | `shortlist` | Limits a search for space to the oldest files |
 //! | `storage` | Judges and deletes in a second storage |
 //! | `redating`, `handover` | Correct the dates of a wrong clock; let a segment that moves keep its rules |
@@ -41,6 +42,9 @@ mod survey;
 #[cfg(test)]
 mod tests;
 mod timekeeper;
+mod twins;
+#[cfg(test)]
+mod twins_test;
 #[cfg(test)]
 mod upload_model_test;
 

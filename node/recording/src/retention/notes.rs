@@ -28,6 +28,9 @@ pub(super) struct RetentionNotes {
     pub(super) slow_intervals: Vec<SlowInterval>,
     /// By path, and then by the pattern of the names below the root.
     pub(super) paths: BTreeMap<String, BTreeMap<String, SeriesRules>>,
+    /// By path, its [twins](super::twins), each with the date before which it shares the footage.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) twins: BTreeMap<String, BTreeMap<String, i64>>,
     /// The file was there but could not be read, so footage may have had any retention.
     #[serde(skip)]
     pub(super) is_lost: bool,
@@ -44,6 +47,7 @@ pub(super) struct ConfigHistory<'a> {
 }
 
 /// The rules for some footage in one survey.
+#[derive(Clone)]
 pub(super) struct AppliedRules {
     pub(super) rules: SeriesRules,
     /// Whether its retention has changed since the previous survey.

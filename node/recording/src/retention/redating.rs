@@ -81,7 +81,7 @@ impl Retention {
             local.summary.link.map_or(Ok(()), |link| shift_link(file, link, shift))?;
             self.files.place(&series, file, &name, local.is_protected)
         })?;
-        remove_empty_folders(template, file);
+        remove_empty_folders(&template.root(None).folder, file);
         Ok(local.bytes)
     }
 }

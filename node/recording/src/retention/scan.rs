@@ -15,6 +15,7 @@ use super::memory::{FOREVER, Tier};
 use super::notes::{AppliedRules, ConfigHistory, RetentionNotes};
 use super::rules::{EvictionRank, SegmentFacts, SegmentFate, SeriesRules};
 use super::shortlist::Shortlist;
+use super::twins::{Twin, note_twins};
 use super::{Release, Retention};
 use crate::amount::Amount;
 use crate::files::FoundSegment;
@@ -44,6 +45,8 @@ pub(super) struct Candidate {
     pub(super) bytes: u64,
     pub(super) rank: EvictionRank,
     pub(super) awaits_upload: bool,
+    /// A link may lead to its folder, which must then stay.
+    pub(super) has_twin: bool,
     /// The storage whose confirmation allows the deletion.
     pub(super) confirmed_by: Option<String>,
 }
@@ -72,6 +75,7 @@ pub(super) struct ScanResult {
 pub(super) struct ScannedSeries {
     pub(super) series: Arc<Series>,
     applied: Option<AppliedRules>,
+    twins: Vec<Twin>,
     pub(super) oldest: i64,
     pub(super) newest: i64,
 }
@@ -83,17 +87,39 @@ impl DiskScan<'_> {
     }
 
     pub(super) fn run(&self, goal: ScanGoal<'_>) -> ScanResult {
+        let now = self.clock.now();
+        let mut result = self.run_with(self.notes.clone(), goal);
+        if !note_twins(&mut result.notes, &result.series, now) {
+            return result;
+        }
         let mut notes = self.notes.clone();
+        note_twins(&mut notes, &result.series, now);
+        self.run_with(notes, goal)
+    }
+
+    fn run_with(&self, mut notes: BTreeMap<PathBuf, RetentionNotes>, goal: ScanGoal<'_>) -> ScanResult {
+        let twins: BTreeMap<_, _> = notes.iter().map(|(root, notes)| (root.clone(), notes.twins.clone())).collect();
+        let mut applied = BTreeMap::new();
+        let mut rules_of =
+            |series: &Series| applied.entry(series.key()).or_insert_with(|| self.rules(series, &mut notes)).clone();
         let mut all = BTreeMap::new();
         let mut candidates = Vec::new();
         let mut findings = RoundFindings::default();
         let mut shortlist = Shortlist::new(if let ScanGoal::Space { bytes, .. } = goal { bytes } else { u64::MAX });
         self.retention.files.visit(self.places, Reach::Known, |series, segment| {
-            let scanned = all.entry(series.key()).or_insert_with(|| ScannedSeries {
-                series: Arc::new(series.clone()),
-                applied: self.rules(series, &mut notes),
-                oldest: i64::MAX,
-                newest: i64::MIN,
+            let scanned = all.entry(series.key()).or_insert_with(|| {
+                let noted = twins.get(&series.place.root).and_then(|twins| twins.get(series.path.as_str()));
+                let twins = noted.into_iter().flatten().filter_map(|(name, &before_micros)| {
+                    let series = Series { path: PathName::new(name).ok()?, ..series.clone() };
+                    Some(Twin { applied: rules_of(&series), series, before_micros })
+                });
+                ScannedSeries {
+                    series: Arc::new(series.clone()),
+                    twins: twins.collect(),
+                    applied: rules_of(series),
+                    oldest: i64::MAX,
+                    newest: i64::MIN,
+                }
             });
             if let Some(candidate) = self.judge_file(scanned, segment, goal, &shortlist, &mut findings) {
                 if candidate.rank == EvictionRank::Oldest {
@@ -179,22 +205,23 @@ impl DiskScan<'_> {
 
         let facts = self.facts(rules, &segment, goal);
         let bytes = fs::metadata(&segment.file).ok()?.len();
-        let fate = match (rules.judge(&facts, clock), goal) {
-            (SegmentFate::Held(_), ScanGoal::Expired(Some(release))) if release.covers(&series.path) => {
-                SegmentFate::Delete
+        let (fate, mut rank) = self.decide(&series.path, rules, &facts, goal);
+        let mut is_changed = *is_changed;
+        for twin in &scanned.twins {
+            match self.rank_by_twin(twin, (series, rules), &segment, goal) {
+                Some(its_rank) => rank = rank.map(|rank| rank.max(its_rank)),
+                None if matches!(fate, SegmentFate::Held(_)) => rank = None,
+                None => return None,
             }
-            (fate, _) => fate,
-        };
-        findings.add(&series.path, bytes, fate, *is_changed);
-        let rank = match (goal, fate) {
-            (ScanGoal::Space { device, .. }, _) if sys::fs::device(Path::new(&segment.file)) != Some(device) => {
-                return None;
-            }
-            (ScanGoal::Space { .. }, _) => rules.eviction_rank(&facts, clock)?,
-            (_, SegmentFate::Delete) => EvictionRank::Expired,
-            (ScanGoal::Overdue, SegmentFate::Held(_)) => EvictionRank::Oldest,
-            _ => return None,
-        };
+            is_changed |= twin.applied.as_ref().is_some_and(|applied| applied.is_changed);
+        }
+        findings.add(&series.path, bytes, fate, is_changed);
+        if let ScanGoal::Space { device, .. } = goal
+            && sys::fs::device(Path::new(&segment.file)) != Some(device)
+        {
+            return None;
+        }
+        let rank = rank?;
         let is_confirmed = facts.is_uploaded && !rules.is_past_storage(date, clock);
         Some(Candidate {
             series: series.clone(),
@@ -204,11 +231,33 @@ impl DiskScan<'_> {
             bytes,
             rank,
             awaits_upload: rules.awaits_upload(&facts, clock),
+            has_twin: !scanned.twins.is_empty(),
             confirmed_by: rules.upload.as_ref().and_then(|upload| is_confirmed.then(|| upload.storage.clone())),
         })
     }
 
-    fn facts(&self, rules: &SeriesRules, segment: &FoundSegment, goal: ScanGoal<'_>) -> SegmentFacts {
+    /// Returns a segment's fate, and its rank if the scan is looking for it.
+    pub(super) fn decide(
+        &self,
+        path: &PathName,
+        rules: &SeriesRules,
+        facts: &SegmentFacts,
+        goal: ScanGoal<'_>,
+    ) -> (SegmentFate, Option<EvictionRank>) {
+        let fate = match (rules.judge(facts, self.clock), goal) {
+            (SegmentFate::Held(_), ScanGoal::Expired(Some(release))) if release.covers(path) => SegmentFate::Delete,
+            (fate, _) => fate,
+        };
+        let rank = match (goal, fate) {
+            (ScanGoal::Space { .. }, _) => rules.eviction_rank(facts, self.clock),
+            (_, SegmentFate::Delete) => Some(EvictionRank::Expired),
+            (ScanGoal::Overdue, SegmentFate::Held(_)) => Some(EvictionRank::Oldest),
+            _ => None,
+        };
+        (fate, rank)
+    }
+
+    pub(super) fn facts(&self, rules: &SeriesRules, segment: &FoundSegment, goal: ScanGoal<'_>) -> SegmentFacts {
         let ledger = &self.retention.files.ledger;
         let is_uploaded = rules.upload.as_ref().is_some_and(|upload| match goal {
             ScanGoal::Expired(_) => ledger.safety(&upload.storage, &segment.file).is_some(),

@@ -36,7 +36,7 @@ impl Disk {
     }
 
     /// Runs a round `seconds` after [`START`], in a process that has just started.
-    async fn clean(&self, seconds: u64) {
+    pub(super) async fn clean(&self, seconds: u64) {
         self.retention().clean(clock(seconds)).await;
     }
 
@@ -46,7 +46,7 @@ impl Disk {
     }
 
     /// The files that would be given up for space, in that order.
-    fn evictable(&self, seconds: u64) -> Vec<(String, EvictionRank)> {
+    pub(super) fn evictable(&self, seconds: u64) -> Vec<(String, EvictionRank)> {
         let device = weft_base::sys::fs::device(self.folder.path()).unwrap();
         let (mut candidates, ..) = self.retention().survey(&clock(seconds), ScanGoal::Space { device, bytes: 0 });
         candidates.sort_by_key(|file| (file.rank, -file.age));
@@ -153,19 +153,6 @@ async fn linked_folder_is_listed_and_cleaned_on_request() {
         let is_reported = disk.problem(ProblemCode::FootageKept, "recordDeleteThroughLinks").is_some();
         assert_eq!((disk.has("second/1700000000.mp4"), is_reported, disk.has("r/cam")), (!opt_in, !opt_in, true));
     }
-}
-
-#[actix::test]
-async fn target_of_a_linked_folder_is_no_other_path() {
-    let disk = Disk::new("paths: {cam: {record: yes, recordDeleteAfter: 0s}, alias: {}, all_others: {record: yes}}");
-    let names = ["r/disk2/cam/1700000000.mp4", "r/yard/1700000000.mp4"];
-    names.into_iter().for_each(|name| disk.touch(name));
-    for (link, target) in [("r/cam", "r/disk2/cam"), ("r/alias", "r/yard")] {
-        symlink(disk.folder.path().join(target), disk.folder.path().join(link)).unwrap();
-    }
-    disk.clean(0).await;
-    assert_eq!(names.map(|name| disk.has(name)), [true, false]);
-    assert_eq!(disk.holder.paths().await.unwrap(), [cam()]);
 }
 
 #[actix::test]
