@@ -58,7 +58,8 @@ async fn writer_notices_deleted_file() {
     disk.write(&mut writer, &events[..2]).unwrap();
     assert_eq!(disk.holder.delete(cam(), START).await.unwrap(), Deletion::Deleted);
     assert!(matches!(disk.write(&mut writer, &events[2..]), Err(WriteError::Deleted { .. })));
-    assert!(disk.context.files.open.lock().is_empty() && disk.has("r") && !disk.has("r/cam"));
+    assert!(disk.context.files.open.lock().is_empty() && disk.has("r/cam"));
+    assert!(disk.starts().await.is_empty());
 }
 
 #[actix::test]

@@ -153,7 +153,8 @@ impl LocalFiles {
             return Ok(Deletion::Protected);
         }
         self.ledger.cancel(&found.file);
-        match self.remove(template, &found.file, None) {
+        // The path's folder stays, because a link may lead to it.
+        match self.remove(template, &found.file, Some(path)) {
             // Another node that shares the folder was faster.
             Err(error) if error.kind() == ErrorKind::NotFound => Ok(Deletion::NotFound),
             removed => removed.map(|()| Deletion::Deleted),

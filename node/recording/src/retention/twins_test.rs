@@ -6,6 +6,7 @@ use weft_base::sys::fs::symlink;
 use weft_proto::id::PathName;
 
 use super::rules::EvictionRank;
+use crate::holder::Deletion;
 use crate::testing::Disk;
 
 /// Files that are 40, 20 and 2 days old when the tests begin, and one that is an hour old.
@@ -98,4 +99,16 @@ async fn full_disk_follows_both_names_and_spares_the_open_segment() {
     disk.clean(60 * DAY_SECONDS).await;
     assert_eq!(disk.evictable(60 * DAY_SECONDS), []);
     assert!(disk.has("r/cam/1800000000.mp4"));
+}
+
+#[actix::test]
+async fn recording_continues_after_a_request_has_emptied_the_target() {
+    let disk = linked("disk2/cam", ("cam", "disk2/cam"), "", "all_others: {}");
+    for start in disk.starts().await {
+        let deletion = disk.holder.delete(PathName::new("disk2/cam").unwrap(), start).await;
+        assert_eq!(deletion.unwrap(), Deletion::Deleted);
+    }
+    assert_eq!(count(&disk, "disk2/cam"), 0);
+    disk.write(&mut disk.writer(), &disk.events()).unwrap();
+    assert!(disk.has("r/disk2/cam/1800000000.mp4"));
 }
