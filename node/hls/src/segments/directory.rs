@@ -126,7 +126,7 @@ impl Mirror {
         self.remove(|name| {
             matches!(name, INDEX | TEMPORARY) || name.ends_with(PLAYLIST_SUFFIX) || MediaFile::parse(name).is_some()
         })?;
-        fs::remove_dir(&self.folder)
+        sys::fs::remove_empty_folder(&self.folder)
     }
 
     fn replace<'a>(&self, name: &str, mut content: impl Iterator<Item = &'a [u8]>) -> io::Result<()> {

@@ -42,6 +42,7 @@ use std::time::Instant;
 use arc_swap::ArcSwap;
 use parking_lot::Mutex;
 use weft_base::state::DataFolder;
+use weft_base::sys;
 use weft_config::Config;
 use weft_problems::Problems;
 use weft_proto::id::PathName;
@@ -189,5 +190,5 @@ impl LocalFiles {
 pub(crate) fn remove_empty_folders(root: &str, file: &str) {
     let mut folders = Path::new(file).ancestors().skip(1).take_while(|folder| folder.as_os_str().len() > root.len());
     // Stops at the first folder that is not empty.
-    let _ = folders.try_for_each(fs::remove_dir);
+    let _ = folders.try_for_each(sys::fs::remove_empty_folder);
 }

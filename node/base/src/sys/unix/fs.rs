@@ -37,6 +37,11 @@ pub fn create_folders(folder: &Path, access: ReadAccess) -> io::Result<()> {
     DirBuilder::new().recursive(true).mode(if access == ReadAccess::All { 0o755 } else { 0o750 }).create(folder)
 }
 
+/// Removes a folder if it is empty, and not a link.
+pub fn remove_empty_folder(folder: &Path) -> io::Result<()> {
+    std::fs::remove_dir(folder)
+}
+
 /// Whether `path` still names this open file.
 pub fn is_named(file: &File, path: &Path) -> bool {
     let identity = |metadata: io::Result<Metadata>| metadata.ok().map(|metadata| (metadata.dev(), metadata.ino()));

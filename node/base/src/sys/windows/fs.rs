@@ -37,6 +37,15 @@ pub fn create_folders(folder: &Path, _: ReadAccess) -> io::Result<()> {
     std::fs::create_dir_all(folder)
 }
 
+/// Removes a folder if it is empty, and not a link.
+pub fn remove_empty_folder(folder: &Path) -> io::Result<()> {
+    // Windows would remove a link, a junction or a mount point, whatever lies behind it.
+    if folder.is_symlink() {
+        return Err(io::ErrorKind::NotADirectory.into());
+    }
+    std::fs::remove_dir(folder)
+}
+
 /// Whether `path` still names this open file.
 pub fn is_named(file: &File, path: &Path) -> bool {
     let identity =
