@@ -33,7 +33,6 @@ mod thread;
 mod transport;
 mod up;
 
-pub use bootstrap::invitations::InviteError;
 pub use bootstrap::{
     BootstrapError, BootstrapMode, BootstrapNotice, BootstrapOptions, BootstrapProgress, PeerSearch, RekeyError,
     StoredIncarnations, accept_outdated, authorize, has_authority, has_rotated_keys, is_edge_folder, mark_rotated_keys,

@@ -64,6 +64,10 @@ impl PathScope {
         if patterns.len() > SCOPE_PATTERNS_MAX || patterns.iter().any(|text| text.len() > SCOPE_PATTERN_BYTES_MAX) {
             return Err(ScopeError::TooLarge);
         }
+        // As in the configuration, `all` is not the name of one path.
+        if patterns.iter().any(|text| text == "all") {
+            return Ok(Self::all().clone());
+        }
         for text in patterns {
             if let Some(expression) = text.strip_prefix('~') {
                 compile(expression).map_err(|error| ScopeError::BadRegex(text.clone(), error.to_string()))?;

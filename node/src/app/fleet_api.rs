@@ -8,7 +8,7 @@ use weft_admin::api::{
     ClusterError, ClusterFuture, EdgeScopeView, FleetSource, InviteKind, OpenTokenView, RefusedBoxView, TokenView,
 };
 use weft_base::clock::unix_micros;
-use weft_cluster::membership::{FleetError, InviteError, NodeStatus, PoolTokenError};
+use weft_cluster::membership::{FleetError, NodeStatus, PoolTokenError};
 use weft_cluster::ownership::{FleetChange, NodeId, OpenToken, PathScope, PoolToken, ReturningEdge, TokenHash};
 use weft_proto::time::WallClock;
 use weft_proto::wire::check_in::{EdgeRefusal, RefusedBox};
@@ -70,10 +70,7 @@ impl FleetSource for ClusterApi {
             let (token, scope, uses) = match kind {
                 InviteKind::Core => (cluster.invite(valid_for).await.map_err(unavailable), None, 1),
                 InviteKind::Pool => (cluster.invite_pool(valid_for).await.map_err(no_pool_token), None, u32::MAX),
-                InviteKind::Edge(None) => {
-                    (cluster.invite_edge(valid_for).await.map_err(not_invited), Some(PathScope::all().clone()), 1)
-                }
-                InviteKind::Edge(Some(scope)) => {
+                InviteKind::Edge(scope) => {
                     (cluster.invite_scoped_edge(valid_for, &scope).await.map_err(not_changed), Some(scope), 1)
                 }
                 InviteKind::Edges(uses) => (
@@ -182,13 +179,6 @@ fn pool_token_view(hash: TokenHash, PoolToken { expires_micros, used }: PoolToke
 fn no_pool_token(error: PoolTokenError) -> ClusterError {
     match error {
         PoolTokenError::Propose(error) => unavailable(error),
-        error => ClusterError::Conflict(error.to_string()),
-    }
-}
-
-fn not_invited(error: InviteError) -> ClusterError {
-    match error {
-        InviteError::Propose(error) => unavailable(error),
         error => ClusterError::Conflict(error.to_string()),
     }
 }

@@ -268,14 +268,14 @@ pub(super) struct TokenArgs {
     /// For any number of pool nodes, which serve viewers and need no volume
     #[arg(long, group = "many", conflicts_with_all = ["edge", "paths"])]
     pub(super) pool: bool,
-    /// For an edge node, which never votes and needs no inbound port
-    #[arg(long)]
+    /// For an edge node, which never votes and needs no inbound port; needs --paths or --uses
+    #[arg(long, requires = "scope")]
     pub(super) edge: bool,
-    /// Limit the edge to a name, a prefix such as 'shop-1/*', or '~' and a regular expression; may be repeated
-    #[arg(long, value_name = "PATTERN", requires = "edge")]
+    /// The edge's paths: a name, a prefix such as 'shop-1/*', '~' and a regular expression, or 'all'; may be repeated
+    #[arg(long, value_name = "PATTERN", group = "scope", requires = "edge")]
     pub(super) paths: Vec<String>,
     /// For one image on many boxes: admit this many edges, each without paths until `weft cluster scope`
-    #[arg(long, value_name = "COUNT", value_parser = number, group = "many", requires = "edge", conflicts_with = "paths")]
+    #[arg(long, value_name = "COUNT", value_parser = number, groups = ["many", "scope"], requires = "edge", conflicts_with = "paths")]
     pub(super) uses: Option<u64>,
     /// The last day on which it is valid, in UTC, such as 2030-12-31
     #[arg(long, value_name = "DATE", value_parser = super::fleet::end_of_day, requires = "many", conflicts_with = "valid_for")]

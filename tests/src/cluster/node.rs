@@ -450,7 +450,7 @@ impl Node {
 
     /// Creates a join token for one node.
     pub fn token(&self, seconds: u64) -> String {
-        let answer = self.send("POST", "/cluster/tokens", &json!({"validForSeconds": seconds}));
+        let answer = self.send_as_owner("POST", "/cluster/tokens", &json!({"validForSeconds": seconds}));
         assert_eq!(answer.status, 200, "{}", answer.body);
         answer.json()["token"].as_str().expect("a token").to_owned()
     }

@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use weft_proto::wire::SITES_LEVEL;
 use weft_proto::wire::token::Token;
 
 use crate::identity::draw_token;
@@ -17,33 +16,15 @@ const COMMIT_TIMEOUT: Duration = Duration::from_secs(5);
 /// The maximum number of node addresses in a token.
 const TOKEN_ADDRESSES: usize = 8;
 
-/// Why no token for an edge was created.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
-pub enum InviteError {
-    /// A member runs a release without edges.
-    #[error("edge nodes need protocol level {SITES_LEVEL}: upgrade all nodes first")]
-    Level,
-    /// The token could not be committed.
-    #[error(transparent)]
-    Propose(#[from] ProposeError),
-}
-
 impl Cluster {
     /// Creates a single-use join token that expires after `valid_for`. Returns `None` if the node is standalone.
     pub async fn invite(&self, valid_for: Duration) -> Result<Option<Token>, ProposeError> {
-        self.add_token(valid_for, false).await
+        let Some((token, expires_micros)) = self.draw(valid_for, false).await else { return Ok(None) };
+        let add = Entry::AddToken { hash: token.secret.hash(), expires_micros };
+        self.propose(add, COMMIT_TIMEOUT).await.map(|_| Some(token))
     }
 
-    /// Like [`Self::invite`], but the node that joins with the token is an edge for good.
-    pub async fn invite_edge(&self, valid_for: Duration) -> Result<Option<Token>, InviteError> {
-        if self.identity().is_some() && !self.reaches_level(SITES_LEVEL, COMMIT_TIMEOUT).await? {
-            return Err(InviteError::Level);
-        }
-        Ok(self.add_token(valid_for, true).await?)
-    }
-
-    /// Like [`Self::invite_edge`], for an edge that is limited to a scope.
+    /// Like [`Self::invite`], but the node that joins with the token is an edge for good, and limited to a scope.
     pub async fn invite_scoped_edge(
         &self,
         valid_for: Duration,
@@ -68,17 +49,6 @@ impl Cluster {
             self.catch_up(within).await?;
         }
         Ok(self.state.read().level() >= level)
-    }
-
-    async fn add_token(&self, valid_for: Duration, is_edge: bool) -> Result<Option<Token>, ProposeError> {
-        let Some((token, expires_micros)) = self.draw(valid_for, is_edge).await else { return Ok(None) };
-        let hash = token.secret.hash();
-        let add = if is_edge {
-            Entry::AddEdgeToken { hash, expires_micros }
-        } else {
-            Entry::AddToken { hash, expires_micros }
-        };
-        self.propose(add, COMMIT_TIMEOUT).await.map(|_| Some(token))
     }
 
     /// Returns a new token and its expiry time, or `None` if the node is standalone or stopping.

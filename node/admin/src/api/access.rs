@@ -55,11 +55,6 @@ impl User {
 /// The reason for refusing an image to a caller who was admitted by address.
 pub(super) const IMAGES_NEED_LOGIN: &str = "images need credentials on an address where the HLS server does not listen";
 
-/// Marks a direct request from this machine. Even trusted proxies are excluded, because a caller admitted by address
-/// can change which proxies are trusted.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct LocalCaller;
-
 /// Marks a response to a user whose page sent a token itself, and may therefore read it under `*`.
 #[derive(Clone, Copy, Debug)]
 struct TokenAuthenticated;
@@ -257,9 +252,6 @@ impl AccessRules {
         }
         audit::admit(user.as_deref());
         let is_local = peer.ip().to_canonical().is_loopback();
-        if is_local {
-            request.extensions_mut().insert(LocalCaller);
-        }
         let has_privileged_address = self.privileged_networks.iter().any(|range| range.contains(peer.ip()));
         let media_needs_login = !is_local && !has_privileged_address && !self.is_media_open(&arrival);
         request.extensions_mut().insert(User { name: user, has_privileged_address, media_needs_login });

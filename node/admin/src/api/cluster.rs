@@ -257,7 +257,7 @@ pub(super) fn routes(
     access: &RouterOptions,
 ) -> Routes<Arc<dyn ApiSource>> {
     let aggregator = Aggregator::new(node, access.others.clone());
-    let [for_status, for_backup] = [(); 2].map(|()| access.config.clone());
+    let for_status = access.config.clone();
     let removal =
         delete("/cluster/nodes/{node}", "Remove a member").query("force", "boolean", "Even if the quorum is lost");
     Routes::default()
@@ -277,11 +277,11 @@ pub(super) fn routes(
                 .returns(Schema::of::<WhyView>()),
             move |source, path, scope| why(aggregator, source, path, scope),
         )
-        .merge(fleet::routes(access.config.as_ref()))
+        .merge(fleet::routes())
         .route(post("/cluster/rekey", "Rotate the cluster's keys").returns(Schema::of::<RekeyBody>()), rekey)
         .route(
             get("/cluster/backup", "The replicated state").audited_as(AuditAct::Backup).returns(Schema::Binary),
-            move |source, caller, local| guard_secrets(for_backup, caller, local, backup(source)),
+            |source, caller| guard_secrets(caller, backup(source)),
         )
         .with_state(source)
 }

@@ -14,7 +14,6 @@ use utoipa::ToSchema;
 use weft_cluster::ownership::PathScope;
 
 use super::cluster::{ClusterError, ClusterFuture, ClusterSource, ClusterState};
-use super::config::ConfigSource;
 use super::failure;
 use super::openapi::{Routes, Schema, delete, get, post};
 use super::secrets_guard::guard_secrets;
@@ -52,8 +51,8 @@ pub trait FleetSource: Send + Sync {
 pub enum InviteKind {
     /// One core node.
     Core,
-    /// One edge. Without a scope, a new edge has all paths, and a returning one keeps its own.
-    Edge(Option<PathScope>),
+    /// One edge, with these paths.
+    Edge(PathScope),
     /// This many edges, each without paths.
     Edges(u32),
     /// Any number of pool nodes.
@@ -126,8 +125,7 @@ struct TokenRequest {
     edge: Option<bool>,
     /// Create a token for any number of pool nodes. By default it is valid for 100 years.
     pool: Option<bool>,
-    /// Limit the edge to these paths: names, prefixes that end in `*`, or regular expressions after `~`.
-    // Ignoring these likely mistakes would give the edge all paths.
+    /// The edge's paths: names, prefixes that end in `*`, regular expressions after `~`, or `all`.
     #[serde(alias = "path", alias = "scope")]
     paths: Option<Vec<String>>,
     /// Admit this many edges, each without paths.
@@ -142,26 +140,25 @@ struct ScopeRequest {
 }
 
 /// A caller with access to these routes can obtain the secrets of any path.
-pub(super) fn routes(config: Option<&Arc<dyn ConfigSource>>) -> Routes<Arc<dyn ClusterSource>> {
-    let [for_token, for_scope, for_approval] = [(); 3].map(|()| config.cloned());
+pub(super) fn routes() -> Routes<Arc<dyn ClusterSource>> {
     let token = post("/cluster/tokens", "Create a join token").may_take(Schema::of::<TokenRequest>());
     let scope = post("/cluster/nodes/{node}/scope", "Set an edge's paths").takes(Schema::of::<ScopeRequest>());
     let approval =
         post("/cluster/nodes/{node}/approve", "Let an edge in after a restore").may_take(Schema::of::<ScopeRequest>());
     Routes::default()
-        .route(token.returns(Schema::of::<TokenView>()), move |source, caller, local, body| {
-            guard_secrets(for_token, caller, local, invite(source, body))
+        .route(token.returns(Schema::of::<TokenView>()), |source, caller, body| {
+            guard_secrets(caller, invite(source, body))
         })
         .route(
             get("/cluster/tokens", "List the usable join tokens").returns(Schema::list_of::<OpenTokenView>()),
             tokens,
         )
         .route(delete("/cluster/tokens/{id}", "Revoke a join token").returns(Schema::of::<OpenTokenView>()), revoke)
-        .route(scope.returns(Schema::of::<EdgeScopeView>()), move |source, node, caller, local, body| {
-            guard_secrets(for_scope, caller, local, set_scope(source, node, body))
+        .route(scope.returns(Schema::of::<EdgeScopeView>()), |source, node, caller, body| {
+            guard_secrets(caller, set_scope(source, node, body))
         })
-        .route(approval.returns(Schema::of::<EdgeScopeView>()), move |source, node, caller, local, body| {
-            guard_secrets(for_approval, caller, local, approve(source, node, body))
+        .route(approval.returns(Schema::of::<EdgeScopeView>()), |source, node, caller, body| {
+            guard_secrets(caller, approve(source, node, body))
         })
 }
 
@@ -180,7 +177,7 @@ impl TokenRequest {
             _ if is_pool => return Err("`pool` cannot be combined with `edge`, `paths` or `uses`".into()),
             (false, None, None) => InviteKind::Core,
             (false, ..) => return Err("`paths` and `uses` need `edge`".into()),
-            (true, paths, None) => InviteKind::Edge(parse_scope(paths)?),
+            (true, paths, None) => InviteKind::Edge(parse_scope(paths)?.ok_or(NEEDS_SCOPE)?),
             (true, None, Some(uses)) if TOKEN_USES.contains(&uses) => InviteKind::Edges(uses),
             (true, None, Some(_)) => return Err(format!("`uses` expects a number from 1 to {}", TOKEN_USES.end())),
             (true, ..) => return Err("a token with `uses` has no `paths`, because every stolen box holds it: give each edge its paths when it has joined".into()),
@@ -201,6 +198,9 @@ impl ScopeRequest {
         parse_scope(request.map_err(|_| EXPECTED_SCOPE)?.paths)
     }
 }
+
+const NEEDS_SCOPE: &str =
+    r#"a stolen edge can use all its paths, so its token must name them: send `"paths": ["shop-1/*"]`, or `["all"]`"#;
 
 const EXPECTED_SCOPE: &str = r#"expected {"paths": ["shop-1/*"]}"#;
 

@@ -37,7 +37,7 @@ pub(crate) fn shared_changes(before: &SharedConfig, after: &SharedConfig) -> Vec
     found.extend(changes(&PATH, "pathDefaults.", [&before.path_defaults, &after.path_defaults], None));
     // Backends manage publishers and readers by their address.
     let (old, new) = (api_logins(before), api_logins(after));
-    // Removing the last login could let a client get a join token by its address alone again.
+    // Without any login, the next setup link would make its holder the administrator.
     if !new.is_subset(&old) || new.is_empty() && !old.is_empty() || drops_api_password(before, after) {
         found.push(USERS.to_owned());
     }
@@ -49,14 +49,7 @@ pub(crate) fn shared_changes(before: &SharedConfig, after: &SharedConfig) -> Vec
     found
 }
 
-/// Whether a client could authenticate as a user, either by password or through an external server.
-pub fn has_users(shared: &SharedConfig) -> bool {
-    let mut users = shared.global.get(USERS).and_then(Json::as_array).into_iter().flatten();
-    users.any(|user| !normalized(&user["pass"]).is_null())
-        || shared.global.get("authMethod").is_some_and(|method| method != "internal")
-}
-
-/// Whether a name that needed a password for the API would get in with any.
+/// Whether a name loses its password for the API. With `compatibility`, it would then get in with any.
 fn drops_api_password(before: &SharedConfig, after: &SharedConfig) -> bool {
     let names = |shared: &SharedConfig, has_password: bool| -> BTreeSet<String> {
         let users = shared.global.get(USERS).and_then(Json::as_array).into_iter().flatten().filter(has_api);

@@ -67,7 +67,7 @@ fn one_token_admits_many_boxes_without_paths() {
     for mistake in
         [json!({"edge": true, "path": "door"}), json!({"paths": ["door"]}), json!({"edge": true, "paths": ["a b"]})]
     {
-        assert_eq!(cluster.nodes[0].send("POST", "/cluster/tokens", &mistake).status, 400, "{mistake}");
+        assert_eq!(cluster.nodes[0].send_as_owner("POST", "/cluster/tokens", &mistake).status, 400, "{mistake}");
     }
 }
 
@@ -152,7 +152,7 @@ fn edges_return_after_recover_and_with_approval_after_restore() {
     wait_rejoined(&cluster, late);
     assert_eq!(cluster.nodes[0].ask("/cluster/nodes").as_array().map(Vec::len), Some(3));
     assert_ne!(cluster.nodes[stolen].ready(), Some(200));
-    assert_eq!(cluster.nodes[0].send("POST", "/cluster/nodes/nobody/approve", &json!({})).status, 404);
+    assert_eq!(cluster.nodes[0].send_as_owner("POST", "/cluster/nodes/nobody/approve", &json!({})).status, 404);
     assert_eq!(cameras.accesses_of("door").len(), 1, "the camera was interrupted");
     administer(&cluster, "approve stolen");
     wait_end(api, "edgeRefused");

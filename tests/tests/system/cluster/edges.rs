@@ -19,7 +19,8 @@ use super::rejoin::{DAY_MICROS, age_certificate};
 
 pub(crate) fn edge_token(cluster: &Cluster) -> String {
     cluster.wait_for("a token for an edge", |cluster| {
-        let answer = cluster.nodes[0].send_as_owner("POST", "/cluster/tokens", &json!({"edge": true}));
+        let answer =
+            cluster.nodes[0].send_as_owner("POST", "/cluster/tokens", &json!({"edge": true, "paths": ["all"]}));
         answer.json()["token"].as_str().map(str::to_owned)
     })
 }
