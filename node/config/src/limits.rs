@@ -37,6 +37,10 @@ pub(crate) const RENAMES_MAX: usize = 200;
 /// The name or password of a user that the API adds or changes. A hash takes about 100 bytes.
 pub(crate) const LOGIN_BYTES_MAX: usize = 1024;
 
+/// The mistakes that a response lists, and for which a similar name is looked for. That search is slow, a body can have
+/// any number of unknown keys, and a change of `pathDefaults` can make every path invalid.
+pub(crate) const PROBLEMS_LISTED: usize = 20;
+
 /// The length of a path's title.
 pub(crate) const TITLE_CHARS_MAX: usize = 100;
 

@@ -230,9 +230,9 @@ pub(super) struct ChangeResponse {
     revision: u64,
     dry_run: bool,
     differences: Vec<Difference>,
-    /// Node-local keys in the file, which were not imported.
+    /// The node-local keys in which the file differs from this node, and which were not imported.
     own: Vec<String>,
-    warnings: Vec<String>,
+    pub(super) warnings: Vec<String>,
     /// Whether some of the warnings are about footage that is older than the new retention.
     expires_footage: bool,
     /// The consequences of the change.
@@ -256,7 +256,10 @@ async fn import_file(State(source): ConfigState, caller: RequestUser, head: Chan
     if write.is_privileged {
         imported.warnings.append(&mut imported.overridden);
     }
-    let response = apply_change(source, Edit::Import(name, imported.shared), write, dry_run || head.is_dry_run).await?;
+    let differences = source.in_force().local.differences_to(&imported.own_edits);
+    let edit = Edit::Import(name, imported.shared);
+    let own = OwnChange { differences, set: imported.own_edits, unset: Vec::new() };
+    let response = apply_with_own_keys(source, edit, own, write, dry_run || head.is_dry_run).await?;
     // The warnings about the file have line numbers.
     let is_new = |warning: &String| !imported.warnings.iter().any(|known| known.contains(warning));
     let warnings = imported.warnings.iter().cloned().chain(response.warnings.into_iter().filter(is_new)).collect();
@@ -281,18 +284,41 @@ async fn rollback(State(source): ConfigState, caller: RequestUser, head: ChangeH
         return Err(EditError::Invalid(message).into());
     }
     let edit = Edit::Rollback(revision, old.over(&in_force.local.shared).into());
-    let (write, dry_run) = (write_request(&head, &caller)?, dry_run || head.is_dry_run);
     // Revision 0 is the file alone, so the edits of node keys end too.
-    let own = if revision == 0 { in_force.local.own_differences() } else { Vec::new() };
-    if let Some(difference) = own.iter().find(|it| needs_privilege(&in_force, &it.key) && !write.is_privileged) {
+    let differences = if revision == 0 { in_force.local.own_differences() } else { Vec::new() };
+    let unset = differences.iter().map(|difference| difference.key.clone()).collect();
+    let own = OwnChange { differences, set: KeyValues::new(), unset };
+    let response =
+        apply_with_own_keys(source, edit, own, write_request(&head, &caller)?, dry_run || head.is_dry_run).await?;
+    Ok(response.into_response())
+}
+
+/// The part of an import or a rollback that concerns this node's own keys.
+struct OwnChange {
+    differences: Vec<Difference>,
+    set: KeyValues,
+    unset: Vec<String>,
+}
+
+async fn apply_with_own_keys(
+    source: Arc<dyn ConfigSource>,
+    edit: Edit,
+    own: OwnChange,
+    write: WriteRequest,
+    dry_run: bool,
+) -> Result<ChangeResponse, ConfigError> {
+    let in_force = source.in_force();
+    if let Some(difference) =
+        own.differences.iter().find(|it| needs_privilege(&in_force, &it.key) && !write.is_privileged)
+    {
         return Err(ConfigError::Protected(difference.key.clone()));
     }
     let mut response = apply_change(source.clone(), edit, write, dry_run).await?;
-    if !dry_run && !own.is_empty() {
-        source.write_own(KeyValues::new(), own.iter().map(|difference| difference.key.clone()).collect()).await?;
+    if !dry_run && !own.differences.is_empty() {
+        source.write_own(own.set, own.unset).await?;
     }
-    response.differences.splice(..0, own);
-    Ok(response.into_response())
+    response.differences.splice(..0, own.differences);
+    Ok(response)
 }
 
 pub(super) async fn apply_change(

@@ -121,6 +121,11 @@ impl LocalConfig {
         own.map(|(name, setting)| ((*name).to_owned(), json::of(&setting.value))).collect()
     }
 
+    /// Whether the API has set this node-local key.
+    pub(crate) fn is_edited(&self, key: &str) -> bool {
+        self.layers.beneath.contains_key(key)
+    }
+
     /// The node-local keys that an edit overrides.
     pub(crate) fn overridden(&self) -> impl Iterator<Item = OverriddenKey> {
         self.layers.beneath.iter().filter_map(|(key, beneath)| {

@@ -9,9 +9,12 @@ use super::supplied::{SuppliedSetting, Supplier};
 use super::users::{self, USERS, name_of};
 use super::{edit, names};
 use crate::keys::catch_all::ALL_OTHERS;
+use crate::keys::key_set::default_value;
 use crate::keys::place::KeyPlace;
-use crate::keys::shared::{KeyValues, SharedConfig};
+use crate::keys::shared::{self, KeyValues, SharedConfig};
 use crate::keys::stored_keys::StoredKeys;
+use crate::keys::{GLOBAL, json};
+use crate::limits::PROBLEMS_LISTED;
 use crate::load;
 use crate::records::Contents;
 use crate::settings::auth::StoredSecret;
@@ -34,7 +37,9 @@ pub struct ImportFile<'a> {
 pub struct ImportedConfig {
     /// The next shared settings.
     pub shared: SharedConfig,
-    /// The file's node-local keys, which are not imported.
+    /// The file's other values for the node keys that the API has set. The import changes these too.
+    pub own_edits: KeyValues,
+    /// The other node keys in which the file differs from this node. They are not imported.
     pub own: Vec<String>,
     /// Warnings about the file.
     pub warnings: Vec<String>,
@@ -51,7 +56,6 @@ impl EffectiveConfig {
         let ImportFile { name, text, merges } = file;
         let own_keys = self.local.own();
         let present = |place: &KeyPlace| self.shared.get(place).or_else(|| own_keys.get(&place.to_string()).cloned());
-        let invalid = |errors: ConfigErrors| EditError::Invalid(errors.to_string());
         let loaded = load::text_for_import(name, text, present).map_err(invalid)?;
         if !loaded.layers.file_has_keys {
             return Err(EditError::Invalid(format!("{name} is empty: importing it would remove all paths and users")));
@@ -81,15 +85,35 @@ impl EffectiveConfig {
             !is_own_file && self.local.supplied.iter().chain(peers).any(SuppliedSetting::is_users);
         refuse_lost_passwords(&self.shared.global, &shared.global, variables_set_users)?;
 
-        let own = loaded.layers.global.keys().filter(|name| edit::is_own(name)).map(|name| (*name).to_owned());
+        let mut own = Vec::new();
+        let mut own_edits = KeyValues::new();
+        for (key, value) in shared::values(&loaded.layers.global).into_iter().filter(|(key, _)| edit::is_own(key)) {
+            let default = || default_value(&GLOBAL, &key).as_ref().map(json::of);
+            if own_keys.get(&key).cloned().or_else(default).as_ref() == Some(&value) {
+                continue;
+            }
+            if self.local.is_edited(&key) {
+                own_edits.insert(key, value);
+            } else if !is_own_file {
+                // Where the node's own file differs from the node, a variable or a flag overrides it on purpose.
+                own.push(key);
+            }
+        }
         Ok(ImportedConfig {
             shared,
-            own: own.collect(),
+            own_edits,
+            own,
             warnings,
             overridden,
             is_conditional: merges || loaded.has_placeholders,
         })
     }
+}
+
+fn invalid(mut errors: ConfigErrors) -> EditError {
+    let more = errors.0.len().saturating_sub(PROBLEMS_LISTED);
+    errors.0.truncate(PROBLEMS_LISTED);
+    EditError::Invalid(if more == 0 { errors.to_string() } else { format!("{errors}\nand {more} more") })
 }
 
 /// A password may be missing because it came from a variable that is gone, or that this node does not have. While
@@ -111,9 +135,7 @@ fn refuse_lost_passwords(
             false => continue,
         };
         let user = users::describe(&name);
-        return Err(EditError::Invalid(format!(
-            "{user} has no password in this file, and would be admitted with any: {remedy}"
-        )));
+        return Err(EditError::Invalid(format!("{user} has no password in this file: {remedy}")));
     }
     Ok(())
 }

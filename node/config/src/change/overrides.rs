@@ -18,6 +18,14 @@ pub struct OverriddenKey {
 }
 
 impl LocalConfig {
+    /// The changes that would result from setting these node keys.
+    pub fn differences_to(&self, edits: &KeyValues) -> Vec<Difference> {
+        let before = SharedConfig { global: self.own(), ..SharedConfig::default() };
+        let mut after = before.clone();
+        after.global.extend(edits.clone());
+        before.differences(&after)
+    }
+
     /// The changes that would result from ending the edits of node keys.
     pub fn own_differences(&self) -> Vec<Difference> {
         let side = |value: fn(OverriddenKey) -> Option<Json>| {
