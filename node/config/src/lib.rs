@@ -23,7 +23,7 @@ pub mod testing;
 
 pub use self::change::document::{Document, Formation, RevisionInfo};
 pub use self::change::draft::{AcceptedEdit, Draft};
-pub use self::change::edit::{Edit, check_own, split, without_nulls};
+pub use self::change::edit::{Edit, check_own, split, take_nulls};
 pub use self::change::effective::{EffectiveConfig, LocalConfig};
 pub use self::change::import::{ImportFile, ImportedConfig};
 pub use self::change::items::RevisionNote;

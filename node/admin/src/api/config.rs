@@ -15,12 +15,12 @@ use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode, Uri, header};
 use axum::response::{IntoResponse, Response};
 use futures_util::future::BoxFuture;
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
+use serde_json::json;
 use utoipa::ToSchema;
 use weft_config::protected::{PRIVILEGED_IPS, identifies_callers, is_protected};
 use weft_config::{
     ChangeEffect, Difference, Document, Edit, EditError, EditFields, EffectiveConfig, Formation, KeyValues,
-    RevisionNote, Secrets, SuppliedSetting, check_own, keys, split, without_nulls,
+    RevisionNote, Secrets, SuppliedSetting, check_own, keys, split,
 };
 use weft_proto::id::PathName;
 use weft_proto::query::parameter;
@@ -28,6 +28,7 @@ use weft_proto::query::parameter;
 use super::access::User;
 use super::list::{PageQuery, is_set};
 use super::openapi::{KeyLevelSchema, Operation, Routes, Schema, delete, get, patch, post};
+use super::patch::Patch;
 use super::source::{ApiError, ApiSource};
 use super::{OK, failure, needs_credentials};
 use super::{SourceTrial, audit, config_batch, config_paths, revisions, users};
@@ -115,7 +116,8 @@ pub struct DryRunResponse {
 #[derive(Serialize, ToSchema)]
 pub(super) struct ChangedBody {
     status: &'static str,
-    /// The footage that is older than the new retention and what becomes of it, and paths that no node may serve.
+    /// The footage that is older than the new retention and what becomes of it, paths that no node may serve, and keys
+    /// whose `null` was ignored.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     warnings: Vec<String>,
     /// The consequences of the change.
@@ -172,7 +174,7 @@ pub(super) type RequestUser = Option<Extension<User>>;
 
 /// The headers of a change, and its `dryRun`.
 pub(super) struct ChangeHead {
-    headers: HeaderMap,
+    pub(super) headers: HeaderMap,
     pub(super) is_dry_run: bool,
 }
 
@@ -328,14 +330,15 @@ pub(super) fn needs_privilege(in_force: &EffectiveConfig, key: &str) -> bool {
 
 async fn patch_global(State(source): ConfigState, caller: RequestUser, head: ChangeHead, body: Bytes) -> ConfigResult {
     let in_force = source.in_force();
-    let mut fields = in_force.changed_global(patch_fields(&in_force, &keys::GLOBAL, &body)?);
+    let Patch { fields, warning } = Patch::parse(&in_force, &keys::GLOBAL, &head, &body)?;
+    let mut fields = in_force.changed_global(fields);
     // Clients send back what they read. Drop these keys if unchanged, or the request would be refused.
     let shown = in_force.shown_global();
     let is_protected = |key: &str| needs_privilege(&in_force, key);
     let is_guarded = |key: &str| is_protected(key) || matches!(key, "cluster" | "mode" | PRIVILEGED_IPS);
     fields.retain(|key, value| !is_guarded(key) || shown.get(key) != Some(value));
-    let changed = fields.iter().filter(|(key, value)| shown.get(*key) != Some(value));
-    audit::set_object(changed.map(|(key, _)| key.as_str()).collect::<Vec<_>>().join(", "));
+    let differing = fields.iter().filter(|(key, value)| shown.get(*key) != Some(value));
+    audit::set_object(differing.map(|(key, _)| key.as_str()).collect::<Vec<_>>().join(", "));
     let (shared, own) = split(fields)?;
     let write_request = write_request(&head, &caller)?;
     let before = in_force.local.own();
@@ -346,9 +349,7 @@ async fn patch_global(State(source): ConfigState, caller: RequestUser, head: Cha
         return Err(ConfigError::Protected(key.clone()));
     }
     if head.is_dry_run {
-        return revisions::apply_change(source, Edit::Global(shared), write_request, true)
-            .await
-            .map(IntoResponse::into_response);
+        return dry_run(source, Edit::Global(shared), write_request, warning).await;
     }
     let mut revision = in_force.settings_revision;
     let mut plan = Vec::new();
@@ -358,7 +359,7 @@ async fn patch_global(State(source): ConfigState, caller: RequestUser, head: Cha
     if !own.is_empty() {
         source.write_own(set, unset).await?;
     }
-    Ok(tagged(revision, ChangedBody { status: OK.status, warnings: warnings_of(&plan), plan }))
+    Ok(changed(revision, plan, warning))
 }
 
 async fn patch_defaults(source: ConfigState, caller: RequestUser, head: ChangeHead, body: Bytes) -> ConfigResult {
@@ -404,23 +405,41 @@ async fn delete_path(
     change(source, Edit::DeletePath(name), caller, &head).await
 }
 
-pub(super) async fn change(
+pub(super) async fn change(source: ConfigState, edit: Edit, caller: RequestUser, head: &ChangeHead) -> ConfigResult {
+    change_with_warning(source, edit, caller, head, None).await
+}
+
+async fn change_with_warning(
     State(source): ConfigState,
     edit: Edit,
     caller: RequestUser,
     head: &ChangeHead,
+    warning: Option<String>,
 ) -> ConfigResult {
+    let write_request = write_request(head, &caller)?;
     if head.is_dry_run {
-        return revisions::apply_change(source, edit, write_request(head, &caller)?, true)
-            .await
-            .map(IntoResponse::into_response);
+        return dry_run(source, edit, write_request, warning).await;
     }
     audit::set_edit(&edit, &source.in_force());
-    let written = source.write(edit, write_request(head, &caller)?).await?;
-    Ok(tagged(
-        written.revision,
-        ChangedBody { status: OK.status, warnings: warnings_of(&written.plan), plan: written.plan },
-    ))
+    let written = source.write(edit, write_request).await?;
+    Ok(changed(written.revision, written.plan, warning))
+}
+
+async fn dry_run(
+    source: Arc<dyn ConfigSource>,
+    edit: Edit,
+    request: WriteRequest,
+    warning: Option<String>,
+) -> ConfigResult {
+    let mut response = revisions::apply_change(source, edit, request, true).await?;
+    response.warnings.extend(warning);
+    Ok(response.into_response())
+}
+
+fn changed(revision: u64, plan: Vec<ChangeEffect>, warning: Option<String>) -> Response {
+    let mut warnings = warnings_of(&plan);
+    warnings.extend(warning);
+    tagged(revision, ChangedBody { status: OK.status, warnings, plan })
 }
 
 /// The sentences that a response repeats in `warnings`, for clients that do not read its plan.
@@ -436,30 +455,12 @@ async fn patch_path_keys(
     head: &ChangeHead,
     body: &[u8],
 ) -> ConfigResult {
-    let in_force = source.in_force();
-    let fields = patch_fields(&in_force, &keys::PATH, body)?;
-    let before = match &path {
-        Some(name) => in_force.shared.paths.get(name).and_then(|keys| keys.values().remove("source")),
-        None => in_force.shared.path_defaults.get("source").cloned(),
-    };
-    let removes_source =
-        fields.get("source").is_some_and(Value::is_null) && before.is_some_and(|source| source != "publisher");
-    let edit = match path.clone() {
+    let Patch { fields, warning } = Patch::parse(&source.in_force(), &keys::PATH, head, body)?;
+    let edit = match path {
         Some(name) => Edit::PatchPath(name, fields),
         None => Edit::Defaults(fields),
     };
-    let response = change(source, edit, caller, head).await?;
-    if removes_source && !head.is_dry_run {
-        tracing::warn!(
-            path,
-            "a PATCH with `\"source\": null` removed the source; `apiPatchNull: ignore` would keep it"
-        );
-    }
-    Ok(response)
-}
-
-fn patch_fields(in_force: &EffectiveConfig, table: &keys::KeyTable, body: &[u8]) -> Result<EditFields, ConfigError> {
-    fields(body).map(|fields| if in_force.config.patch_ignores_null { without_nulls(table, fields) } else { fields })
+    change_with_warning(source, edit, caller, head, warning).await
 }
 
 /// Parses the fields of a request. An empty body has none.

@@ -10,7 +10,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use utoipa::ToSchema;
 use weft_base::text::sanitize;
 use weft_cluster::task::spawn_blocking;
-use weft_config::{Edit, EditError, EditFields, keys, without_nulls};
+use weft_config::{Edit, EditError, EditFields};
 
 use super::config::{
     ChangeHead, ChangedBody, ConfigError, ConfigResult, ConfigSource, ConfigState, RequestUser, change, conditional,
@@ -30,7 +30,7 @@ struct BatchRequest {
     /// The keys of new paths, by name.
     #[schema(value_type = BTreeMap<String, Object>)]
     add: NamedFields,
-    /// The keys to change, by name.
+    /// The keys to change, by name. `null` unsets a key.
     #[schema(value_type = BTreeMap<String, Object>)]
     patch: NamedFields,
     /// All keys of paths that are replaced or added, by name.
@@ -76,12 +76,11 @@ impl<'de> Visitor<'de> for NamedFields {
 }
 
 async fn batch(source: ConfigState, caller: RequestUser, head: ChangeHead, body: Bytes) -> ConfigResult {
-    let ignores_null = source.in_force().config.patch_ignores_null;
-    let parsed = spawn_blocking(move || parse(&body, ignores_null)).await;
+    let parsed = spawn_blocking(move || parse(&body)).await;
     change(source, parsed.map_err(|error| ConfigError::Internal(error.to_string()))??, caller, &head).await
 }
 
-fn parse(body: &[u8], ignores_null: bool) -> Result<Edit, EditError> {
+fn parse(body: &[u8]) -> Result<Edit, EditError> {
     let expected = "expected an object with `add`, `patch`, `replace`, `rename` or `delete`";
     // serde would also take an array of the fields.
     if !body.trim_ascii_start().starts_with(b"{") {
@@ -89,9 +88,8 @@ fn parse(body: &[u8], ignores_null: bool) -> Result<Edit, EditError> {
     }
     let BatchRequest { add, patch, replace, rename, delete } =
         serde_json::from_slice(body).map_err(|error| EditError::Invalid(format!("{expected}: {error}")))?;
-    let patched = |fields| if ignores_null { without_nulls(&keys::PATH, fields) } else { fields };
     let edits: Vec<Edit> = (add.0.into_iter().map(|(name, fields)| Edit::AddPath(name, fields)))
-        .chain(patch.0.into_iter().map(|(name, fields)| Edit::PatchPath(name, patched(fields))))
+        .chain(patch.0.into_iter().map(|(name, fields)| Edit::PatchPath(name, fields)))
         .chain(replace.0.into_iter().map(|(name, fields)| Edit::ReplacePath(name, fields)))
         .chain(rename.into_iter().map(|(from, to)| Edit::RenamePath(from, to)))
         .chain(delete.into_iter().map(Edit::DeletePath))
@@ -109,7 +107,7 @@ mod tests {
 
     #[test]
     fn name_given_twice_is_refused() {
-        let refusal = parse(br#"{"add": {"b": {}, "a": {}, "b": {"maxReaders": 1}}}"#, false).unwrap_err();
+        let refusal = parse(br#"{"add": {"b": {}, "a": {}, "b": {"maxReaders": 1}}}"#).unwrap_err();
         assert_eq!(refusal.to_string(), "path `b` appears twice");
     }
 }

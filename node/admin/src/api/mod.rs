@@ -34,6 +34,7 @@ mod move_path;
 mod node_plan;
 mod openapi;
 mod password;
+mod patch;
 mod path_access;
 mod paths;
 mod peers;

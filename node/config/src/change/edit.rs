@@ -15,6 +15,7 @@ use crate::keys::layers::{KeyLevel, Layers};
 use crate::keys::shared::{self, KeyValues, SharedConfig, is_shared, join_messages};
 use crate::keys::stored_keys::StoredKeys;
 use crate::keys::{self, KeyTable, Replacement, Scope, compatibility, hook_names};
+use crate::limits::PROBLEMS_LISTED;
 use crate::records::clip_notes::ClipNoteEdit;
 use crate::records::{Contents, Records};
 use crate::settings::auth::{LinkEdit, LoginEdit};
@@ -213,8 +214,9 @@ impl Edit {
             }
             Self::AddPath(name, fields) | Self::ReplacePath(name, fields) => {
                 let old = config.paths.get(name).map(StoredKeys::values).unwrap_or_default();
-                let fields = path_fields(fields, &old, config);
-                let (set, _) = checked(KeyLevel::Path(name), &without_nulls(&keys::PATH, fields), &old)?;
+                let mut fields = path_fields(fields, &old, config);
+                take_nulls(&keys::PATH, &mut fields);
+                let (set, _) = checked(KeyLevel::Path(name), &fields, &old)?;
                 config.paths.insert_mut(name.clone(), StoredKeys::of(&set));
             }
             Self::PatchPath(name, fields) => {
@@ -268,11 +270,13 @@ fn path_fields(fields: &EditFields, own: &KeyValues, config: &SharedConfig) -> E
     fields
 }
 
-/// Drops the keys that are `null`, which serializers write for unset fields. Unknown keys stay, to be reported.
-pub fn without_nulls(table: &KeyTable, mut fields: EditFields) -> EditFields {
-    fields
-        .retain(|name, value| !value.is_null() || table.find(name).is_none() && table.find_deprecated(name).is_none());
-    fields
+/// Removes the keys that are `null`, and returns their names. Unknown keys stay, to be reported.
+pub fn take_nulls(table: &KeyTable, fields: &mut EditFields) -> Vec<String> {
+    let is_known = |name: &str| table.find(name).is_some() || table.find_deprecated(name).is_some();
+    let nulls = fields.iter().filter(|(name, value)| value.is_null() && is_known(name));
+    let names: Vec<String> = nulls.map(|(name, _)| name.clone()).collect();
+    fields.retain(|name, value| !value.is_null() || !names.contains(name));
+    names
 }
 
 /// Rewrites the deprecated global keys of a request. A current key in the same request wins.
@@ -316,6 +320,9 @@ pub(crate) fn checked(
     }
     let mut unset = Vec::new();
     for (name, written) in fields {
+        if layers.problems.len() >= PROBLEMS_LISTED {
+            break;
+        }
         let key = level.table().find(name);
         if let Some(key) = key.filter(|_| written.is_null()).filter(|key| !key.kind.is_list()) {
             unset.push(key.name.to_owned());
@@ -334,7 +341,7 @@ pub(crate) fn checked(
         .chain(layers.deferred_problems.drain(..).map(|deferred_problem| deferred_problem.problem))
         .collect();
     if !problems.is_empty() {
-        return Err(EditError::Invalid(join_messages(&problems)));
+        return Err(invalid(&problems));
     }
     let set = match level {
         KeyLevel::Global => shared::values(&layers.global),
@@ -384,9 +391,6 @@ pub(crate) fn invalid(problems: &[Problem]) -> EditError {
     let more = if more.is_empty() { String::new() } else { format!("; and {} more", more.len()) };
     EditError::Invalid(join_messages(listed) + &more)
 }
-
-/// A change of `pathDefaults` can make every path invalid.
-const PROBLEMS_LISTED: usize = 20;
 
 /// Every key of a table with its value as the API shows it.
 pub(crate) fn all(

@@ -6,6 +6,7 @@ use std::time::Duration;
 use weft_base::text::sanitize;
 
 use super::{Kind, RENDITIONS, TRANSCODE, json, spelling};
+use crate::limits::PROBLEMS_LISTED;
 use crate::syntax::error::{Origin, Problem, SourceFile, may_hold_a_secret, suggestion};
 use crate::syntax::tree::{self, Quoting, YamlEntry, YamlNode, YamlValue};
 use crate::syntax::url_secrets;
@@ -218,7 +219,8 @@ fn check_record(item: &YamlNode, name: &str, fields: &[&str], problems: &mut Vec
         return;
     };
     for YamlEntry { key, origin, .. } in entries.iter().filter(|entry| !fields.contains(&entry.key.as_str())) {
-        let hint = suggestion(key, fields.iter().copied());
+        let hint =
+            if problems.len() < PROBLEMS_LISTED { suggestion(key, fields.iter().copied()) } else { String::new() };
         problems.push(Problem::new(origin, format!("unknown key `{key}` in an entry of `{name}`{hint}")));
     }
 }

@@ -13,6 +13,7 @@ use super::check::{check, parse_raw};
 use super::key_set::default_value;
 use super::{DeprecatedKey, Key, KeyTable, Kind, Replacement, later_keys, misplaced};
 use crate::keys;
+use crate::limits::PROBLEMS_LISTED;
 use crate::syntax::error::{Location, Origin, Problem, SourceFile, suggestion};
 use crate::syntax::tree::{Quoting, YamlEntry, YamlNode, YamlValue};
 use crate::syntax::value::{Address, Value};
@@ -174,6 +175,9 @@ impl Layers {
         if is_only_shown {
             return;
         }
+        if self.problems.len() >= PROBLEMS_LISTED && later_keys::warning(name, origin, node).is_none() {
+            return self.problem(origin, format!("unknown key `{name}`"));
+        }
         let hint = misplaced::hint(level, name, node);
         match later_keys::warning(name, origin, node).filter(|_| hint.is_empty()) {
             Some(warning) => self.warnings.push(warning),
@@ -306,6 +310,9 @@ impl Layers {
                     if let Some(checked) = check(value, &dotted, &key.kind, &mut self.problems) {
                         self.sections.insert(dotted, Setting { value: checked, origin: place(origin, value) });
                     }
+                }
+                None if self.problems.len() >= PROBLEMS_LISTED => {
+                    self.problem(origin, format!("unknown key `{dotted}`"));
                 }
                 None => {
                     let hint = suggestion(name, table.iter().map(|key| key.name));

@@ -1,5 +1,6 @@
 //! Requests as the clients generated for MediaMTX's API send them.
 
+use std::process::Command;
 use std::time::Duration;
 
 use serde_json::{Value, json};
@@ -7,7 +8,7 @@ use weft_tests::cluster::{Cluster, Setup};
 use weft_tests::deadline::Deadline;
 use weft_tests::publisher::{Publisher, Refused};
 use weft_tests::server::Server;
-use weft_tests::{http, wait};
+use weft_tests::{http, tools, wait};
 
 use crate::auth::setup::send_json;
 
@@ -23,23 +24,66 @@ fn change(server: &Server, method: &str, route: &str, body: &Value) {
 }
 
 #[test]
-fn null_in_patch_follows_setting() {
+fn null_unsets_a_key_only_on_request() {
     let _limit = Deadline::seconds(60);
     let server = Server::start();
     let add = json!({"name": "", "source": CAMERA, "sourceOnDemand": true, "forward": null, "runOnReady": null});
     let patch = json!({"name": null, "source": null, "maxReaders": 5});
     let source = || server.api("/v3/config/paths/get/door?secrets=true").json()["source"].clone();
     change(&server, "POST", "paths/add/door", &add);
-    change(&server, "PATCH", "paths/patch/door", &patch);
-    assert_eq!(source(), "publisher");
-    server.wait_log(&["WAR", "apiPatchNull", "door"]);
-
-    change(&server, "PATCH", "global/patch", &json!({"apiPatchNull": "ignore"}));
-    change(&server, "POST", "paths/replace/door", &add);
-    change(&server, "PATCH", "paths/patch/door", &patch);
+    for route in ["paths/patch/door?dryRun=true", "paths/patch/door"] {
+        let answer = send_json(&server, "PATCH", &format!("/v3/config/{route}"), &patch.to_string());
+        assert!(answer.json()["warnings"][0].as_str().unwrap().contains("`source` unchanged"), "{}", answer.body);
+    }
     change(&server, "PATCH", "global/patch", &json!({"apiPatchNull": null, "authInternalUsers": null}));
     change(&server, "PATCH", "paths/patch/door", &json!({"name": "other", "source": null, "forward": null}));
     assert_eq!(source(), CAMERA);
+
+    let merge_patch = || {
+        let url = format!("http://{}/v3/config/paths/patch/door", server.api_address());
+        let header = "Content-Type: application/merge-patch+json; charset=utf-8";
+        tools::run(Command::new("curl").args([
+            "-fsS",
+            "--noproxy",
+            "*",
+            "-XPATCH",
+            "-H",
+            header,
+            "-d",
+            &patch.to_string(),
+            &url,
+        ]));
+    };
+    let batch = || change(&server, "POST", "paths/batch", &json!({"patch": {"door": patch}}));
+    let with_key = || {
+        change(&server, "PATCH", "global/patch", &json!({"apiPatchNull": "remove"}));
+        change(&server, "PATCH", "paths/patch/door", &patch);
+    };
+    for unset in [&merge_patch as &dyn Fn(), &batch, &with_key] {
+        change(&server, "POST", "paths/replace/door", &add);
+        unset();
+        assert_eq!(source(), "publisher");
+    }
+}
+
+#[test]
+fn flood_of_unknown_keys_gets_a_short_refusal() {
+    let _limit = Deadline::seconds(120);
+    let server = Server::start();
+    let keys = Value::from_iter((0..160_000).map(|number| (format!("k{number}"), 1)));
+    let text: String = (0..160_000).map(|number| format!("k{number}: 1\n")).collect();
+    let mut user = keys.clone();
+    user["user"] = "ann".into();
+    for (route, body) in [
+        ("PATCH /v3/config/global/patch", keys.clone()),
+        ("POST /v3/config/paths/add/door", keys.clone()),
+        ("POST /v3/config/paths/batch", json!({"add": {"door": keys}})),
+        ("POST /v3/config/internal-users/add", user),
+        ("POST /cluster/config/import", json!({"name": "big.yml", "text": text})),
+    ] {
+        let answer = super::send(&server, route, "", &body);
+        assert!(answer.status == 400 && answer.body.len() < 4000, "{route}: {:.4000}", answer.body);
+    }
 }
 
 #[test]

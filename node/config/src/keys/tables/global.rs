@@ -129,8 +129,8 @@ pub(crate) static WEFT: &[Key] = &[
     key(
         "apiPatchNull",
         Choice(&["remove", "ignore"]),
-        "remove",
-        "What `null` in a PATCH means: reset the key, or leave it as it is, like MediaMTX.",
+        "ignore",
+        "What `null` in a PATCH means: reset the key, or leave it as it is. In a JSON merge patch, it always resets.",
     )
     .shared()
     .since("0.2.0"),
