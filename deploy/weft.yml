@@ -83,8 +83,8 @@ chaos: no
 clientAddressHeader: ''
 # Networks whose API clients may change protected keys and see secrets without credentials. They still need `api`.
 apiPrivilegedIPs: []
-# What `null` in a PATCH means: reset the key, or leave it as it is, like MediaMTX.
-# apiPatchNull: remove
+# What `null` in a PATCH means: reset the key, or leave it as it is. In a JSON merge patch, it always resets.
+apiPatchNull: ignore
 # Cluster settings of this node.
 # cluster:
 #   # The node's name; the host name by default.
@@ -145,8 +145,8 @@ rebalanceDelay: 1m
 
 # Authentication method.
 authMethod: internal
-# Users and permissions. By default everybody may publish and read; API and metrics only from this machine.
-authInternalUsers: [{user: any, permissions: [{action: publish}, {action: read}, {action: playback}]}, {user: any, ips: ['127.0.0.1', '::1'], permissions: [{action: api}, {action: metrics}, {action: pprof}]}]
+# Users and permissions. By default private networks may publish, read and play back; API and metrics only from this machine.
+# authInternalUsers: [{user: any, ips: ['127.0.0.0/8', '10.0.0.0/8', '172.16.0.0/12', '192.168.0.0/16', '100.64.0.0/10', '169.254.0.0/16', '::1', 'fe80::/10', 'fc00::/7'], permissions: [{action: publish}, {action: read}, {action: playback}]}, {user: any, ips: ['127.0.0.1', '::1'], permissions: [{action: api}, {action: metrics}, {action: pprof}]}]
 # With `http` or `jwt`, let `authInternalUsers` decide for the names and networks that it lists.
 authInternalUsersFirst: no
 # URL of the authentication server, for `http`.

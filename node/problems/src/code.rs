@@ -109,8 +109,12 @@ codes! {
     UsersNotApplied = "usersNotApplied", Warning, Local, 3, "The file's users are not in effect";
     FileOverridden = "fileOverridden", Warning, Local, 3, "An edit of the file is not in effect";
     FileDiffers = "fileDiffers", Note, Local, 3, "The file's settings are not in effect";
-    PasswordMissing = "passwordMissing", Error, Shared, 0, "An administrator has no password";
-    PermissionIgnored = "permissionIgnored", Warning, Shared, 0, "A restriction is ignored";
+    FileReverted = "fileReverted", Warning, Local, 0, "The file has lost changes of the API";
+    PasswordMissing = "passwordMissing", Error, Shared, 0, "A user has no password";
+    PermissionIgnored = "permissionIgnored", Warning, Shared, 0, "A permission does not work as written";
+    AccessOpen = "accessOpen", Warning, Shared, 0, "Open to everybody";
+    TokensUnchecked = "tokensUnchecked", Warning, Shared, 0, "Tokens for other services are accepted";
+    NetworkRefused = "networkRefused", Warning, Local, 3, "Clients outside private networks are refused";
     PathUnplaceable = "pathUnplaceable", Warning, Shared, 3, "No such node";
 
     NotRecorded = "notRecorded", Error, Local, 2, "Not being recorded";

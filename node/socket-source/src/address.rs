@@ -52,6 +52,13 @@ impl ListenAddress {
         }))
     }
 
+    /// Whether the URL itself keeps strangers out. Multicast does not cross the internet, although its senders often have
+    /// public addresses.
+    pub(super) fn limits_senders(&self) -> bool {
+        let Self::Udp(udp) = self else { return true };
+        udp.sender.is_some() || udp.host.parse::<IpAddr>().is_ok_and(|host| host.is_multicast())
+    }
+
     /// The address, if it is one that a particular machine has.
     pub(super) fn unicast(&self) -> Option<IpAddr> {
         let Self::Udp(udp) = self else { return None };

@@ -103,9 +103,9 @@ impl<const IS_RTP: bool> SocketSource<IS_RTP> {
         let open = socket::SourceSocket::open(&address, pull.udp_read_buffer_size);
         if IS_RTP {
             let input = RtpInput::new(pull, matches!(address, ListenAddress::Unix(_))).map_err(SourceEnd::Server)?;
-            Err(receive::run(pull, pull.step("no socket", open).await?, input).await)
+            Err(receive::run(pull, &address, pull.step("no socket", open).await?, input).await)
         } else {
-            Err(receive::run(pull, pull.step("no socket", open).await?, TsInput::new(pull)).await)
+            Err(receive::run(pull, &address, pull.step("no socket", open).await?, TsInput::new(pull)).await)
         }
     }
 }

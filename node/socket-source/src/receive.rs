@@ -8,12 +8,18 @@ use futures_util::future::Fuse;
 use tokio::time::{Instant, sleep_until};
 use weft_serve::pull::{PullContext, SourceEnd, publication_end};
 
+use super::address::ListenAddress;
 use super::payload::SocketInput;
 use super::socket::SourceSocket;
 
 /// Publishes what arrives, and returns the reason it ended.
-pub(super) async fn run(pull: &PullContext, mut socket: SourceSocket, mut input: impl SocketInput) -> SourceEnd {
-    let Err(end) = receive(pull, &mut socket, &mut input).await;
+pub(super) async fn run(
+    pull: &PullContext,
+    address: &ListenAddress,
+    mut socket: SourceSocket,
+    mut input: impl SocketInput,
+) -> SourceEnd {
+    let Err(end) = receive(pull, address.limits_senders(), &mut socket, &mut input).await;
     pull.record.set_has_sender(false);
     input.finish(pull.fabric.clock().now());
     end
@@ -21,6 +27,7 @@ pub(super) async fn run(pull: &PullContext, mut socket: SourceSocket, mut input:
 
 async fn receive(
     pull: &PullContext,
+    limits_senders: bool,
     socket: &mut SourceSocket,
     input: &mut impl SocketInput,
 ) -> Result<Infallible, SourceEnd> {
@@ -54,8 +61,10 @@ async fn receive(
             received = socket.read() => {
                 let now = clock.now();
                 socket.drain(received?, |bytes, sender| {
-                    has_data = true;
-                    input.push(bytes, sender, now);
+                    if limits_senders || sender.is_none_or(|sender| pull.authenticator.admits_sender(&pull.path, sender)) {
+                        has_data = true;
+                        input.push(bytes, sender, now);
+                    }
                 });
                 pull.record.set_has_sender(has_data);
             }

@@ -1,12 +1,10 @@
 //! Logs a summary of the access rules, and offers to create an administrator.
 
 use std::io::{IsTerminal as _, Write as _, stderr};
-use std::net::IpAddr;
 
 use tracing::{info, warn};
 use weft_admin::api::{SETUP_LINK_LIFETIME, SetupLink};
 use weft_config::auth::AuthMethod;
-use weft_config::network::is_public;
 use weft_config::{Config, Mode};
 use weft_serve::auth::Action;
 use weft_serve::server::Sockets;
@@ -46,10 +44,16 @@ pub(crate) fn summary(config: &Config) -> String {
         AuthMethod::Http(_) => ("clients that the authentication server accepts", true),
         AuthMethod::Jwt(_) => ("clients with a JWT", true),
     };
-    let who = |action| match (auth.is_open_on_all_paths(action), auth.is_open(action)) {
-        (true, _) => "everybody".to_owned(),
-        (false, true) => format!("{others}, and on some paths everybody,"),
-        (false, false) => others.to_owned(),
+    let who = |action| {
+        if auth.is_open_on_all_paths(action) {
+            return "everybody".to_owned();
+        }
+        let clients = if auth.is_open_by_default_or_wider(action) {
+            format!("private networks and {others}")
+        } else {
+            others.to_owned()
+        };
+        if auth.is_open(action) { format!("{clients}, and on some paths everybody,") } else { clients }
     };
     let media = match (who(Action::Publish), who(Action::Read)) {
         (publishers, readers) if publishers == readers => format!("{readers} may publish and read"),
@@ -85,26 +89,5 @@ pub(super) fn warn_of_compatibility(config: &Config) {
 pub(super) fn report_change(before: &Config, now: &Config) {
     if summary(before) != summary(now) {
         info!("access has changed: {}", summary(now));
-    }
-}
-
-/// Warns if anybody may publish through a public address.
-pub(super) fn warn_if_exposed(config: &Config) {
-    if !config.auth.is_open_on_all_paths(Action::Publish) {
-        return;
-    }
-    let is_media = |key: &str| !matches!(key, "apiAddress" | "metricsAddress") && !key.starts_with("cluster");
-    let listeners = config.listeners();
-    for address in if_addrs::get_if_addrs().unwrap_or_default().iter().map(if_addrs::Interface::ip).filter(is_public) {
-        let is_bound = |host: &str| {
-            host.is_empty() || host.parse::<IpAddr>().is_ok_and(|host| host.is_unspecified() || host == address)
-        };
-        if let Some(listener) = listeners.iter().find(|one| is_media(one.key) && is_bound(&one.address.host)) {
-            return warn!(
-                "port {} is open on the public address {address}, and anybody may publish; to close it, write \
-                 `authInternalUsers: [{{user: NAME, pass: PASSWORD, permissions: [{{action: publish}}, {{action: read}}]}}]`",
-                listener.address.port
-            );
-        }
     }
 }

@@ -113,6 +113,7 @@ fn with_source<T>(config: &Config, path: PathName, work: impl AsyncFnOnce(&LoneS
             read_timeout: config.read_timeout,
             udp_read_buffer_size: config.udp_read_buffer_size,
             fabric,
+            authenticator: services.authenticator.clone(),
             stop,
             record,
         };

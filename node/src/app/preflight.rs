@@ -1,4 +1,4 @@
-//! Finds problems that would keep a node from starting on this machine, for `weft config check`.
+//! Finds problems that would keep a node from starting on this machine, or lock its administrator out, for `weft config check`.
 //!
 //! Ports are not tested, because the running node usually holds them while a changed file is checked. The exception
 //! is the port for ACME challenges, which needs privileges and often belongs to a web server.
@@ -37,6 +37,10 @@ pub(crate) fn missing(loaded: &LoadedConfig) -> Vec<Problem> {
     }
     if let Err(failure) = cluster::mode(config) {
         missing.push(problem("cluster.bootstrap.secretFile", failure.to_string()));
+    }
+    if config.auth.has_lost_last_administrator() {
+        let message = "no administrator can log in: one needs a `pass`, and `action: api` without a `path`";
+        missing.push(problem("authInternalUsers", message.to_owned()));
     }
     for listener in config.listeners() {
         let message = match listener.address.resolve() {
@@ -125,6 +129,8 @@ mod tests {
             (&secret("none"), "cannot read the cluster's secret"),
             ("hlsAddress: 192.0.2.1:8888\n", "`hlsAddress`: this machine has no address 192.0.2.1"),
             ("dataDir: HERE/secret\n", "is not a folder"),
+            ("authInternalUsers: [{user: a, permissions: [{action: api}]}]", "no administrator"),
+            ("authInternalUsers: [{user: a, pass: b, permissions: [{action: api, path: door}]}]", "no administrator"),
             ("logDestinations: [file]\nlogFile: HERE/none/weft.log\n", "there is no folder"),
         ] {
             let found = problems_of(text);
@@ -133,6 +139,8 @@ mod tests {
         for text in [
             "hlsEncryption: yes\nhlsServerCert: HERE/a.crt\nhlsServerKey: HERE/a.key\nhlsAddress: 127.0.0.1:0\n",
             "hlsEncryption: yes\nhls: no\n",
+            "authInternalUsers: [{user: a, permissions: [{action: api}]}, {user: b, pass: c, permissions: [{action: api}]}]",
+            "authInternalUsers: [{user: a, permissions: [{action: api}]}]\ncompatibility: mediamtx",
             &secret("secret"),
         ] {
             assert_eq!(problems_of(text), Vec::<String>::new(), "{text}");

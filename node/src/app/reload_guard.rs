@@ -26,7 +26,9 @@ impl ReloadRisk {
     /// The risk of replacing `current` by `next`, if there is one.
     pub(super) fn of(current: &EffectiveConfig, next: &EffectiveConfig) -> Option<Self> {
         let (before, after) = (&current.config.auth, &next.config.auth);
-        let opens = |action| !before.is_open_on_all_paths(action) && after.is_open_on_all_paths(action);
+        let openness =
+            |auth: &AuthConfig, action| (auth.is_open_by_default_or_wider(action), auth.is_open_on_all_paths(action));
+        let opens = |action| openness(before, action) < openness(after, action);
         if current.local.file_has_keys() && !next.local.file_has_keys() {
             Some(if next.local.file.is_some() { Self::Empty } else { Self::Missing })
         } else if has_users(before) && !has_users(after) {
@@ -76,6 +78,7 @@ mod tests {
             (users, open, Some(ReloadRisk::RemovesUsers)),
             (Some("authMethod: http\nauthHTTPAddress: http://localhost/"), open, Some(ReloadRisk::RemovesUsers)),
             (network, open, Some(ReloadRisk::Opens)),
+            (open, Some("compatibility: mediamtx"), Some(ReloadRisk::Opens)),
             (open, users, None),
             (Some(""), Some(""), None),
             (None, None, None),

@@ -15,6 +15,7 @@ use weft_cluster::{Assignment, Fabric};
 use weft_config::{Config, PathSource, SourceConfig};
 use weft_media::filler::Fillers;
 use weft_proto::id::PathName;
+use weft_serve::auth::Authenticator;
 use weft_serve::hooks::Hooks;
 use weft_serve::io::worker::WorkerPool;
 use weft_serve::pull::{PullContext, SourceRegistry, run_with_retries};
@@ -58,6 +59,7 @@ impl SourceManager {
             fillers,
             fabric,
             hooks,
+            authenticator: services.authenticator.clone(),
             workers,
             clients,
             registry,
@@ -86,6 +88,7 @@ struct SourceTasks {
     config: Arc<ArcSwap<Config>>,
     fabric: Fabric,
     hooks: Arc<Hooks>,
+    authenticator: Arc<dyn Authenticator>,
     fillers: Fillers,
     /// The workers, and how many sources each has.
     workers: Vec<(ArbiterHandle, usize)>,
@@ -222,13 +225,14 @@ impl SourceTasks {
     ) -> impl Future<Output = PullContext> + use<> {
         let (registry, fabric, hooks) = (self.registry.clone(), self.fabric.clone(), self.hooks.clone());
         let udp_read_buffer_size = self.config.load().udp_read_buffer_size;
+        let authenticator = self.authenticator.clone();
         async move {
             let SourceSpec { mut url, config, read_timeout } = spec;
             if config.needs_query() {
                 url = SourceConfig::with_query(&url, &hooks.reader_query(&path).await);
             }
             let record = registry.record(&path, &url);
-            PullContext { path, url, config, read_timeout, udp_read_buffer_size, fabric, stop, record }
+            PullContext { path, url, config, read_timeout, udp_read_buffer_size, fabric, authenticator, stop, record }
         }
     }
 

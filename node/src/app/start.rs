@@ -117,7 +117,6 @@ impl Node {
         configuration::report_overrides(&effective);
         tracing::info!("{}", access::summary(config));
         access::warn_of_compatibility(config);
-        access::warn_if_exposed(config);
         let own_problems = Arc::new(Problems::new(fabric.node()));
         // Pool nodes come and go, and would only repeat what the core nodes report about a storage.
         let recording_problems =
@@ -194,6 +193,7 @@ impl Node {
             storage: writer,
             unwritable,
             services: services.clone(),
+            auth: auth.clone(),
             policy: policy.clone(),
             configuration: configuration.clone(),
             sources: registry,

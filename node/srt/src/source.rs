@@ -160,10 +160,13 @@ impl SrtSource<'_> {
     }
 
     fn answer(&mut self, call: &IncomingCall, outlet: Outlet, now: Now) {
+        let has_passphrase = !self.options.passphrase.is_empty();
+        let is_admitted = has_passphrase || self.pull.authenticator.admits_sender(&self.pull.path, outlet.peer);
         let accepted = match &mut self.feed {
             Some(feed) if feed.outlet.peer == outlet.peer && feed.call == Some(call.identity()) => {
                 return feed.link.respond(now);
             }
+            _ if !is_admitted => Err(Rejection::UNAUTHORIZED),
             Some(feed) if now.since(feed.link.heard_at()) < REPLACE_AFTER => Err(Rejection::CONFLICT),
             _ => call.accept(&self.options, random_socket_id(), &AwsLcCrypto, now),
         };

@@ -50,6 +50,6 @@ impl PortRules {
 
     /// Identifies the clients of trusted proxies.
     pub fn trust<'a>(&'a self, config: &'a Config) -> ProxyTrust<'a> {
-        ProxyTrust { proxies: &self.trusted_proxies, header: config.client_address_header.as_ref() }
+        ProxyTrust::new(&self.trusted_proxies, config)
     }
 }

@@ -228,7 +228,12 @@ impl AccessRules {
 
     /// Identifies the client. Every route on this port uses this, also those that pass requests on.
     pub(super) fn arrival(&self, request: &Request) -> Arrival {
-        let trust = ProxyTrust { proxies: &self.trusted_proxies, header: self.client_address_header.as_ref() };
+        let auth_has_private_rules = |services: &Arc<Services>| services.config.load().auth.has_private_rules();
+        let trust = ProxyTrust {
+            proxies: &self.trusted_proxies,
+            header: self.client_address_header.as_ref(),
+            admits_private: self.services.as_ref().is_some_and(auth_has_private_rules),
+        };
         Arrival::at_api_port(trust, socket_peer(request), request)
     }
 

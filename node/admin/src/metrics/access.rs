@@ -45,7 +45,9 @@ impl ScrapeRules {
     ) -> Result<bool, ScrapeRefusal> {
         let (authorization, user_agent) = (text(request, AUTHORIZATION), text(request, USER_AGENT));
         let shown = ClientCredentials::from_header(authorization);
-        let trust = http::ProxyTrust { proxies: &self.trusted_proxies, header: self.client_address_header.as_ref() };
+        // The default user has no metrics.
+        let header = self.client_address_header.as_ref();
+        let trust = http::ProxyTrust { proxies: &self.trusted_proxies, header, admits_private: false };
         let peer = trust.admin_client(peer, request.version, &request.headers);
         let question = AuthRequest {
             action: Action::Metrics,

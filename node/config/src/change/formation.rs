@@ -14,11 +14,16 @@ pub fn is_access_key(key: &str) -> bool {
     key.starts_with("auth")
 }
 
-/// The actions that everybody may perform by default, but not with these settings.
+/// The actions that need no login by default, and that these settings restrict.
 pub(crate) fn restricted_actions(auth: &AuthConfig) -> Vec<Action> {
     let mut actions = OPEN_BY_DEFAULT.to_vec();
-    actions.retain(|action| !auth.is_open_on_all_paths(*action));
+    actions.retain(|action| !is_unrestricted(auth, *action));
     actions
+}
+
+/// A file that lists the private networks has chosen them. One that leaves them to the default has no opinion.
+fn is_unrestricted(auth: &AuthConfig, action: Action) -> bool {
+    if auth.has_user_list { auth.is_open_on_all_paths(action) } else { auth.is_open_by_default_or_wider(action) }
 }
 
 /// A node's file, as a candidate for a new cluster's configuration.
@@ -27,7 +32,7 @@ pub(crate) fn restricted_actions(auth: &AuthConfig) -> Vec<Action> {
 pub struct FileSummary {
     /// The node's label.
     pub node: String,
-    /// For publishing, reading and playback: whether all anonymous clients may, and whether some may.
+    /// For publishing, reading and playback: whether it is unrestricted, and whether some anonymous clients may.
     openness: [(bool, bool); 3],
     access_keys: KeyValues,
     has_paths: bool,
@@ -44,7 +49,7 @@ impl FileSummary {
             shared.global.clone().into_iter().partition(|(key, _)| is_access_key(key));
         Self {
             node: node.to_owned(),
-            openness: OPEN_BY_DEFAULT.map(|action| (auth.is_open_on_all_paths(action), has_rule(action))),
+            openness: OPEN_BY_DEFAULT.map(|action| (is_unrestricted(auth, action), has_rule(action))),
             access_keys,
             has_paths: shared.has_paths(),
             has_other_keys: !others.is_empty() || !shared.path_defaults.is_empty(),
@@ -111,11 +116,11 @@ impl EffectiveConfig {
             if !auth.anonymous.iter().any(is_wider) {
                 continue;
             }
-            let was_open = auth.is_open_on_all_paths(action);
+            let was_open = auth.is_open_by_default_or_wider(action);
             auth.anonymous.iter_mut().filter(|rule| is_wider(rule)).for_each(|rule| rule.revoke(action));
             if was_open {
                 auth.anonymous.extend(own_rules.iter().map(|rule| rule.limited_to(action)));
-                // The cluster would admit the file's users too, as it does everybody.
+                // The cluster would admit the file's users too, without a login.
                 let users =
                     if let AuthMethod::Internal(users) = &mut auth.method { users } else { &mut auth.first_users };
                 let own_users = self.local.users.iter().filter(|user| user.rule.mentions(action));

@@ -10,6 +10,7 @@ use serde_json::Value as Json;
 
 use super::protected::normalized;
 use super::users::{USERS, name_of, stored};
+use crate::keys::compatibility::mediamtx_users;
 use crate::keys::shared::KeyValues;
 use crate::settings::auth::Action;
 
@@ -60,14 +61,20 @@ impl EditedUsers {
         let file_records = stored(file);
         let in_file = by_name(&file_records);
         let in_list = by_name(list);
-        // The default entries admit everybody, so they can stay but never return.
+        // The default entries need no login, so they can stay but never return.
         let has_list = file.contains_key(USERS);
+        // The list may have been stored under the other default: with `compatibility`, or by release 0.5.0.
+        let defaults = [stored(&KeyValues::new()), mediamtx_users().as_array().cloned().unwrap_or_default()];
+        let is_default = |entries: &[Json]| {
+            defaults.iter().any(|default| default.iter().map(normalized).eq(entries.iter().cloned()))
+        };
         let mut replaced = BTreeMap::new();
         for name in in_list.keys().chain(in_file.keys()) {
             let [ours, theirs] = [&in_list, &in_file].map(|users| users.get(name).map_or(&[][..], Vec::as_slice));
             let entries = match self.0.get(*name) {
                 None if ours == theirs => continue,
                 None if has_list => theirs.to_vec(),
+                None if is_default(ours) => continue,
                 None => Vec::new(),
                 Some(UserOrigin::File { .. }) if theirs.is_empty() => Vec::new(),
                 Some(UserOrigin::File { base, takes_password })

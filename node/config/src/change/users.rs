@@ -14,11 +14,11 @@ use weft_base::text::sanitize;
 use super::edit;
 use super::effective::EffectiveConfig;
 use super::protected::normalized;
-use crate::keys::GLOBAL;
 use crate::keys::json::{self, EditFields};
 use crate::keys::key_set::default_value;
 use crate::keys::layers::KeyLevel;
 use crate::keys::shared::KeyValues;
+use crate::keys::{GLOBAL, compatibility};
 use crate::limits::LOGIN_BYTES_MAX;
 use crate::records::{Contents, Records};
 use crate::settings::auth::{UserConfig, login_revision};
@@ -190,8 +190,12 @@ pub fn describe(name: &str) -> String {
 
 /// The entries, or the default ones.
 pub(crate) fn stored(global: &KeyValues) -> Vec<Json> {
-    let list = global.get(USERS).cloned().or_else(|| default_value(&GLOBAL, USERS).as_ref().map(json::of));
-    if let Some(Json::Array(records)) = list { records } else { Vec::new() }
+    let list = match global.get(USERS) {
+        Some(list) => list.clone(),
+        None if compatibility::is_stated(global) => compatibility::mediamtx_users(),
+        None => default_value(&GLOBAL, USERS).as_ref().map(json::of).unwrap_or_default(),
+    };
+    if let Json::Array(records) = list { records } else { Vec::new() }
 }
 
 fn identified(global: &KeyValues, records: &Records) -> Vec<(Uuid, Json)> {

@@ -10,7 +10,7 @@ use serde_json::Value as Json;
 use super::check::check;
 use super::key_set::KeySet;
 use super::layers::{Layers, Setting, Values};
-use super::shared::{self, SharedConfig};
+use super::shared::{self, KeyValues, SharedConfig};
 use super::{GLOBAL, KeyTable, PATH};
 use crate::syntax::error::Origin;
 use crate::syntax::tree::YamlNode;
@@ -18,6 +18,11 @@ use crate::syntax::value::Value;
 
 const KEY: &str = "compatibility";
 const MEDIAMTX: &str = "mediamtx";
+const USERS: &str = "authInternalUsers";
+
+/// MediaMTX's default, which its sample file spells out. It admits every address.
+const MEDIAMTX_USERS: &str = "[{user: any, permissions: [{action: publish}, {action: read}, {action: playback}]}, \
+    {user: any, ips: ['127.0.0.1', '::1'], permissions: [{action: api}, {action: metrics}, {action: pprof}]}]";
 
 /// The release of MediaMTX whose keys and routes Weft has.
 const MATCHED_RELEASE: &str = "v1.23.0";
@@ -31,7 +36,7 @@ struct ImpliedKey {
 }
 
 const GLOBAL_KEYS: &[ImpliedKey] = &[
-    ImpliedKey { name: "apiPatchNull", value: "ignore", risk: None },
+    ImpliedKey { name: USERS, value: MEDIAMTX_USERS, risk: None },
     ImpliedKey { name: "authJWTExpiry", value: "ignore", risk: Some("sessions outlive their tokens") },
 ];
 
@@ -97,7 +102,7 @@ pub(crate) fn with_defaults<T>(layers: &mut Layers, work: impl FnOnce(&mut Layer
 
 /// Returns the settings with the implied defaults.
 pub(crate) fn expanded(stated: &SharedConfig) -> Cow<'_, SharedConfig> {
-    if stated.global.get(KEY).and_then(Json::as_str) != Some(MEDIAMTX) {
+    if !is_stated(&stated.global) {
         return Cow::Borrowed(stated);
     }
     let mut all = stated.clone();
@@ -106,7 +111,17 @@ pub(crate) fn expanded(stated: &SharedConfig) -> Cow<'_, SharedConfig> {
     Cow::Owned(all)
 }
 
-fn is_on(layers: &Layers) -> bool {
+/// MediaMTX's default for `authInternalUsers`.
+pub(crate) fn mediamtx_users() -> Json {
+    shared::values(&implied(&GLOBAL, GLOBAL_KEYS)).remove(USERS).unwrap_or_default()
+}
+
+/// Whether these top-level keys turn it on.
+pub(crate) fn is_stated(global: &KeyValues) -> bool {
+    global.get(KEY).and_then(Json::as_str) == Some(MEDIAMTX)
+}
+
+pub(crate) fn is_on(layers: &Layers) -> bool {
     KeySet::of(&GLOBAL, &[&layers.global]).text(KEY) == MEDIAMTX
 }
 
@@ -124,7 +139,7 @@ mod tests {
     use crate::testing::config;
     use crate::{Config, Document, Draft, Edit, EffectiveConfig, LoadSource, LocalConfig, RevisionInfo, load};
 
-    const STATED: &str = "apiPatchNull: ignore\nauthJWTExpiry: ignore\npathDefaults: {readerHold: 0s, readerStart: live, \
+    const STATED: &str = "authJWTExpiry: ignore\npathDefaults: {readerHold: 0s, readerStart: live, \
         recordDeleteWhenOff: yes, recordReadableBy: all, alwaysAvailableRecorded: yes}";
 
     #[test]
@@ -132,7 +147,8 @@ mod tests {
         let environment = vec![("WEFT_COMPATIBILITY".to_owned(), "mediamtx".to_owned())];
         let switched = Config::load(&LoadSource { environment, ..LoadSource::default() }).unwrap().config;
         assert_eq!(switched.compatibility.risks.len(), 3);
-        assert_eq!(Config { compatibility: Compatibility::default(), ..switched }, config(STATED));
+        let stated = config(&format!("{STATED}\n{USERS}: {MEDIAMTX_USERS}"));
+        assert_eq!(Config { compatibility: Compatibility::default(), ..switched }, stated);
     }
 
     #[test]

@@ -11,8 +11,10 @@ use serde_json::{Map, Value as Json};
 use super::env;
 use crate::keys::key_set::default_value;
 use crate::keys::layers::{KeyLevel, Layers};
-use crate::keys::{self, Kind, json};
+use crate::keys::{self, Kind, compatibility, json};
 use crate::syntax::error::{Origin, Problem};
+
+const USERS: &str = "authInternalUsers";
 
 /// One step of a path into a list, such as `0`, `permissions`, `1`, `action`.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -40,6 +42,10 @@ impl Layers {
             let origin = Origin::Environment(variable);
             let (_, list) =
                 lists.entry(key.clone()).or_insert_with(|| (origin.clone(), self.list(&key).unwrap_or_default()));
+            if names_default_user(&key, &steps, list) {
+                // The variable configures access, and its user is meant to log in from anywhere.
+                list[0]["ips"] = Json::Array(Vec::new());
+            }
             if let Err(missing) = put(list, &steps, leaf(&key, &steps, text)) {
                 let message = format!("`{key}` has no entry {missing} before it: this has no effect");
                 self.warnings.push(Problem::new(&origin, message));
@@ -57,7 +63,11 @@ impl Layers {
             Some(key) => default_value(&keys::PATH, key),
             None => default_value(&keys::GLOBAL, dotted),
         };
-        self.stated_list(dotted).or_else(|| default().as_ref().map(json::of))
+        match self.stated_list(dotted) {
+            Some(list) => Some(list),
+            None if dotted == USERS && compatibility::is_on(self) => Some(compatibility::mediamtx_users()),
+            None => default().as_ref().map(json::of),
+        }
     }
 
     fn stated_list(&self, dotted: &str) -> Option<Json> {
@@ -81,6 +91,14 @@ impl Layers {
             self.apply_json(KeyLevel::Global, key, &origin, &list);
         }
     }
+}
+
+/// Whether a variable sets the name of the first user, who still has the default networks.
+fn names_default_user(key: &str, steps: &[ListPathSegment], list: &Json) -> bool {
+    let default = || default_value(&keys::GLOBAL, USERS).as_ref().map(json::of).unwrap_or_default();
+    key == USERS
+        && steps == [ListPathSegment::At(0), ListPathSegment::Field("user")]
+        && list[0]["ips"] == default()[0]["ips"]
 }
 
 /// Stores `leaf` at the given path. `Err` holds the index of the first missing entry.

@@ -218,7 +218,7 @@ fn finish(mut layers: Layers, file: Option<PathBuf>) -> Result<LoadedConfig, Con
 /// A misspelt variable is normally a warning. It is an error if it was meant to restrict a node that would now start
 /// open.
 fn refuse_ignored_access_control(layers: &mut Layers, config: &Config) {
-    if ![Action::Publish, Action::Read].into_iter().all(|action| config.auth.is_open_on_all_paths(action)) {
+    if ![Action::Publish, Action::Read].into_iter().all(|action| config.auth.is_open_by_default_or_wider(action)) {
         return;
     }
     // Unknown names and unusable list entries all warn in these words. `env_tests` pins that for each kind.
@@ -227,7 +227,9 @@ fn refuse_ignored_access_control(layers: &mut Layers, config: &Config) {
             && warning.message.contains("has no effect")
     };
     for Problem { origin, message } in layers.warnings.extract_if(.., is_ignored) {
-        layers.problems.push(Problem::new(&origin, format!("everybody could publish and read, because {message}")));
+        layers
+            .problems
+            .push(Problem::new(&origin, format!("clients could publish and read without a login, because {message}")));
     }
 }
 

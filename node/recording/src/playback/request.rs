@@ -84,7 +84,7 @@ impl HttpHandler for PlaybackHandler {
         let config = self.services.config.load_full();
         let trusted_proxies =
             config.playback.declaration().trusted_proxies.and_then(|it| it.ranges).unwrap_or_default();
-        let trust = http::ProxyTrust { proxies: &trusted_proxies, header: config.client_address_header.as_ref() };
+        let trust = http::ProxyTrust::new(&trusted_proxies, &config);
         let arrival = Arrival::at_media_port(trust, peer, &request);
         let request = PlaybackRequest { head: request.into_parts().0, arrival, needs_login: false, secure, config };
         request.finish(self.route(&request, request.head.uri.path()).await)

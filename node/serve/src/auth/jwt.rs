@@ -41,10 +41,14 @@ pub(super) async fn verify(
 ) -> Result<(Arc<str>, Grant), AuthError> {
     let ValidJwt { issuer, subject, permissions, expires } =
         validate(issuers, token, access.address, admission).await?;
-    let allowing = permissions.iter().flat_map(Permission::parse).find(|permission| permission.allows(access));
-    if let Some(warning) = allowing.ok_or(AuthError::Forbidden)?.ignored_path() {
-        issuer.ignored_path_warning.call_once(|| warn!("a token's {warning}"));
-    }
+    let mode = issuer.config.incomplete_entries;
+    let matching = permissions.iter().flat_map(Permission::parse).filter(|permission| permission.allows(access));
+    let mut matching = matching.inspect(|permission| {
+        if let Some(warning) = permission.ignored_path(mode) {
+            issuer.ignored_path_warning.call_once(|| warn!("a token's {warning}"));
+        }
+    });
+    matching.find(|permission| permission.is_effective(mode)).ok_or(AuthError::Forbidden)?;
     let expires = expires.filter(|_| issuer.config.expiry_ends_sessions);
     Ok((subject, Grant::Jwt { issuer: issuer.config.revision, expires }))
 }

@@ -1,5 +1,6 @@
 //! The node's authenticator: applies the throttle, runs the configured method, and counts the results.
 
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,6 +12,7 @@ use tokio::time::{Instant, timeout};
 use utoipa::ToSchema;
 use weft_cluster::metrics::DurationHistogram;
 use weft_config::auth::{Access, AuthConfig, JoinPrecaution, UserConfig};
+use weft_config::network::{IpRange, PRIVATE_CLIENT, is_private};
 use weft_proto::id::PathName;
 
 use super::endpoint::{AuthEndpoint, EndpointRequest, StreamKeyOwner};
@@ -110,6 +112,11 @@ impl AuthManager {
         AuthCounters { waiting: self.admission.waiting(), ..*self.counters.lock() }
     }
 
+    /// The networks whose clients were recently refused because only private ones get in without a login.
+    pub fn refused_networks(&self) -> Vec<IpRange> {
+        self.policy.borrow().refused_networks.recent(Instant::now())
+    }
+
     /// The histogram of decision times.
     pub const fn durations(&self) -> &DurationHistogram {
         &self.durations
@@ -145,7 +152,11 @@ impl AuthManager {
         let is_open = policy.config.allows_anonymous(&request.access());
         let verified = self.verify(&policy, request, is_open).await;
         self.count(&verified);
-        if is_open { verified.or(Ok(Verified { user: None, grant: Grant::Anonymous, path: None })) } else { verified }
+        if is_open {
+            return verified.or(Ok(Verified { user: None, grant: Grant::Anonymous, path: None }));
+        }
+        note_outsider(&policy, request, &verified);
+        verified
     }
 
     /// With `is_open`, only links and internal users are checked.
@@ -246,6 +257,20 @@ impl AuthManager {
     }
 }
 
+/// Tells the operator how to admit a client that would have got in from a private network.
+fn note_outsider(policy: &AuthPolicy, request: &AuthRequest<'_>, verified: &VerifyResult) {
+    let access = request.access();
+    let from_inside = Access { address: PRIVATE_CLIENT, ..access };
+    let Some(path) = request.path else { return };
+    if !policy.config.private_rules().any(|rule| rule.allows(&from_inside)) {
+        return;
+    }
+    if verified.is_ok() {
+        return policy.refused_networks.remove(access.address);
+    }
+    policy.refused_networks.report(request.protocol, path, request.peer, Instant::now());
+}
+
 /// The user that lists and hooks show for a link's sessions.
 pub(crate) fn link_user(id: uuid::Uuid) -> Arc<str> {
     format!("link-{:08x}", id.as_fields().0).into()
@@ -287,6 +312,21 @@ impl Authenticator for AuthManager {
     fn resume(&self, grant: Grant, access: &Access<'_>, needs_login: bool) -> Option<Lease> {
         let holds = self.policy.borrow().upholds(&grant, access, needs_login);
         holds.then(|| lease(self.policy.subscribe(), grant, access, needs_login, None))
+    }
+
+    fn admits_sender(&self, path: &PathName, sender: SocketAddr) -> bool {
+        let address = sender.ip().to_canonical();
+        // Such a source is made for encoders that cannot log in, so having users does not close it to the local ones.
+        if is_private(address) {
+            return true;
+        }
+        let policy = self.policy.borrow();
+        let is_admitted =
+            policy.config.allows_anonymous(&Access { action: Action::Publish, path: Some(path), address });
+        if !is_admitted {
+            policy.refused_networks.report("UDP", path, sender, Instant::now());
+        }
+        is_admitted
     }
 
     fn can_check_proofs(&self) -> bool {

@@ -20,6 +20,7 @@ mod listed_paths;
 pub mod local_token;
 mod login;
 mod manager;
+mod outsiders;
 mod policy;
 mod recent;
 mod rights;
@@ -213,6 +214,11 @@ pub trait Authenticator: Send + Sync {
     /// Resumes a session that any node accepted earlier, if its grant is still valid.
     fn resume(&self, _grant: Grant, _access: &Access<'_>, _needs_login: bool) -> Option<Lease> {
         None
+    }
+
+    /// Whether a source that listens, and has no way to ask for a login, may take media from this sender.
+    fn admits_sender(&self, _path: &PathName, _sender: SocketAddr) -> bool {
+        true
     }
 
     /// Whether a [`PasswordProof`] can be checked at the moment. An edge needs its uplink for that.

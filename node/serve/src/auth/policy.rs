@@ -13,6 +13,7 @@ use weft_proto::id::PathName;
 
 use super::endpoint::AuthEndpoint;
 use super::jwt::{JwtIssuer, time_until};
+use super::outsiders::RefusedNetworks;
 use super::{Action, Grant, Lease};
 use crate::uplink::Uplink;
 
@@ -23,6 +24,8 @@ pub(super) struct AuthPolicy {
     /// The new revisions of users and issuers, by those that they had before this edge gave up its secrets. Without them,
     /// upgrading the last core node would end the sessions here.
     successors: HashMap<u64, u64>,
+    /// Starts empty with each configuration, which may admit those networks.
+    pub(super) refused_networks: RefusedNetworks,
 }
 
 /// The method that checks credentials.
@@ -59,7 +62,8 @@ impl Verifier {
 
 impl AuthPolicy {
     pub(super) fn new(config: AuthConfig, uplink: &Uplink) -> Self {
-        Self { verifier: Verifier::new(&config.method, uplink), config, successors: HashMap::new() }
+        let verifier = Verifier::new(&config.method, uplink);
+        Self { config, verifier, successors: HashMap::new(), refused_networks: RefusedNetworks::default() }
     }
 
     /// Returns the same policy without the cached keys and responses.
@@ -82,7 +86,7 @@ impl AuthPolicy {
         }
         let is_unchanged = self.config.method == config.method;
         let verifier = if is_unchanged { self.verifier.clone() } else { Verifier::new(&config.method, uplink) };
-        Arc::new(Self { config, verifier, successors })
+        Arc::new(Self { config, verifier, successors, refused_networks: RefusedNetworks::default() })
     }
 
     /// Whether a grant is still valid, as far as can be determined without contacting a server.

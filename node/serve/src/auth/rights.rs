@@ -111,10 +111,9 @@ impl AuthManager {
             Verifier::Jwt(issuers) => {
                 let token = request.token().ok_or(AuthError::NoCredentials)?;
                 let token = jwt::validate(issuers, &token, access.address, &self.admission).await?;
-                Ok((
-                    Some(token.subject),
-                    RightsBasis::Jwt(token.permissions.iter().flat_map(Permission::parse).collect()),
-                ))
+                let mut permissions: Vec<_> = token.permissions.iter().flat_map(Permission::parse).collect();
+                permissions.retain(|permission| permission.is_effective(config.incomplete_entries));
+                Ok((Some(token.subject), RightsBasis::Jwt(permissions)))
             }
         }
     }

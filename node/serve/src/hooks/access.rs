@@ -3,11 +3,13 @@
 //! A loopback address proves nothing, because a reverse proxy has one too. The connection must belong to the command's
 //! process group.
 
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 use async_trait::async_trait;
 use tokio::sync::Semaphore;
 use weft_cluster::task::spawn_blocking;
+use weft_proto::id::PathName;
 
 use super::Hooks;
 use crate::auth::{Access, Action, AuthDecision, AuthRequest, Authenticator, Grant, Lease};
@@ -60,6 +62,10 @@ impl Authenticator for HookAuthenticator {
 
     fn resume(&self, grant: Grant, access: &Access<'_>, needs_login: bool) -> Option<Lease> {
         self.others.resume(grant, access, needs_login)
+    }
+
+    fn admits_sender(&self, path: &PathName, sender: SocketAddr) -> bool {
+        self.others.admits_sender(path, sender)
     }
 
     fn can_check_proofs(&self) -> bool {

@@ -94,7 +94,7 @@ mod tests {
     use super::Exposure::{Closed, LoginOnly, Open};
     use super::*;
 
-    const NO_PROXIES: ProxyTrust<'static> = ProxyTrust { proxies: &[], header: None };
+    const NO_PROXIES: ProxyTrust<'static> = ProxyTrust { proxies: &[], header: None, admits_private: false };
 
     fn ip(text: &str) -> IpAddr {
         text.parse().unwrap()
@@ -142,7 +142,7 @@ mod tests {
         assert_eq!(unlisted.exposure(ip("::")), Open);
 
         let proxies = [IpRange::parse("127.0.0.1").unwrap()];
-        let listed = Arrival::at_api_port(ProxyTrust { proxies: &proxies, header: None }, peer, &request);
+        let listed = Arrival::at_api_port(ProxyTrust { proxies: &proxies, ..NO_PROXIES }, peer, &request);
         assert_eq!(listed.client.ip(), ip("192.0.2.9"));
         assert_eq!(listed.exposure(ip("127.0.0.1")), Open);
     }

@@ -1,14 +1,15 @@
 //! Finds the client behind an HTTP proxy.
 //!
 //! A client that cannot be identified gets the address [`UNKNOWN_CLIENT`], never the address and permissions of its
-//! proxy.
+//! proxy. If it is known to be in a private network, it gets [`PRIVATE_CLIENT`].
 
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Once;
 
 use axum::http::{HeaderMap, HeaderName, Request, Version};
 use tracing::warn;
-use weft_config::network::{IpRange, UNKNOWN_CLIENT};
+use weft_config::Config;
+use weft_config::network::{IpRange, PRIVATE_CLIENT, UNKNOWN_CLIENT, is_private};
 use weft_proto::forwarded::parse_hop;
 
 /// Which proxies a server trusts, and how they report the client.
@@ -18,9 +19,16 @@ pub struct ProxyTrust<'a> {
     pub proxies: &'a [IpRange],
     /// `clientAddressHeader`.
     pub header: Option<&'a HeaderName>,
+    /// Whether a private address is enough to get in, as it is by default.
+    pub admits_private: bool,
 }
 
-impl ProxyTrust<'_> {
+impl<'a> ProxyTrust<'a> {
+    /// For a server with these trusted proxies.
+    pub fn new(proxies: &'a [IpRange], config: &'a Config) -> Self {
+        Self { proxies, header: config.client_address_header.as_ref(), admits_private: config.auth.has_private_rules() }
+    }
+
     /// The client of a media request, and whether a trusted proxy or another port of this node stands before it.
     pub fn identify<B>(&self, peer: SocketAddr, request: &Request<B>) -> (SocketAddr, bool) {
         match request.extensions().get() {
@@ -29,10 +37,35 @@ impl ProxyTrust<'_> {
         }
     }
 
-    /// The client of a media request. A proxy that is not trusted is itself the client.
+    /// The client of a media request.
     pub fn client(&self, peer: SocketAddr, version: Version, headers: &HeaderMap) -> SocketAddr {
-        if !self.trusts(peer.ip()) {
-            if peer.ip().to_canonical().is_loopback() && has_forwarding_header(headers) {
+        let client = self.vouched_client(peer.ip(), version, headers);
+        // An untrusted header cannot say who the client is, but it is enough to show that the address is a proxy's.
+        if self.admits_private && is_private(client) && !self.named_addresses(headers).all(is_private) {
+            return SocketAddr::new(UNKNOWN_CLIENT, peer.port());
+        }
+        SocketAddr::new(client, peer.port())
+    }
+
+    /// The client of the API or the metrics. These admit the local machine by default, so no proxy counts as local,
+    /// trusted or not.
+    pub fn admin_client(&self, peer: SocketAddr, version: Version, headers: &HeaderMap) -> SocketAddr {
+        let has_own_header = self.header.is_some_and(|name| headers.contains_key(name));
+        let is_local_proxy =
+            peer.ip().to_canonical().is_loopback() && (is_forwarded(version, headers) || has_own_header);
+        if self.trusts(peer.ip()) || !is_local_proxy {
+            return self.client(peer, version, headers);
+        }
+        // This port also serves media, to the same private clients as the media's own ports.
+        let mut named = self.named_addresses(headers).peekable();
+        let is_known_private = self.admits_private && named.peek().is_some() && named.all(is_private);
+        SocketAddr::new(if is_known_private { PRIVATE_CLIENT } else { UNKNOWN_CLIENT }, peer.port())
+    }
+
+    /// The nearest address that is not a trusted proxy's. A proxy that is not trusted is itself the client.
+    fn vouched_client(&self, peer: IpAddr, version: Version, headers: &HeaderMap) -> IpAddr {
+        if !self.trusts(peer) {
+            if peer.to_canonical().is_loopback() && has_forwarding_header(headers) {
                 warn_of_untrusted_proxy();
             }
             return peer;
@@ -43,21 +76,21 @@ impl ProxyTrust<'_> {
             None if !is_forwarded(version, headers) => return peer,
             None => self.guess(headers),
         };
-        // A forwarded loopback address is either forged or belongs to another machine.
-        SocketAddr::new(reported.filter(|client| !client.is_loopback()).unwrap_or(UNKNOWN_CLIENT), peer.port())
+        match reported {
+            None => UNKNOWN_CLIENT,
+            // A forwarded loopback address may belong to another machine, so it must not count as this one's.
+            Some(client) if client.is_loopback() => PRIVATE_CLIENT,
+            Some(client) => client,
+        }
     }
 
-    /// The client of the API or the metrics. These admit the local machine by default, so no proxy counts as local,
-    /// trusted or not.
-    pub fn admin_client(&self, peer: SocketAddr, version: Version, headers: &HeaderMap) -> SocketAddr {
-        let has_own_header = self.header.is_some_and(|name| headers.contains_key(name));
-        if self.trusts(peer.ip()) {
-            self.client(peer, version, headers)
-        } else if peer.ip().to_canonical().is_loopback() && (is_forwarded(version, headers) || has_own_header) {
-            SocketAddr::new(UNKNOWN_CLIENT, peer.port())
-        } else {
-            peer
-        }
+    /// All addresses in the forwarding headers, whoever has written them.
+    fn named_addresses(&self, headers: &HeaderMap) -> impl Iterator<Item = IpAddr> {
+        let names = FORWARDING_HEADERS.iter().copied().chain(self.header.map(HeaderName::as_str));
+        let lines = names.flat_map(|name| headers.get_all(name));
+        // A client can add bytes that are not text to the line to which its proxy appends.
+        let hops = lines.flat_map(|line| line.as_bytes().split(|byte| *byte == b','));
+        hops.filter_map(|hop| parse_hop(str::from_utf8(hop).ok()?))
     }
 
     /// Whether an address is that of a trusted proxy.
@@ -102,8 +135,8 @@ fn warn_of_untrusted_proxy() {
     static WARNED: Once = Once::new();
     WARNED.call_once(|| {
         warn!(
-            "a proxy on this machine is not listed in its server's `…TrustedProxies`, so all its clients have the \
-             permissions of a local client: add it there"
+            "a proxy on this machine is not listed in its server's `…TrustedProxies`, so `ips` cannot tell its clients \
+             apart: add it there"
         );
     });
 }
@@ -118,6 +151,10 @@ fn warn_of_conflict() {
     });
 }
 
+/// The headers in which common proxies, tunnels and CDNs name their client.
+const FORWARDING_HEADERS: [&str; 5] =
+    ["x-forwarded-for", "x-real-ip", "forwarded", "cf-connecting-ip", "true-client-ip"];
+
 static X_FORWARDED_FOR: HeaderName = HeaderName::from_static("x-forwarded-for");
 static X_REAL_IP: HeaderName = HeaderName::from_static("x-real-ip");
 
@@ -127,9 +164,13 @@ mod tests {
 
     /// The media client and the admin client of a request with these header lines.
     fn clients(header: Option<&str>, peer: &str, lines: &[&str]) -> [String; 2] {
+        clients_with(false, header, peer, lines)
+    }
+
+    fn clients_with(admits_private: bool, header: Option<&str>, peer: &str, lines: &[&str]) -> [String; 2] {
         let proxies = ["10.0.0.0/8", "127.0.0.1"].map(|range| IpRange::parse(range).unwrap());
         let header = header.map(|name| name.parse().unwrap());
-        let trust = ProxyTrust { proxies: &proxies, header: header.as_ref() };
+        let trust = ProxyTrust { proxies: &proxies, header: header.as_ref(), admits_private };
         let lines = lines.iter().map(|line| line.split_once(": ").unwrap());
         let headers = lines.map(|(name, value)| (name.parse().unwrap(), value.parse().unwrap())).collect();
         let peer = SocketAddr::new(peer.parse().unwrap(), 1);
@@ -157,13 +198,45 @@ mod tests {
             &["via: 1.1 proxy"][..],
             &["x-forwarded-for: unknown"],
             &["x-forwarded-for: nonsense, 10.0.0.2"],
-            &["x-forwarded-for: ::1"],
-            &["x-real-ip: 127.0.0.1"],
             &["x-forwarded-for: 192.0.2.1", "x-real-ip: 192.0.2.9"],
             &["x-forwarded-for: 192.0.2.9, 192.0.2.1", "x-real-ip: 192.0.2.9"],
         ] {
             assert_eq!(clients(None, "10.0.0.1", lines), ["0.0.0.0"; 2], "{lines:?}");
         }
+    }
+
+    #[test]
+    fn forwarded_loopback_is_private_but_not_local() {
+        for line in ["x-forwarded-for: ::1", "x-real-ip: 127.0.0.1"] {
+            assert_eq!(clients(None, "10.0.0.1", &[line]), ["169.254.0.0"; 2], "{line}");
+        }
+    }
+
+    #[test]
+    fn public_client_is_never_private() {
+        for line in [
+            "x-forwarded-for: 203.0.113.5",
+            "x-forwarded-for: 192.168.1.2, 203.0.113.5, 192.168.1.3",
+            "x-forwarded-for: \u{e9}, 203.0.113.5",
+            "x-real-ip: 2001:db8::5",
+            "forwarded: for=203.0.113.5;proto=https",
+            "cf-connecting-ip: 203.0.113.5",
+        ] {
+            for proxy in ["192.168.1.1", "::1"] {
+                assert_eq!(clients_with(true, None, proxy, &[line]), ["0.0.0.0"; 2], "{line} from {proxy}");
+            }
+        }
+        // A trusted proxy names a second one, which is not trusted.
+        let chain = ["x-forwarded-for: 203.0.113.5, 192.168.1.1"];
+        assert_eq!(clients_with(true, None, "10.0.0.1", &chain), ["0.0.0.0"; 2]);
+        assert_eq!(clients_with(false, None, "10.0.0.1", &chain), ["192.168.1.1"; 2]);
+    }
+
+    #[test]
+    fn private_client_of_an_untrusted_proxy_stays_private() {
+        let lines = ["x-forwarded-for: 192.168.1.2"];
+        assert_eq!(clients_with(true, None, "192.168.1.1", &lines), ["192.168.1.1"; 2]);
+        assert_eq!(clients_with(true, None, "::1", &lines), ["::1", "169.254.0.0"]);
     }
 
     #[test]

@@ -23,6 +23,7 @@ use weft_media::ingress::ts::TsIngressError;
 use weft_proto::id::PathName;
 use weft_proto::media::Tracks;
 
+use crate::auth::Authenticator;
 use crate::logins::LoginHold;
 
 pub use activity::SOURCES_BY_PATH;
@@ -45,6 +46,8 @@ pub struct PullContext {
     pub udp_read_buffer_size: Option<usize>,
     /// Where the media goes.
     pub fabric: Fabric,
+    /// Decides whose media a source that listens may take.
+    pub authenticator: Arc<dyn Authenticator>,
     /// Cancelled when the source should stop.
     pub stop: CancellationToken,
     /// Status that persists across attempts.

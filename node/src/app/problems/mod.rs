@@ -9,7 +9,8 @@
 //! | `unconnected` | How the address of an absent member responds |
 //! | `machine` | The data folder's disk and files, and certificates |
 //! | `load` | Viewers that are turned away, or skip frames because of this node |
-//! | `settings`, `file_access`, `file_edits` | The configuration and its file; the users of that file; its overridden edits |
+//! | `settings`, `access` | The configuration and its file; whom it admits |
+//! | `file_access`, `file_edits`, `file_history` | The users of that file; its overridden edits; its return to an earlier state |
 //! | `sources`, `placement` | The sources on this node; those that no node runs |
 //! | `publishers` | The named paths whose publisher is absent, and stalled video |
 //! | `outputs` | Forwards and transcoding |
@@ -18,6 +19,7 @@
 //!
 //! A cause says only what was observed. Guesses belong in the remedy.
 
+mod access;
 mod announcer;
 mod dark_paths;
 mod file_access;
@@ -51,6 +53,7 @@ use weft_cluster::Storage;
 use weft_cluster::membership::{BootstrapProgress, Cluster, MemberStatus, NodeStatus};
 use weft_cluster::task::{spawn_blocking, spawn_local};
 use weft_config::policy::ConfigPolicy;
+use weft_serve::auth::AuthManager;
 use weft_serve::forward::ForwardRegistry;
 use weft_serve::pull::SourceRegistry;
 use weft_serve::session::Services;
@@ -94,6 +97,7 @@ pub(super) struct CheckedParts {
     /// Set if the data folder could not be written at the start.
     pub(super) unwritable: Option<ProblemFinding>,
     pub(super) services: Arc<Services>,
+    pub(super) auth: Arc<AuthManager>,
     pub(super) policy: Arc<ConfigPolicy>,
     pub(super) configuration: Arc<ConfigManager>,
     pub(super) sources: SourceRegistry,
@@ -197,6 +201,7 @@ impl Checker {
         findings.extend(self.parts.reload.get());
         findings.extend(self.parts.standbys.get());
         findings.extend(self.load.check(services, Instant::now()));
+        findings.extend(access::refused_networks(&self.parts.auth.refused_networks()));
         findings.extend(members.clock());
         findings.extend(links::check(&members));
         findings.extend(sources::check(&self.parts, status.quorum));

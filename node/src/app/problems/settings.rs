@@ -13,12 +13,13 @@ use weft_config::auth::Action;
 use weft_config::formation::is_access_key;
 use weft_config::users::describe;
 
+use super::access;
 use super::file_access::AppliedAccess;
 use super::file_edits::SeenOverrides;
 use crate::app::configuration::lacks_a_file;
 
 /// The most keys or users that a cause names.
-const NAMED_MAX: usize = 5;
+pub(super) const NAMED_MAX: usize = 5;
 
 /// Keeps its findings until the configuration changes.
 pub(super) struct SettingsCheck {
@@ -90,15 +91,14 @@ impl SettingsCheck {
         if self.checked.as_ptr() != Arc::as_ptr(config) || self.has_older_members != has_older_members {
             self.has_older_members = has_older_members;
             self.checked = Arc::downgrade(config);
-            self.findings = ignored_permissions(config);
+            self.findings = access::check(&config.config.auth, self.is_edge);
             if has_older_members && config.turns_audio_off() {
                 self.findings.push(audio_not_off());
             }
             self.findings.extend(unapplied_settings(config, self.is_edge));
-            self.findings.extend(missing_passwords(config).filter(|_| !self.is_edge));
             self.findings.extend(self.overrides.check(config));
-            let access = self.unapplied_access(config);
-            self.findings.extend(access);
+            let unapplied = self.unapplied_access(config);
+            self.findings.extend(unapplied);
         }
         &self.findings
     }
@@ -142,8 +142,8 @@ impl SettingsCheck {
 pub(super) fn absent_file(config: &EffectiveConfig, members: usize) -> Option<ProblemFinding> {
     let expected = config.config.cluster.bootstrap.as_ref()?.expect;
     let is_exposed =
-        members < expected && lacks_a_file(config) && config.config.auth.is_open_on_all_paths(Action::Publish);
-    let cause = "the cluster has formed without the file of an absent node, and everybody may publish";
+        members < expected && lacks_a_file(config) && config.config.auth.is_open_by_default_or_wider(Action::Publish);
+    let cause = "the cluster has formed without the file of an absent node, and publishing needs no login";
     let remedy = "if that file has the users, start its node before any other change, or run `weft config import FILE`";
     is_exposed.then(|| {
         ProblemFinding::new(ProblemCode::UsersNotApplied, SubjectKind::Setting, "authInternalUsers", cause, remedy)
@@ -156,33 +156,11 @@ pub(in crate::app) fn not_loaded(file: Option<&Path>, cause: &str, remedy: &str)
     ProblemFinding::new(ProblemCode::FileNotLoaded, SubjectKind::File, name_of(file), cause, remedy)
 }
 
-fn missing_passwords(config: &EffectiveConfig) -> Option<ProblemFinding> {
-    let users = config.config.auth.administrators_without_password();
-    let names: Vec<_> =
-        users.map(|user| user.name.plain().map_or_else(|| "a user with a hashed name".to_owned(), describe)).collect();
-    let cause = format!("{} may use the API with any password", some_of(&names));
-    let remedy =
-        "set a password in the console or the file; if a variable should supply it, check that the node has it";
-    let finding =
-        ProblemFinding::new(ProblemCode::PasswordMissing, SubjectKind::Setting, "authInternalUsers", cause, remedy);
-    (!names.is_empty()).then_some(finding)
-}
-
 /// The API refuses this, but a cluster can form with such a file, or an older node can join it.
 fn audio_not_off() -> ProblemFinding {
     let cause = "nodes of releases before 0.5.0 ignore `none`, and still serve and record the audio";
     let remedy = "upgrade or remove those nodes";
     ProblemFinding::new(ProblemCode::PermissionIgnored, SubjectKind::Setting, "readerAudio, recordAudio", cause, remedy)
-}
-
-fn ignored_permissions(config: &EffectiveConfig) -> Vec<ProblemFinding> {
-    let by_key = config.config.auth.ignored_paths.chunk_by(|a, b| a.0 == b.0);
-    let finding = |warnings: &[(&str, String)]| {
-        let cause = warnings.iter().take(NAMED_MAX).map(|(_, warning)| warning.as_str()).collect::<Vec<_>>().join("; ");
-        let remedy = "correct the permission, because it allows more than it seems to";
-        ProblemFinding::new(ProblemCode::PermissionIgnored, SubjectKind::Setting, warnings[0].0, cause, remedy)
-    };
-    by_key.map(finding).collect()
 }
 
 /// The keys that the file sets, and for which the cluster has other values. It is normal for a cluster to have more.
@@ -219,7 +197,7 @@ fn name_of(file: Option<&Path>) -> String {
     file.map_or_else(|| "the environment and flags".to_owned(), |file| file.display().to_string())
 }
 
-fn some_of(names: &[String]) -> String {
+pub(super) fn some_of(names: &[String]) -> String {
     match names.len().saturating_sub(NAMED_MAX) {
         0 => names.join(", "),
         more => format!("{} and {more} more", names[..NAMED_MAX].join(", ")),

@@ -11,9 +11,10 @@ use crate::change::edit::Edit;
 use crate::change::names::name_before;
 use crate::change::users::{self, name_of};
 use crate::keys::shared::{KeyValues, SharedConfig};
-use crate::keys::{self, json, key_set};
+use crate::keys::{self, compatibility, json, key_set};
 use crate::settings::auth::{Action, Permission};
 use crate::settings::paths::plain_name;
+use crate::syntax::network::{IpRange, PRIVATE_NETWORKS, lists_private_networks};
 
 const ANYBODY: &str = "any";
 
@@ -31,7 +32,13 @@ struct UserPermission {
 pub(super) fn effects(before: &SharedConfig, after: &SharedConfig, edit: Option<&Edit>) -> Vec<ChangeEffect> {
     let entries = [before, after].map(|shared| entries_in_effect(&shared.global));
     let [old, new] = entries.each_ref().map(|entries| permissions(entries));
-    let mut effects = user_effects(&entries[0], &entries[1], matches!(edit, Some(Edit::Rollback(..))));
+    let is_rollback = matches!(edit, Some(Edit::Rollback(..)));
+    let without_password = if compatibility::is_stated(&after.global) {
+        "is admitted with any password"
+    } else {
+        "has no password, and cannot log in"
+    };
+    let mut effects = user_effects(&entries[0], &entries[1], is_rollback, without_password);
     effects.extend(describe(EffectKind::AccessGained, &new - &old));
     effects.extend(describe(EffectKind::AccessLost, &old - &new));
 
@@ -75,7 +82,11 @@ fn entries_in_effect(global: &KeyValues) -> Vec<Json> {
         _ => return entries,
     };
     let has_users = global.get("authInternalUsersFirst").is_some_and(|value| value == true);
-    entries.retain(|entry| has_users && (name_of(entry) != ANYBODY || !networks(entry).is_empty()));
+    let is_default_or_wider = |entry: &Json| {
+        let networks = networks(entry);
+        name_of(entry) == ANYBODY && (networks.is_empty() || lists_private_networks(&ranges(&networks)))
+    };
+    entries.retain(|entry| has_users && !is_default_or_wider(entry));
     let default = || key_set::default_value(&keys::GLOBAL, key).as_ref().map(json::of);
     entries.push(json!({"user": ANYBODY, "permissions": global.get(key).cloned().or_else(default)}));
     entries
@@ -86,6 +97,10 @@ fn networks(entry: &Json) -> String {
         Json::Array(networks) => networks.iter().map(text).collect::<Vec<_>>().join(", "),
         other => text(other).to_owned(),
     }
+}
+
+fn ranges(networks: &str) -> Vec<IpRange> {
+    networks.split(',').filter_map(IpRange::parse).collect()
 }
 
 fn text(value: &Json) -> &str {
@@ -105,7 +120,7 @@ fn permissions(entries: &[Json]) -> BTreeSet<UserPermission> {
     all
 }
 
-fn user_effects(before: &[Json], after: &[Json], is_rollback: bool) -> Vec<ChangeEffect> {
+fn user_effects(before: &[Json], after: &[Json], is_rollback: bool, without_password: &str) -> Vec<ChangeEffect> {
     let mut passwords = BTreeMap::<&str, [BTreeSet<&str>; 2]>::new();
     for (side, entries) in [before, after].into_iter().enumerate() {
         for entry in entries.iter().filter(|entry| name_of(entry) != ANYBODY) {
@@ -130,7 +145,7 @@ fn user_effects(before: &[Json], after: &[Json], is_rollback: bool) -> Vec<Chang
             add(EffectKind::PasswordChanged, predicate);
         }
         if drops_password {
-            add(EffectKind::PasswordRemoved, "is admitted with any password");
+            add(EffectKind::PasswordRemoved, without_password);
         }
     }
     effects
@@ -150,7 +165,11 @@ fn describe(kind: EffectKind, permissions: BTreeSet<UserPermission>) -> Vec<Chan
             Some(path) => format!(" on `{path}`"),
         };
         let ips = Some(networks).filter(|networks| !networks.is_empty());
-        let origin = ips.as_ref().map(|ips| format!(" from {ips}")).unwrap_or_default();
+        let origin = match &ips {
+            None => String::new(),
+            Some(ips) if ranges(ips) == PRIVATE_NETWORKS => " from private networks".to_owned(),
+            Some(ips) => format!(" from {ips}"),
+        };
         let access = format!("{}{target}{origin}", actions.join(", "));
         let predicate = match kind {
             EffectKind::AccessGained => format!("gains {access}"),

@@ -60,7 +60,7 @@ pub enum EffectKind {
     UserRemoved,
     /// A user gets another password.
     PasswordChanged,
-    /// A user is admitted with any password.
+    /// A user has no password.
     PasswordRemoved,
     /// A user gets a permission.
     AccessGained,

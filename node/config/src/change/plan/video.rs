@@ -11,7 +11,7 @@ use crate::change::edit::Edit;
 use crate::change::names::{name_after, name_before};
 use crate::settings::auth::{Access, AccessRule, Action};
 use crate::settings::paths::plain_name;
-use crate::syntax::network::UNKNOWN_CLIENT;
+use crate::syntax::network::{PRIVATE_CLIENT, UNKNOWN_CLIENT};
 
 /// Somebody who may have access.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -124,7 +124,7 @@ impl<'a> VideoAccess<'a> {
 
     /// Whether the viewer may read a path by its own permission, or like everybody.
     fn reads(&self, viewer: VideoViewer<'_>, path: &PathName) -> bool {
-        let access = Access { action: Action::Read, path: Some(path), address: UNKNOWN_CLIENT };
+        let access = Access { action: Action::Read, path: Some(path), address: PRIVATE_CLIENT };
         self.permits(viewer, path) || self.side.config.auth.allows_anonymous(&access)
     }
 
@@ -151,8 +151,10 @@ pub(super) fn footage_effect([before, after]: [PlanSide<'_>; 2], edit: Option<&E
     let names = edit.and_then(Edit::paths).unwrap_or_else(|| before.shared.changed_paths(after.shared).collect());
     let is_gone = |name: &&str| before.shared.paths.contains_key(*name) && !after.shared.paths.contains_key(*name);
     let is_opened = |path: &PathName| {
-        let access = Access { action: Action::Playback, path: Some(path), address: UNKNOWN_CLIENT };
-        !before.config.auth.allows_anonymous(&access) && after.config.auth.allows_anonymous(&access)
+        [PRIVATE_CLIENT, UNKNOWN_CLIENT].into_iter().any(|address| {
+            let access = Access { action: Action::Playback, path: Some(path), address };
+            !before.config.auth.allows_anonymous(&access) && after.config.auth.allows_anonymous(&access)
+        })
     };
     let opened = names.into_iter().filter(is_gone).filter_map(plain_name).filter(is_opened);
     ChangeEffect::on_paths(EffectKind::FootageOpened, opened, |names| {

@@ -3,7 +3,10 @@
 use crate::keys::Kind::{self, Bool, Choice, Duration, Int, Records, Secret, Text, Texts};
 use crate::keys::{DAY, Key, key};
 
-const OPEN_MEDIA: &str = "[{user: any, permissions: [{action: publish}, {action: read}, {action: playback}]}, \
+/// The `ips` of the first entry are [`PRIVATE_NETWORKS`](crate::syntax::network::PRIVATE_NETWORKS).
+const DEFAULT_USERS: &str = "[{user: any, ips: ['127.0.0.0/8', '10.0.0.0/8', '172.16.0.0/12', '192.168.0.0/16', \
+    '100.64.0.0/10', '169.254.0.0/16', '::1', 'fe80::/10', 'fc00::/7'], \
+    permissions: [{action: publish}, {action: read}, {action: playback}]}, \
     {user: any, ips: ['127.0.0.1', '::1'], permissions: [{action: api}, {action: metrics}, {action: pprof}]}]";
 
 const PERMISSIONS: Kind = Records(&["action", "path"]);
@@ -13,8 +16,8 @@ pub(crate) static AUTH: &[Key] = &[
     shared(
         "authInternalUsers",
         Records(&["user", "pass", "ips", "permissions"]),
-        OPEN_MEDIA,
-        "Users and permissions. By default everybody may publish and read; API and metrics only from this machine.",
+        DEFAULT_USERS,
+        "Users and permissions. By default private networks may publish, read and play back; API and metrics only from this machine.",
     ),
     shared(
         "authInternalUsersFirst",

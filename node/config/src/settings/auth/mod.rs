@@ -15,7 +15,7 @@ use url::Url;
 use weft_proto::id::PathName;
 
 pub use self::link::{AccessLink, LinkEdit};
-pub use self::permission::{Access, AccessRule, Action, Permission, is_localhost};
+pub use self::permission::{Access, AccessRule, Action, IncompleteEntries, Permission, is_localhost};
 pub(crate) use self::read::{depends_on_paths, login_revision, read};
 pub(crate) use self::rules::check;
 pub use self::saved_login::{LoginEdit, SavedLogin};
@@ -38,8 +38,16 @@ pub struct AuthConfig {
     pub is_api_explicit: bool,
     /// On an edge, which has no plain passwords, whether the core nodes can check proofs.
     pub proofs_at_core: Option<bool>,
-    /// The permissions that allow more than they seem to: the key that has each, and a warning.
+    /// Whether `authInternalUsers` is set, or implied by `compatibility`.
+    pub(crate) has_user_list: bool,
+    /// The permissions for `api` or `metrics` that have a `path`: the key that has each, and a warning.
     pub ignored_paths: Vec<(&'static str, String)>,
+    /// The named users without a password. They are among [`Self::users`] only if any password is accepted.
+    pub users_without_password: Vec<UserConfig>,
+    /// The effect of those two kinds of entries.
+    pub incomplete_entries: IncompleteEntries,
+    /// Whether that effect has taken `api` from an internal user.
+    has_lost_administrator: bool,
     /// The precaution of a node that has just entered a cluster.
     pub precaution: Option<JoinPrecaution>,
 }
@@ -69,7 +77,7 @@ pub enum AuthMethod {
 pub struct UserConfig {
     /// `user`.
     pub name: StoredSecret,
-    /// `pass`; without one, any password is accepted.
+    /// `pass`; see [`IncompleteEntries`] for a user without one.
     pub password: Option<StoredSecret>,
     /// Changes with the name or password, and is the same on all nodes. As sensitive as a password hash.
     pub revision: u64,
@@ -109,6 +117,8 @@ pub struct IssuerConfig {
     pub expiry_ends_sessions: bool,
     /// The claim with the permissions.
     pub claim_key: String,
+    /// The effect of a token's `api` or `metrics` with a `path`.
+    pub incomplete_entries: IncompleteEntries,
     /// Changes with the URL, issuer, audience and claim, and is the same on all nodes.
     pub revision: u64,
 }
@@ -145,15 +155,26 @@ impl AuthConfig {
         if let AuthMethod::Internal(users) = &self.method { users } else { &self.first_users }
     }
 
+    /// Whether both have the same users, method and anonymous access. Links and saved logins do not count.
+    pub fn admits_like(&self, other: &Self) -> bool {
+        self.anonymous == other.anonymous && self.method == other.method && self.first_users == other.first_users
+    }
+
     /// Whether anybody can log in to the API, with a password or through another server.
     pub fn has_administrator(&self) -> bool {
         let AuthMethod::Internal(users) = &self.method else { return true };
         users.iter().any(|user| user.password.is_some() && user.rule.mentions(Action::Api))
     }
 
-    /// The users of the API who have a name, but are admitted with any password.
-    pub fn administrators_without_password(&self) -> impl Iterator<Item = &UserConfig> {
-        self.users().iter().filter(|user| user.password.is_none() && user.rule.mentions(Action::Api))
+    /// Whether the only entries that were meant to log in to the API are incomplete, and therefore do not.
+    pub fn has_lost_last_administrator(&self) -> bool {
+        self.has_lost_administrator && !self.has_administrator()
+    }
+
+    /// The issuers whose tokens are accepted for any `iss` and any `aud`.
+    pub fn unchecked_issuers(&self) -> impl Iterator<Item = &IssuerConfig> {
+        let issuers = if let AuthMethod::Jwt(issuers) = &self.method { issuers.as_slice() } else { &[] };
+        issuers.iter().filter(|issuer| issuer.issuer.is_none() && issuer.audience.is_none())
     }
 
     /// The link with this id, unless it has ended.
@@ -196,6 +217,21 @@ impl AuthConfig {
     /// Like [`Self::is_open`], but on all paths.
     pub fn is_open_on_all_paths(&self, action: Action) -> bool {
         self.anonymous.iter().any(|rule| rule.networks.is_empty() && rule.is_blanket(action))
+    }
+
+    /// Like [`Self::is_open_on_all_paths`], but it is enough that all private networks may.
+    pub fn is_open_by_default_or_wider(&self, action: Action) -> bool {
+        self.anonymous.iter().any(|rule| rule.is_default_or_wider() && rule.is_blanket(action))
+    }
+
+    /// The rules that admit clients for being in a private network, as the default user does.
+    pub fn private_rules(&self) -> impl Iterator<Item = &AccessRule> {
+        self.anonymous.iter().filter(|rule| rule.has_default_networks())
+    }
+
+    /// Whether there are any [`Self::private_rules`].
+    pub fn has_private_rules(&self) -> bool {
+        self.private_rules().next().is_some()
     }
 
     /// The key that configures anonymous access.

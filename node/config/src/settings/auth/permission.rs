@@ -11,7 +11,7 @@ use weft_proto::id::PathName;
 use crate::keys::catch_all::is_catch_all;
 use crate::settings::paths::Paths;
 use crate::syntax::error::suggestion;
-use crate::syntax::network::IpRange;
+use crate::syntax::network::{IpRange, lists_private_networks};
 use crate::syntax::pattern;
 
 /// An action that needs permission.
@@ -60,6 +60,15 @@ pub struct AccessRule {
 pub struct Permission {
     pub(crate) action: Action,
     pub(super) paths: PathPattern,
+}
+
+/// The effect of a user without a password, and of `api` or `metrics` with a `path`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum IncompleteEntries {
+    /// The user admits nobody, and the permission grants nothing.
+    GrantNothing,
+    /// As in MediaMTX, any password is accepted, and the path is ignored.
+    Unrestricted,
 }
 
 #[derive(Clone, Debug)]
@@ -121,6 +130,16 @@ impl AccessRule {
         self.networks.is_empty() || self.networks.iter().any(|network| network.contains(address))
     }
 
+    /// Whether it has the networks of the default user, and perhaps others.
+    pub fn has_default_networks(&self) -> bool {
+        lists_private_networks(&self.networks)
+    }
+
+    /// Whether it applies to all addresses, or to all that the default user has.
+    pub(crate) fn is_default_or_wider(&self) -> bool {
+        self.networks.is_empty() || self.has_default_networks()
+    }
+
     /// Whether it allows the action on all paths.
     pub(crate) fn is_blanket(&self, action: Action) -> bool {
         self.permissions.iter().any(|one| one.action == action && one.paths.is_everything())
@@ -161,19 +180,28 @@ impl Permission {
         Ok(Self { action, paths })
     }
 
-    /// If the action concerns no path but the permission names one, describes what it allows instead.
-    pub fn ignored_path(&self) -> Option<String> {
+    /// If the action concerns no path but the permission names one, describes the effect of that.
+    pub fn ignored_path(&self, mode: IncompleteEntries) -> Option<String> {
+        if self.action.has_path() || self.paths.is_everything() {
+            return None;
+        }
+        let action = self.action.as_str();
+        if mode == IncompleteEntries::GrantNothing {
+            return Some(format!(
+                "`action: {action}` cannot be limited to a `path`, so this permission grants nothing"
+            ));
+        }
         let effect = match self.action {
-            _ if self.paths.is_everything() => return None,
-            Action::Publish | Action::Read | Action::Playback | Action::Ptz | Action::Talk => return None,
             Action::Api => "is a full administrator, who can watch, change and delete everything",
             Action::Metrics => "reads the metrics of all paths",
-            Action::Pprof => "reads all profiles",
+            _ => "reads all profiles",
         };
-        Some(format!(
-            "`path` has no effect with `action: {}`: whoever has that permission {effect}",
-            self.action.as_str()
-        ))
+        Some(format!("`path` has no effect with `action: {action}`: whoever has that permission {effect}"))
+    }
+
+    /// Whether it grants its action at all.
+    pub fn is_effective(&self, mode: IncompleteEntries) -> bool {
+        mode == IncompleteEntries::Unrestricted || self.ignored_path(mode).is_none()
     }
 
     /// Its path, if that looks like a pattern but matches nothing.

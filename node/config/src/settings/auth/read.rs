@@ -11,17 +11,17 @@ use weft_base::text::sanitize;
 
 use super::permission::PathPattern;
 use super::{
-    AccessRule, Action, AuthConfig, AuthMethod, AuthServerConfig, EndpointConfig, IssuerConfig, Permission,
-    StoredSecret, UserConfig,
+    AccessRule, Action, AuthConfig, AuthMethod, AuthServerConfig, EndpointConfig, IncompleteEntries, IssuerConfig,
+    Permission, StoredSecret, UserConfig,
 };
-use crate::keys;
 use crate::keys::catch_all::is_catch_all;
 use crate::keys::key_set::KeySet;
 use crate::keys::layers::{Layers, Setting};
+use crate::keys::{self, compatibility};
 use crate::settings::paths::Paths;
 use crate::settings::{rules, sources};
 use crate::syntax::error::{Origin, Problem};
-use crate::syntax::network::IpRange;
+use crate::syntax::network::{IpRange, PRIVATE_NETWORKS};
 use crate::syntax::url_secrets::REDACTED;
 use crate::syntax::value::Value;
 
@@ -29,7 +29,16 @@ use crate::syntax::value::Value;
 pub(crate) fn read(layers: &Layers, paths: &Paths) -> (AuthConfig, Vec<Problem>) {
     let keys = KeySet::of(&keys::GLOBAL, &[&layers.global]);
     let is_api_explicit = keys.is_set("api") && keys.bool("api");
-    let mut reader = AuthReader { layers, keys, problems: Vec::new() };
+    let incomplete_entries =
+        if compatibility::is_on(layers) { IncompleteEntries::Unrestricted } else { IncompleteEntries::GrantNothing };
+    let mut reader = AuthReader {
+        layers,
+        keys,
+        incomplete_entries,
+        problems: Vec::new(),
+        users_without_password: Vec::new(),
+        has_lost_administrator: false,
+    };
     let (mut anonymous, method) = match reader.keys.text("authMethod").as_str() {
         // A newer release may have committed a value that this one cannot read. Using the default would fail open.
         _ if layers.refused.iter().any(|key| restricts_access(key)) => (Vec::new(), AuthMethod::Internal(Vec::new())),
@@ -39,16 +48,13 @@ pub(crate) fn read(layers: &Layers, paths: &Paths) -> (AuthConfig, Vec<Problem>)
     };
     let mut first_users = Vec::new();
     if reader.keys.bool("authInternalUsersFirst") && !matches!(method, AuthMethod::Internal(_)) {
-        for entry in reader.each("authInternalUsers", UserEntry::parse) {
-            match entry {
-                UserEntry::Named(user) => first_users.push(user),
-                // Sample files spell out the default entry, which would admit everyone before the method runs.
-                UserEntry::Anybody(rule) if rule.networks.is_empty() => {}
-                UserEntry::Anybody(rule) => anonymous.push(rule),
-            }
-        }
+        let entries = reader.each("authInternalUsers", UserEntry::parse);
+        let (rules, users) = reader.apply(entries);
+        first_users = users;
+        // Sample files spell out the default entry, and the API stores it. It would admit clients before the method runs.
+        anonymous.extend(rules.into_iter().filter(|rule| !rule.is_default_or_wider()));
     }
-    let ignored_paths = ignored_paths(&reader.keys);
+    let ignored_paths = ignored_paths(&reader.keys, incomplete_entries);
     let proofs_at_core = layers.edge.as_ref().map(|edge| edge.accepts_proofs);
     let config = AuthConfig {
         anonymous,
@@ -58,14 +64,18 @@ pub(crate) fn read(layers: &Layers, paths: &Paths) -> (AuthConfig, Vec<Problem>)
         logins: Vec::new(),
         is_api_explicit,
         proofs_at_core,
+        has_user_list: reader.keys.is_set("authInternalUsers"),
         ignored_paths,
+        users_without_password: reader.users_without_password,
+        incomplete_entries,
+        has_lost_administrator: reader.has_lost_administrator,
         precaution: None,
     };
     (config, reader.problems)
 }
 
-/// Finds the permissions in effect whose `path` is ignored.
-fn ignored_paths(keys: &KeySet) -> Vec<(&'static str, String)> {
+/// Finds the permissions in use that have a `path` although their action has none.
+fn ignored_paths(keys: &KeySet, mode: IncompleteEntries) -> Vec<(&'static str, String)> {
     let method = keys.text("authMethod");
     let lists = [
         ("authInternalUsers", method == "internal" || keys.bool("authInternalUsersFirst")),
@@ -80,7 +90,7 @@ fn ignored_paths(keys: &KeySet) -> Vec<(&'static str, String)> {
             let name = record["user"].as_str().filter(|name| !name.contains(':'));
             let user = name.map(|name| format!(" (user `{}`)", sanitize(name))).unwrap_or_default();
             let ignored =
-                permissions.iter().flat_map(Permission::parse).filter_map(|permission| permission.ignored_path());
+                permissions.iter().flat_map(Permission::parse).filter_map(|permission| permission.ignored_path(mode));
             found.extend(ignored.map(|warning| (key, format!("entry {number} of `{key}`{user}: {warning}"))));
         }
     }
@@ -105,7 +115,7 @@ pub(super) fn path_credentials(layers: &Layers) -> Option<(&'static str, &Settin
 /// Explains why all or part of `authInternalUsers` has no effect with an endpoint or JWTs.
 pub(super) fn ignored_users(keys: &KeySet) -> Option<&'static str> {
     let entries = parse_users(keys);
-    if keys.text("authMethod") == "internal" || entries.is_empty() || entries == default_users() {
+    if keys.text("authMethod") == "internal" || entries.is_empty() || is_default_list(&entries) {
         None
     } else if !keys.bool("authInternalUsersFirst") {
         Some(
@@ -123,8 +133,11 @@ fn parse_users(keys: &KeySet) -> Vec<UserEntry> {
     keys.records("authInternalUsers").iter().flat_map(UserEntry::parse).collect()
 }
 
-fn default_users() -> Vec<UserEntry> {
-    parse_users(&KeySet::of(&keys::GLOBAL, &[]))
+/// Whether the entries are Weft's or MediaMTX's default, which configures nothing.
+fn is_default_list(entries: &[UserEntry]) -> bool {
+    let mediamtx = compatibility::mediamtx_users();
+    let mediamtx: Vec<_> = mediamtx.as_array().into_iter().flatten().flat_map(UserEntry::parse).collect();
+    entries == mediamtx || entries == parse_users(&KeySet::of(&keys::GLOBAL, &[]))
 }
 
 fn restricts_access(key: &str) -> bool {
@@ -135,7 +148,10 @@ fn restricts_access(key: &str) -> bool {
 struct AuthReader<'a> {
     layers: &'a Layers,
     keys: KeySet,
+    incomplete_entries: IncompleteEntries,
     problems: Vec<Problem>,
+    users_without_password: Vec<UserConfig>,
+    has_lost_administrator: bool,
 }
 
 #[derive(PartialEq)]
@@ -147,24 +163,20 @@ enum UserEntry {
 impl AuthReader<'_> {
     fn users(&mut self, paths: &Paths) -> (Vec<AccessRule>, AuthMethod) {
         let mut entries = self.each("authInternalUsers", UserEntry::parse);
-        let is_default = entries == default_users();
+        let is_default = is_default_list(&entries);
         if let Some((key, setting)) = path_credentials(self.layers) {
             if is_default {
+                // A path without credentials admits the same networks as the entry that it replaces.
+                let is_private = matches!(&entries[0], UserEntry::Anybody(rule) if rule.has_default_networks());
                 // Of the defaults, keep only this machine's access to the API.
                 entries.retain(|entry| matches!(entry, UserEntry::Anybody(rule) if rule.mentions(Action::Api)));
-                entries.extend(self.users_of_paths(paths));
+                entries.extend(self.users_of_paths(paths, is_private));
             } else {
                 let message = format!("`{key}` cannot be used beside `authInternalUsers`: move it there");
                 self.problems.push(Problem::new(&setting.origin, message));
             }
         }
-        let (mut anonymous, mut users) = (Vec::new(), Vec::new());
-        for entry in entries {
-            match entry {
-                UserEntry::Anybody(rule) => anonymous.push(rule),
-                UserEntry::Named(user) => users.push(user),
-            }
-        }
+        let (mut anonymous, users) = self.apply(entries);
         if is_default {
             // The default is MediaMTX's, but Weft has always accepted the whole loopback network.
             let local = anonymous.iter_mut().filter(|rule| rule.mentions(Action::Api));
@@ -173,8 +185,37 @@ impl AuthReader<'_> {
         (anonymous, AuthMethod::Internal(users))
     }
 
+    /// Returns the rules for anonymous clients and the named users, without what incomplete entries fail to grant.
+    fn apply(&mut self, entries: Vec<UserEntry>) -> (Vec<AccessRule>, Vec<UserConfig>) {
+        let mut anonymous = Vec::new();
+        let mut users = Vec::new();
+        for entry in entries {
+            match entry {
+                UserEntry::Anybody(rule) => anonymous.push(self.effective(rule)),
+                UserEntry::Named(user) => {
+                    if user.password.is_none() {
+                        self.users_without_password.push(user.clone());
+                    }
+                    if user.password.is_none() && self.incomplete_entries == IncompleteEntries::GrantNothing {
+                        self.has_lost_administrator |= user.rule.mentions(Action::Api);
+                    } else {
+                        users.push(UserConfig { rule: self.effective(user.rule), ..user });
+                    }
+                }
+            }
+        }
+        (anonymous, users)
+    }
+
+    fn effective(&mut self, mut rule: AccessRule) -> AccessRule {
+        let was_administrator = rule.mentions(Action::Api);
+        rule.permissions.retain(|permission| permission.is_effective(self.incomplete_entries));
+        self.has_lost_administrator |= was_administrator && !rule.mentions(Action::Api);
+        rule
+    }
+
     /// Creates a publish user and a read user for each entry of `paths`.
-    fn users_of_paths(&mut self, paths: &Paths) -> Vec<UserEntry> {
+    fn users_of_paths(&mut self, paths: &Paths, is_private: bool) -> Vec<UserEntry> {
         let (shared, mut entries) = (Arc::new(paths.clone()), Vec::new());
         for (name, _) in paths.iter() {
             let layer = self.layers.paths.get(name);
@@ -189,6 +230,9 @@ impl AuthReader<'_> {
                 let user_name = non_empty(keys.text(user)).unwrap_or_else(|| ANY_USER.to_owned());
                 let record = json!({"user": user_name, "pass": keys.text(pass), "ips": keys.texts(ips)});
                 match UserEntry::with_permissions(&record, permissions.collect()) {
+                    Ok(UserEntry::Anybody(rule)) if is_private && rule.networks.is_empty() => {
+                        entries.push(UserEntry::Anybody(AccessRule { networks: PRIVATE_NETWORKS.to_vec(), ..rule }));
+                    }
                     Ok(entry) => entries.push(entry),
                     Err(why) => self.problems.push(Problem::new(
                         layer.map_or(&Origin::Default, |layer| &layer.origin),
@@ -201,7 +245,8 @@ impl AuthReader<'_> {
     }
 
     fn exclusions(&mut self, key: &str) -> Vec<AccessRule> {
-        vec![AccessRule { networks: Vec::new(), permissions: self.each(key, Permission::parse) }]
+        let permissions = self.each(key, Permission::parse);
+        vec![self.effective(AccessRule { networks: Vec::new(), permissions })]
     }
 
     fn endpoint(&mut self) -> AuthMethod {
@@ -220,16 +265,17 @@ impl AuthReader<'_> {
 
     fn issuers(&mut self) -> Vec<IssuerConfig> {
         let keys = self.keys.clone();
+        let mode = self.incomplete_entries;
         let mut issuers = self.each("authJWTIssuers", |record| {
             let jwks = server(["jwks", "fingerprint"], [text(record, "jwks")?, text(record, "fingerprint")?])?;
             let name =
                 non_empty(text(record, "issuer")?).ok_or("`issuer` is missing: write the `iss` of its tokens")?;
-            Ok(issuer(&keys, jwks, name, text(record, "audience")?, text(record, "claimKey")?))
+            Ok(issuer(&keys, mode, jwks, name, text(record, "audience")?, text(record, "claimKey")?))
         });
         if keys.records("authJWTIssuers").is_empty() || !keys.text("authJWTJWKS").is_empty() {
             let jwks = self.server(["authJWTJWKS", "authJWTJWKSFingerprint"]);
             let name = keys.text("authJWTIssuer");
-            issuers.extend(jwks.map(|jwks| issuer(&keys, jwks, name, String::new(), String::new())));
+            issuers.extend(jwks.map(|jwks| issuer(&keys, mode, jwks, name, String::new(), String::new())));
         }
         issuers
     }
@@ -302,7 +348,14 @@ fn server(keys: [&'static str; 2], [url, written]: [String; 2]) -> Result<AuthSe
 }
 
 /// An empty audience or claim key defaults to the top-level setting.
-fn issuer(keys: &KeySet, jwks: AuthServerConfig, name: String, audience: String, claim_key: String) -> IssuerConfig {
+fn issuer(
+    keys: &KeySet,
+    incomplete_entries: IncompleteEntries,
+    jwks: AuthServerConfig,
+    name: String,
+    audience: String,
+    claim_key: String,
+) -> IssuerConfig {
     let audience = non_empty(audience).unwrap_or_else(|| keys.text("authJWTAudience"));
     let claim_key = non_empty(claim_key).unwrap_or_else(|| keys.text("authJWTClaimKey"));
     let revision = revision(&[jwks.url.as_str(), &name, &audience, &claim_key]);
@@ -315,6 +368,7 @@ fn issuer(keys: &KeySet, jwks: AuthServerConfig, name: String, audience: String,
         issuer: non_empty(name),
         audience: non_empty(audience),
         claim_key,
+        incomplete_entries,
         revision,
     }
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use weft_base::text::sanitize;
 
 use super::read::{ignored_users, path_credentials, read};
-use super::{Action, AuthMethod, Permission};
+use super::{Action, AuthMethod, IncompleteEntries, Permission};
 use crate::keys;
 use crate::keys::key_set::KeySet;
 use crate::keys::layers::Layers;
@@ -26,10 +26,18 @@ pub(crate) fn check(layers: &mut Layers, config: &Config) {
         let message = "`rtmpAuthChallenge` needs `authMethod: internal` and users that are not hashed";
         layers.problem(&origin(layers, "rtmpAuthChallenge"), message);
     }
-    if config.auth.users().iter().any(|user| user.password.is_none()) {
-        let message =
-            "a user has no password, so any password is accepted; a password that begins with `#` needs quotes";
-        warn(layers, "authInternalUsers", message);
+    if !config.auth.users_without_password.is_empty() {
+        let effect = match config.auth.incomplete_entries {
+            IncompleteEntries::GrantNothing => "it cannot log in",
+            IncompleteEntries::Unrestricted => "any password is accepted",
+        };
+        let message = format!("a user has no password, so {effect}; a password that begins with `#` needs quotes");
+        warn(layers, "authInternalUsers", &message);
+    }
+    if config.auth.unchecked_issuers().next().is_some() {
+        let message = "tokens that these keys sign for other services are accepted too: set `authJWTIssuer` or \
+                       `authJWTAudience`";
+        warn(layers, "authJWTJWKS", message);
     }
     if let AuthMethod::Http(endpoint) = &config.auth.method
         && endpoint.recheck_interval.is_some_and(|every| every < Duration::from_secs(1))

@@ -15,10 +15,19 @@ fn is_open(config: &AuthConfig, action: Action, path: &str, address: &str) -> bo
 }
 
 #[test]
-fn default_is_open_media_and_local_api() {
+fn default_is_private_media_and_local_api() {
     let config = AuthConfig::from_yaml("api: yes");
-    for (address, is_local) in [("127.8.9.1", true), ("::1", true), ("::ffff:127.0.0.1", true), ("192.0.2.1", false)] {
-        assert!([Action::Publish, Action::Read].iter().all(|&action| is_open(&config, action, "cam", address)));
+    assert_eq!(config.anonymous[0].networks, crate::syntax::network::PRIVATE_NETWORKS);
+    for (address, is_private, is_local) in [
+        ("127.8.9.1", true, true),
+        ("::1", true, true),
+        ("::ffff:127.0.0.1", true, true),
+        ("192.168.0.9", true, false),
+        ("192.0.2.1", false, false),
+    ] {
+        for action in [Action::Publish, Action::Read, Action::Playback] {
+            assert_eq!(is_open(&config, action, "cam", address), is_private, "{address}");
+        }
         for action in [Action::Api, Action::Metrics, Action::Pprof] {
             assert_eq!(is_open(&config, action, "", address), is_local, "{address}");
         }
@@ -54,11 +63,45 @@ fn open_catch_all_keeps_passwords_enforced() {
         (Action::Read, "cam", "10.0.0.1", true),
         (Action::Read, "cam", "192.0.2.1", false),
         (Action::Read, "x1", "10.0.0.1", false),
-        (Action::Publish, "other", "2001:db8::1", true),
+        (Action::Publish, "other", "fd00::1", true),
+        (Action::Publish, "other", "2001:db8::1", false),
         (Action::Api, "", "::1", true),
     ] {
         assert_eq!(is_open(&config, action, path, address), expected, "{action:?} {path} {address}");
     }
+}
+
+#[test]
+fn mediamtx_list_admits_whom_it_did() {
+    let list = format!("authInternalUsers: {}", crate::keys::compatibility::mediamtx_users());
+    for keys in [list.as_str(), "compatibility: mediamtx"] {
+        assert!(is_open(&AuthConfig::from_yaml(keys), Action::Publish, "cam", "192.0.2.1"), "{keys}");
+        let config =
+            AuthConfig::from_yaml(&format!("{keys}\npaths: {{cam: {{readUser: a, readPass: b}}, all_others: }}"));
+        assert!(
+            is_open(&config, Action::Publish, "cam", "192.0.2.1") && is_open(&config, Action::Read, "x", "192.0.2.1")
+        );
+        assert!(!is_open(&config, Action::Read, "cam", "10.0.0.1") && config.users()[0].rule.networks.is_empty());
+    }
+}
+
+#[test]
+fn variables_keep_the_default_private() {
+    let read = |variables: &[(&str, &str)]| {
+        let environment =
+            variables.iter().map(|(name, value)| (format!("MTX_AUTHINTERNALUSERS_{name}"), (*value).to_owned()));
+        crate::Config::load(&crate::LoadSource { environment: environment.collect(), ..Default::default() })
+            .unwrap()
+            .config
+            .auth
+    };
+    let appended = read(&[("2_USER", "ann"), ("2_PASS", "x")]);
+    assert!(
+        is_open(&appended, Action::Read, "cam", "10.0.0.1") && !is_open(&appended, Action::Read, "cam", "192.0.2.1")
+    );
+    // A user who takes the place of the default one logs in from anywhere, unless a variable says otherwise.
+    assert_eq!(read(&[("0_USER", "ann"), ("0_PASS", "x")]).users()[0].rule.networks, []);
+    assert_eq!(read(&[("0_USER", "ann"), ("0_PASS", "x"), ("0_IPS", "10.0.0.1")]).users()[0].rule.networks.len(), 1);
 }
 
 #[test]
@@ -127,14 +170,15 @@ fn ignored_restrictions_cause_a_warning() {
     for (file, expected) in [
         (
             user("{action: api, path: door}"),
-            Some(
-                "(user `staff`): `path` has no effect with `action: api`: whoever has that permission is a full administrator",
-            ),
+            Some("(user `staff`): `action: api` cannot be limited to a `path`, so this permission grants nothing"),
         ),
-        (user("{action: metrics, path: '~^door'}"), Some("reads the metrics of all paths")),
+        (
+            user("{action: metrics, path: '~^door'}") + "\ncompatibility: mediamtx",
+            Some("reads the metrics of all paths"),
+        ),
         (
             format!("{endpoint}authHTTPExclude: [{{action: pprof, path: door}}]"),
-            Some("entry 1 of `authHTTPExclude`: `path`"),
+            Some("entry 1 of `authHTTPExclude`: `action: pprof`"),
         ),
         (format!("{endpoint}authHTTPFingerprint: '{}'", "ab".repeat(32)), Some("is not encrypted")),
         (user("{action: api, path: ''}, {action: api, path: '~^.*$'}, {action: read, path: door}"), None),

@@ -14,7 +14,7 @@ use tokio::io::{AsyncReadExt, Interest};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 use tracing::warn;
-use weft_config::network::{IpRange, UNKNOWN_CLIENT};
+use weft_config::network::{IpRange, PRIVATE_CLIENT, UNKNOWN_CLIENT};
 use weft_config::section::{ProxyHeader, TrustedProxies};
 
 use crate::limits::{HANDSHAKE_TIMEOUT, PROXY_HEADER_BYTES_MAX};
@@ -75,7 +75,7 @@ impl ProxyRules {
         let Some(client) = parsed else { return Ok(SocketAddr::new(peer.ip().to_canonical(), peer.port())) };
         // A forwarded loopback address may belong to another machine.
         let address = Some(client.ip().to_canonical()).filter(|address| !address.is_loopback());
-        Ok(SocketAddr::new(address.unwrap_or(UNKNOWN_CLIENT), client.port()))
+        Ok(SocketAddr::new(address.unwrap_or(PRIVATE_CLIENT), client.port()))
     }
 
     fn without_header(&self, peer: SocketAddr, key: &str, header: ProxyHeader) -> io::Result<()> {
