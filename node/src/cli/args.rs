@@ -244,7 +244,7 @@ pub(super) enum ClusterCommand {
     },
     /// Set the cluster of this machine's stopped node aside, so that it can join another; recordings stay
     Leave {
-        /// Do not ask for confirmation
+        /// Do not ask; a script needs it if access to the node changes
         #[arg(long, short)]
         yes: bool,
         /// Leave even if the other members may lose their quorum for good
@@ -384,7 +384,7 @@ pub(super) struct ChangeArgs {
     /// Only show what would change
     #[arg(long)]
     pub(super) dry_run: bool,
-    /// Do not ask on a terminal before removing paths, users or settings
+    /// Do not ask; a script needs it to remove users, open access or delete footage
     #[arg(long, short)]
     pub(super) yes: bool,
 }

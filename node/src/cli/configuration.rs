@@ -126,29 +126,61 @@ fn post(
     parse(&client.post_change(path, request, revision)?)
 }
 
-/// Makes an import or a rollback. `send` takes whether it is a dry run, and the revision that must still be current. On a
-/// terminal it first asks about removals, access and expiring footage; `None` if the user declines.
+/// Makes an import or a rollback. `send` takes whether it is a dry run, and the revision that must still be current. Without
+/// `--yes`, the effects are looked at first; `None` if they are not agreed to.
 fn confirmed(
     args: ChangeArgs,
     send: impl Fn(bool, Option<u64>) -> Result<Value, ApiClientError>,
 ) -> Result<Option<Value>, ApiClientError> {
-    let is_interactive = !args.dry_run && !args.yes && is_terminal();
-    let answer = send(args.dry_run || is_interactive, None)?;
-    if !is_interactive {
-        return Ok(Some(answer));
+    if args.dry_run || args.yes {
+        return send(args.dry_run, None).map(Some);
     }
+    let answer = send(true, None)?;
     let summary = ChangeSummary::of(&answer["differences"]);
     let warnings = answer["warnings"].as_array().into_iter().flatten();
     let warnings: Vec<_> = warnings.map(|warning| format!("warning: {}\n", text(warning))).collect();
     let plan: String = plan(&answer).map(|effect| effect + "\n").collect();
     let question = format!("{}\n{plan}{}This {summary}.", differences(&answer["differences"]), warnings.concat());
     let has_effects = answer["expiresFootage"] == true || answer["plan"][0].is_object();
-    if (summary.removes_something() || has_effects) && !confirm(&question) {
+    let asks = is_terminal() && (summary.removes_something() || has_effects);
+    if (asks || is_dangerous(&answer)) && !confirm(&question) {
         return Ok(None);
     }
     // A path that was added since the dry run must not be removed unseen.
     send(false, Some(answer["revision"].as_u64().unwrap_or_default())).map(Some)
 }
+
+/// Whether a change removes users, opens access or deletes footage.
+fn is_dangerous(answer: &Value) -> bool {
+    let is_dangerous_effect = |effect: &Value| match effect["kind"].as_str().unwrap_or_default() {
+        "userRemoved" | "passwordRemoved" | "footageOpened" | "footageExpires" | "footageUnknown" => true,
+        "accessGained" | "renditionOpened" => effect["user"] == "any",
+        _ => false,
+    };
+    // A plan covers only the internal users, so the removal of any other restriction counts as opening access.
+    let removes_restriction = |difference: &Value| {
+        let key = difference["key"].as_str().and_then(|key| key.rsplit('.').next()).unwrap_or_default();
+        RESTRICTIONS.contains(&key) && !is_unset(&difference["from"]) && is_unset(&difference["to"])
+    };
+    answer["plan"].as_array().into_iter().flatten().any(is_dangerous_effect)
+        || answer["differences"].as_array().into_iter().flatten().any(removes_restriction)
+}
+
+fn is_unset(value: &Value) -> bool {
+    value.is_null() || value == "" || *value == json!([])
+}
+
+/// The keys outside `authInternalUsers` without which more clients get in.
+const RESTRICTIONS: [&str; 8] = [
+    "authJWTIssuer",
+    "authJWTAudience",
+    "publishPass",
+    "publishIPs",
+    "readPass",
+    "readIPs",
+    "srtPublishPassphrase",
+    "srtReadPassphrase",
+];
 
 fn report(client: &ApiClient, answer: Result<Option<Value>, ApiClientError>) -> Exit {
     let answer = match answer {
@@ -174,9 +206,10 @@ fn report(client: &ApiClient, answer: Result<Option<Value>, ApiClientError>) -> 
         complain(&format!("this {}", ChangeSummary::of(&answer["differences"])));
     }
     if !client.json && !list("own").is_empty() {
-        complain(&format!("not imported, because these keys are node-local: {}", list("own").join(", ")));
+        let keys = list("own").join(", ");
+        complain(&format!("not imported, because these keys are node-local: {keys}; set them in the node's own file"));
     }
-    if is_dry && !is_same { Exit::Differs } else { Exit::Ok }
+    if is_dry && !(is_same && list("own").is_empty()) { Exit::Differs } else { Exit::Ok }
 }
 
 /// The sentences of a change's plan, without those that are among its warnings.

@@ -15,7 +15,7 @@ use weft_cluster::membership::{accept_outdated, is_edge_folder, levels, mark_rot
 use weft_cluster::ownership::{MemberInfo, NodeId, State};
 use weft_cluster::raft::{Disk, begin_alone, read_backup, replay_log};
 use weft_cluster::{NodeState, Storage};
-use weft_config::{Config, Document, Edit, LoadSource, LoadedConfig, LocalConfig, Records};
+use weft_config::{Config, Document, Edit, EffectiveConfig, LoadSource, LoadedConfig, LocalConfig, Records};
 
 use super::cluster::finish;
 use super::{complain, prompt, refuse};
@@ -209,7 +209,8 @@ pub(super) fn leave(loaded: &LoadedConfig, is_confirmed: bool, force: bool) -> R
     let mut known = storage.recall().map_err(failed)?;
     let (state, ..) = replay_log(&storage.load().map_err(failed)?).map_err(failed)?;
 
-    let mut effects = describe_loss(&state, loaded);
+    let stored = stored_config(&state, loaded);
+    let mut effects = describe_loss(stored.as_ref(), loaded);
     if state.members().get(known.id).is_some() && state.members().iter().len() > 1 {
         let removal = format!("`weft cluster remove {}`", known.id);
         let cores = state.members().iter().filter(|(node, _)| state.is_core(*node)).count();
@@ -222,7 +223,8 @@ pub(super) fn leave(loaded: &LoadedConfig, is_confirmed: bool, force: bool) -> R
         effects.push(format!("Unless it was removed already, run {removal} on another member."));
     }
     let effects = effects.join("\n");
-    if is_confirmed || !prompt::is_terminal() {
+    let keeps_access = stored.is_some_and(|stored| stored.config.auth.admits_like(&loaded.config.auth));
+    if is_confirmed || keeps_access && !prompt::is_terminal() {
         complain(&effects);
     } else if !prompt::confirm(&effects) {
         return Err("nothing was changed".to_owned());
@@ -234,10 +236,10 @@ pub(super) fn leave(loaded: &LoadedConfig, is_confirmed: bool, force: bool) -> R
 }
 
 /// Describes what ends when a node leaves, in sentences.
-fn describe_loss(state: &State, loaded: &LoadedConfig) -> Vec<String> {
+fn describe_loss(stored: Option<&EffectiveConfig>, loaded: &LoadedConfig) -> Vec<String> {
     let mut effects =
         vec!["This node will use its own file, until it joins a cluster, whose paths and users replace it.".to_owned()];
-    match stored_config(state, loaded) {
+    match stored {
         Some(stored) => {
             let file = &loaded.config;
             let lost = stored.shared.paths.keys().filter(|name| !stored.local.shared.paths.contains_key(*name));

@@ -11,15 +11,18 @@ use super::complain;
 use super::prompt::{confirm, is_terminal};
 use super::table::text;
 
-/// A person is asked before these effects.
-const LOSSES: [&str; 4] = ["quorumLost", "footageUnreachable", "footageUnknown", "sourceUnplaced"];
+/// A person is asked before these effects, and a script must say `--yes`.
+const FOOTAGE_LOSSES: [&str; 2] = ["footageUnreachable", "footageUnknown"];
+
+/// Only a person is asked before these, because they can be undone.
+const OUTAGES: [&str; 2] = ["quorumLost", "sourceUnplaced"];
 
 #[derive(Clone, Copy, Debug, Args)]
 pub(crate) struct PlanArgs {
     /// Only show what would happen to the quorum, to cameras and to footage
     #[arg(long)]
     pub(super) dry_run: bool,
-    /// Do not ask on a terminal
+    /// Do not ask; a script needs it if footage may be lost
     #[arg(long, short)]
     pub(super) yes: bool,
 }
@@ -36,9 +39,9 @@ impl PlanArgs {
     pub(super) fn run(self, client: &ApiClient, route: &str, change: impl FnOnce() -> Exit) -> Exit {
         match client.get(route) {
             Ok(response) => self.confirm_and_run(client, &response, change),
-            Err(error) if self.dry_run => finish(Err(error.to_string())),
-            // An older node has no plan. Any other error is reported by the change itself.
-            Err(_) => change(),
+            Err(_) if self.yes && !self.dry_run => change(),
+            // Without the plan, nobody knows whether the change loses footage.
+            Err(error) => finish(Err(error.to_string())),
         }
     }
 
@@ -52,8 +55,8 @@ impl PlanArgs {
             };
             return finish(Ok(shown));
         }
-        let has_loss = effects(response).any(|effect| LOSSES.iter().any(|kind| effect["kind"] == *kind));
-        let asks = has_loss && !self.yes && is_terminal();
+        let has = |kinds: &[&str]| effects(response).any(|effect| kinds.iter().any(|kind| effect["kind"] == *kind));
+        let asks = !self.yes && (has(&FOOTAGE_LOSSES) || has(&OUTAGES) && is_terminal());
         if asks && !confirm(&format!("{}.", sentences(response))) {
             return finish(Err("nothing was changed".to_owned()));
         }

@@ -151,7 +151,7 @@ impl DrillSite<'_> {
             }
             self.cli(&contact, &format!("recordings evacuate {node}"))?;
         }
-        self.cli(&contact, &format!("cluster remove {node}"))?;
+        self.cli(&contact, &format!("cluster remove {node} --yes"))?;
         self.machines.stop(node, Signal::Terminate);
         self.machines.remove_folder(node)
     }
@@ -166,7 +166,7 @@ impl DrillSite<'_> {
         self.wait_until_down(node)?;
         self.join(next, node)?;
         if items(&self.machines.get(node, "/cluster/nodes")?).any(|member| member["id"] == *id) {
-            self.cli(&contact, &format!("cluster remove {}", text(id)))?;
+            self.cli(&contact, &format!("cluster remove {} --yes", text(id)))?;
         }
         Ok(())
     }

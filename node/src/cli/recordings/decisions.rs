@@ -11,7 +11,7 @@ use weft_recording::status::RecordingStatus;
 
 use super::{DISK_TIMEOUT, path_name, status};
 use crate::cli::client::{ApiClient, ApiClientError};
-use crate::cli::prompt::{confirm, is_terminal};
+use crate::cli::prompt::confirm;
 use crate::cli::table::text;
 use crate::cli::{complain, say};
 
@@ -23,7 +23,7 @@ pub(in crate::cli) struct ReleaseArgs {
     /// Only show how much would be deleted
     #[arg(long)]
     dry_run: bool,
-    /// Do not ask on a terminal
+    /// Do not ask; a script needs it
     #[arg(long, short)]
     yes: bool,
 }
@@ -32,7 +32,7 @@ pub(in crate::cli) struct ReleaseArgs {
 pub(in crate::cli) struct AdoptArgs {
     /// Its location, as `weft recordings status` shows it [default: the one that is foreign or down]
     storage: Option<String>,
-    /// Do not ask on a terminal
+    /// Do not ask; a script needs it
     #[arg(long, short)]
     yes: bool,
 }
@@ -41,7 +41,7 @@ pub(in crate::cli) struct AdoptArgs {
 pub(in crate::cli) struct ForgetArgs {
     /// The storage or folder, as `weft recordings status` shows it
     location: String,
-    /// Do not ask on a terminal
+    /// Do not ask; a script needs it
     #[arg(long, short)]
     yes: bool,
 }
@@ -55,7 +55,7 @@ pub(super) fn release(args: &ReleaseArgs, api: &ApiClient) -> Result<(), ApiClie
     let mut held: Amount =
         paths.iter().filter(|path| name.is_none_or(|name| name == path.name)).map(|path| path.held).sum();
     if !args.dry_run {
-        if !args.yes && is_terminal() && !confirm(&format!("This deletes {held} of held footage.")) {
+        if !args.yes && !confirm(&format!("This deletes {held} of held footage.")) {
             return Err(ApiClientError::Refused("Nothing was released.".into()));
         }
         held = api.send_within(Method::POST, &route("release", "path", name), DISK_TIMEOUT)?;
@@ -71,7 +71,7 @@ pub(super) fn release(args: &ReleaseArgs, api: &ApiClient) -> Result<(), ApiClie
 pub(super) fn adopt(args: &AdoptArgs, api: &ApiClient) -> Result<(), ApiClientError> {
     let effect = "This installation will delete in the storage by its own retention, and any other will stop doing so. A \
                   share must be mounted.";
-    if !args.yes && is_terminal() && !confirm(effect) {
+    if !args.yes && !confirm(effect) {
         return Err(ApiClientError::Refused("Nothing was adopted.".into()));
     }
     let answer: Value =
@@ -82,7 +82,7 @@ pub(super) fn adopt(args: &AdoptArgs, api: &ApiClient) -> Result<(), ApiClientEr
 
 pub(super) fn forget(args: &ForgetArgs, api: &ApiClient) -> Result<(), ApiClientError> {
     let effect = "The recordings there will be neither listed nor deleted, and no backlog will be uploaded there.";
-    if !args.yes && is_terminal() && !confirm(effect) {
+    if !args.yes && !confirm(effect) {
         return Err(ApiClientError::Refused("Nothing was forgotten.".into()));
     }
     let answer: Value =

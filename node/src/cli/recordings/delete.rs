@@ -10,7 +10,7 @@ use weft_serve::http::ErrorCode;
 use super::{IntervalArgs, SegmentRow, SegmentRows, path_name, require_all, size};
 use crate::cli::client::{ApiClient, ApiClientError, CodedError};
 use crate::cli::progress::ProgressBar;
-use crate::cli::prompt::{confirm, is_terminal};
+use crate::cli::prompt::confirm;
 use crate::cli::say;
 
 #[derive(Debug, Args)]
@@ -26,7 +26,7 @@ pub(in crate::cli) struct DeleteArgs {
     /// Only show how much would be deleted
     #[arg(long)]
     dry_run: bool,
-    /// Do not ask on a terminal
+    /// Do not ask; a script needs it
     #[arg(long, short)]
     yes: bool,
 }
@@ -39,7 +39,7 @@ pub(super) fn run(args: &DeleteArgs, api: &ApiClient) -> Result<(), ApiClientErr
     let amount = format!("{} of {} ({})", count(doomed.len(), "segment"), args.path, size(bytes));
     let mut incomplete = None;
     if !args.dry_run && !doomed.is_empty() {
-        if !args.yes && is_terminal() && !confirm(&format!("This deletes {amount}.")) {
+        if !args.yes && !confirm(&format!("This deletes {amount}.")) {
             return Err(ApiClientError::Refused("Nothing was deleted.".into()));
         }
         let mut bar = ProgressBar::new("Deleting", doomed.len() as u64, |number| number.to_string());

@@ -71,3 +71,57 @@ fn merge_keeps_paths_added_by_api() {
         assert_eq!(server.api(&format!("/v3/config/paths/get/{path}")).status, 200, "{path}");
     }
 }
+
+#[test]
+fn script_must_confirm_what_opens_access() {
+    let _limit = Deadline::seconds(120);
+    let ann = "authInternalUsers: [{user: ann, pass: secret, permissions: [{action: read}]}]";
+    let jwt = "authMethod: jwt\nauthJWTJWKS: http://127.0.0.1:9/";
+    let cameras = "paths: {door: {}}";
+    for (before, file, is_dangerous) in [
+        (ann.to_owned(), cameras.to_owned(), true),
+        (ann.to_owned(), format!("{ann}\n{cameras}"), false),
+        (ann.to_owned(), ann.replace("]}]", "]}, {user: any, permissions: [{action: read, path: door}]}]"), true),
+        (jwt.to_owned(), cameras.to_owned(), true),
+        (format!("{jwt}\nauthJWTAudience: weft"), jwt.to_owned(), true),
+        ("pathDefaults: {readUser: ann, readPass: secret}".to_owned(), cameras.to_owned(), true),
+    ] {
+        let server = Server::with(&before);
+        let revision = || server.api("/cluster/config").json()["revision"].clone();
+        let (succeeded, output) = run(&import_command(&server, &file), None);
+        assert_eq!((succeeded, revision() == 0), (!is_dangerous, is_dangerous), "{file} after {before}: {output}");
+        assert_eq!(output.contains("that needs --yes"), is_dangerous, "{output}");
+        assert!(run(&format!("{} --yes", import_command(&server, &file)), None).0 && revision() != 0);
+    }
+}
+
+#[test]
+fn import_changes_node_keys_that_the_api_has_set() {
+    let _limit = Deadline::seconds(90);
+    let server = Server::with(&format!("playbackAddress: 127.0.0.1:{}", weft_tests::ports::tcp()));
+    assert_eq!(send_json(&server, "PATCH", "/v3/config/global/patch", r#"{"playback": true}"#).status, 200);
+    let exported = server.api("/cluster/config/export").json()["text"].as_str().unwrap().to_owned();
+    let import = |text: &str, flags: &str| run(&format!("{} {flags}", import_command(&server, text)), None);
+    assert_eq!(import(&exported, "--dry-run"), (true, "nothing changes\nnothing was changed\n".to_owned()));
+
+    let (is_same, output) = import(&exported.replace("logLevel: debug", "logLevel: warn"), "--dry-run");
+    assert!(!is_same && output.contains("node-local: logLevel;"), "{output}");
+
+    let closed = exported.replace("playback: yes", "playback: no");
+    assert!(!import(&closed, "--dry-run").0 && import(&closed, "").0);
+    assert_eq!(server.api("/v3/config/global/get").json()["playback"], false);
+}
+
+/// Writes a file, and returns the command that imports it.
+fn import_command(server: &Server, text: &str) -> String {
+    let file = server.folder().join("import.yml");
+    std::fs::write(&file, text).unwrap();
+    let token = server.folder().join("data/api.token");
+    let api = server.api_address();
+    format!(
+        "{} config import {} --api http://{api} --token-file {}",
+        tools::weft().display(),
+        file.display(),
+        token.display()
+    )
+}

@@ -90,7 +90,7 @@ impl<'a> FullRecorder<'a> {
                 let location = storage.as_ref().map(|storage| format!("../{storage}")).unwrap_or_default();
                 self.patch(Some(path), &json!({"recordUploadPath": location}))
             }
-            DiskStep::Forget { storage } => self.cli(&format!("recordings forget ../{storage}")),
+            DiskStep::Forget { storage } => self.cli(&format!("recordings forget ../{storage} --yes")),
             DiskStep::Protect => self.protect(),
             DiskStep::Restart { kill } => {
                 self.machines.stop(NODE, if *kill { Signal::Kill } else { Signal::Terminate });
