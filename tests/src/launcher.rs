@@ -44,6 +44,8 @@ impl Launcher {
             None => Command::new(program),
         };
         command.envs(self.variables.iter().cloned()).env("WEFT_DATADIR", self.data()).current_dir(&self.folder);
+        // The node remembers its data folder there, which would otherwise be the user's home.
+        command.env("XDG_STATE_HOME", &self.folder);
         command
     }
 

@@ -17,6 +17,7 @@ mod fleet_api;
 mod hooks;
 mod inspect_url;
 mod key_holders;
+mod last_folder;
 mod load;
 mod lone_node;
 mod memory;
@@ -162,6 +163,7 @@ struct Node {
     start_mode: lone_node::StartMode,
     source: LoadSource,
     data_folder: DataFolder,
+    last_folder: last_folder::LastFolder,
     /// A reload that relaxes access, delayed in case the file is incomplete.
     delayed_reload: Option<reload::DelayedReload>,
     /// Why the latest reload has changed nothing.

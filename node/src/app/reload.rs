@@ -173,6 +173,7 @@ impl Node {
     pub(super) fn activate(&mut self, mut effective: EffectiveConfig) {
         self.newcomer.apply(&mut effective);
         self.auth.reconfigure(&effective.config.auth);
+        self.last_folder.update(&effective);
         access::report_change(&self.effective.config, &effective.config);
         if self.effective.config.compatibility != effective.config.compatibility {
             access::warn_of_compatibility(&effective.config);

@@ -41,6 +41,7 @@ use weft_serve::session::{Services, token_key};
 use weft_serve::uplink::Uplink;
 
 use super::configuration::{self, CommitObserver, ConfigManager, DeferredOwnershipEvents, NewcomerGuard};
+use super::last_folder::LastFolder;
 use super::servers::PROTOCOLS;
 use super::storage::NodeStorage;
 use super::{
@@ -56,6 +57,8 @@ impl Node {
     ) -> Result<Self, StartError> {
         // The stored edits may move or close ports, so they are read before any is bound.
         let data_folder = storage::find_folder(&loaded.config, &source)?;
+        let mut last_folder = LastFolder::of(&loaded, &data_folder);
+        last_folder.check().map_err(StartError::State)?;
         let loaded = configuration::read(loaded, &mut source, &data_folder).map_err(StartError::State)?;
         let config = &loaded.config;
         let cores = || std::thread::available_parallelism().map_or(1, usize::from);
@@ -114,6 +117,7 @@ impl Node {
             auth.reconfigure(&effective.config.auth);
         }
         let config = &effective.config;
+        last_folder.update(&effective);
         configuration::report_overrides(&effective);
         tracing::info!("{}", access::summary(config));
         access::warn_of_compatibility(config);
@@ -248,6 +252,7 @@ impl Node {
             start_mode,
             source,
             data_folder,
+            last_folder,
             delayed_reload: None,
             reload_failure,
             levels,

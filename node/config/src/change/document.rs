@@ -349,11 +349,7 @@ impl Edits {
         let mut places: Vec<_> =
             self.global.keys().filter(|key| !follows_file(key)).cloned().map(KeyPlace::Global).collect();
         places.extend(self.path_defaults.keys().cloned().map(KeyPlace::Defaults));
-        let fewer: Vec<_> = match self.paths.size() < file.paths.size() {
-            true => self.paths.keys().collect(),
-            false => file.paths.keys().collect(),
-        };
-        for name in fewer.into_iter().filter(|name| file.paths.contains_key(*name)) {
+        for name in self.paths_in(file) {
             match self.paths.get(name) {
                 Some(Some(edit)) => {
                     let keys = edit.keys.values().into_keys().filter(|key| key != ADDED_IN);
@@ -364,6 +360,15 @@ impl Edits {
             }
         }
         places
+    }
+
+    /// The edited paths that `file` has too. Either side may have very many, so only the smaller one is walked.
+    pub(crate) fn paths_in<'a>(&'a self, file: &'a SharedConfig) -> Vec<&'a String> {
+        if self.paths.size() < file.paths.size() {
+            self.paths.keys().filter(|name| file.paths.contains_key(*name)).collect()
+        } else {
+            file.paths.keys().filter(|name| self.paths.contains_key(*name)).collect()
+        }
     }
 }
 

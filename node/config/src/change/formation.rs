@@ -101,6 +101,13 @@ impl SharedConfig {
 }
 
 impl EffectiveConfig {
+    /// Whether the API or the cluster has set access keys to something else than this node's file says.
+    pub fn has_own_access_rules(&self) -> bool {
+        let [in_effect, in_file] =
+            [&self.shared, &self.local.shared].map(|shared| shared.global.iter().filter(|(key, _)| is_access_key(key)));
+        !in_effect.eq(in_file)
+    }
+
     /// Drops the cluster's rules that open all paths to more anonymous clients than this node's file does. A rule for
     /// certain paths stays, because it is no default that has won by accident.
     pub fn uphold_restrictions(&mut self) {

@@ -2,7 +2,9 @@
 
 use serde_json::Value as Json;
 
+use super::edit::Edit;
 use super::effective::{EffectiveConfig, LocalConfig};
+use super::user_merge::EditedUsers;
 use crate::keys::place::KeyPlace;
 use crate::keys::shared::{Difference, KeyValues, SharedConfig};
 
@@ -37,6 +39,28 @@ impl LocalConfig {
 }
 
 impl EffectiveConfig {
+    /// The stored keys of a path that the API has added, and that therefore does not depend on the file.
+    pub fn keys_of_added_path(&self, name: &str) -> Option<&str> {
+        let edit = self.document.edits.paths.get(name)?.as_ref()?;
+        edit.added.then(|| &**edit.keys.text())
+    }
+
+    /// The paths of the file that have edits.
+    pub fn edited_paths_of_file(&self) -> Vec<&String> {
+        self.document.edits.paths_in(&self.local.shared)
+    }
+
+    /// The number of paths and users that have edits.
+    pub fn edited_paths_and_users(&self) -> usize {
+        let edits = &self.document.edits;
+        edits.paths.size() + edits.users.as_ref().map_or(0, EditedUsers::len)
+    }
+
+    /// Whether the latest revision has only ended edits that the file agreed with.
+    pub fn follows_settling(&self) -> bool {
+        self.document.write.what == Edit::Settle.what(self)
+    }
+
     /// The overridden settings. A path that only the API has added overrides nothing, and costs no time here.
     pub fn overridden(&self) -> Vec<OverriddenKey> {
         let file = &self.local.shared;

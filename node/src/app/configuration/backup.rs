@@ -12,7 +12,6 @@ use weft_base::state::files::{Backup, EXTRA_AUTHORITIES, STORAGES};
 use weft_cluster::membership::has_rotated_keys;
 use weft_cluster::ownership::State;
 use weft_config::auth::AccessLink;
-use weft_config::users::USERS;
 use weft_config::{Edit, LoadedConfig, Records, SharedConfig};
 
 use super::peers::HasRotatedKeys;
@@ -77,13 +76,11 @@ pub(crate) fn restore_contents(
         let mut earlier: SharedConfig = serde_json::from_slice(json).map_err(|_| "the backup is damaged")?;
         // A file may have had the keys of records.
         Records::take_from(&mut earlier.global);
-        // Users and links must not end because the new file lacks what they were based on.
-        let mut before = config.document.over(&earlier);
+        // Links must not end because the new file lacks what they were based on. Users follow that file as they would after
+        // a reload, so one whom it has dismissed stays out.
+        let records = config.document.over(&earlier).records;
         wanted = config.document.over(&config.local.shared.completed_from(earlier));
-        wanted.records = before.records;
-        if config.document.edits.global.contains_key(USERS) {
-            wanted.shared.global.extend(before.shared.global.remove_entry(USERS));
-        }
+        wanted.records = records;
     }
     let ended_logins = std::mem::take(&mut wanted.records.logins).len();
     let change = OfflineChange::apply(state, &config, Edit::Restore(wanted.into()));

@@ -8,8 +8,10 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use uuid::Uuid;
-use weft_config::OverriddenKey;
 use weft_config::users::id_of;
+use weft_config::{EffectiveConfig, OverriddenKey};
+
+use super::file_history::FileHistory;
 
 /// Fingerprints of the file as the node has last seen it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -18,7 +20,13 @@ pub(super) struct SeenOverrides {
     /// The whole file, with the variables and flags.
     file: Option<Uuid>,
     keys: BTreeMap<String, SeenOverride>,
+    pub(super) copied_paths: CopiedPaths,
+    pub(super) history: FileHistory,
 }
+
+/// The paths that the API has added and that the file has had too, with a fingerprint of their keys in effect.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct CopiedPaths(BTreeMap<String, Uuid>);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -47,6 +55,21 @@ impl SeenOverrides {
             self.keys.insert(name, seen);
         }
         edited
+    }
+}
+
+impl CopiedPaths {
+    /// Returns the paths that were deleted from the file and are still in effect, as dotted keys.
+    pub(super) fn update(&mut self, config: &EffectiveConfig) -> Vec<String> {
+        let fingerprint = |name: &str| config.keys_of_added_path(name).map(id_of);
+        let in_file = &config.local.shared.paths;
+        // A later change through the API shows that the path is meant to stay.
+        self.0.retain(|name, seen| !in_file.contains_key(name) && fingerprint(name) == Some(*seen));
+        let deleted = self.0.keys().map(|name| format!("paths.{name}")).collect();
+        for name in config.edited_paths_of_file() {
+            self.0.extend(fingerprint(name).map(|keys| (name.clone(), keys)));
+        }
+        deleted
     }
 }
 

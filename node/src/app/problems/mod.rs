@@ -24,6 +24,7 @@ mod announcer;
 mod dark_paths;
 mod file_access;
 mod file_edits;
+mod file_history;
 mod inputs;
 pub(super) mod links;
 mod load;

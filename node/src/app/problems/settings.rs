@@ -16,6 +16,7 @@ use weft_config::users::describe;
 use super::access;
 use super::file_access::AppliedAccess;
 use super::file_edits::SeenOverrides;
+use super::file_history::FileState;
 use crate::app::configuration::lacks_a_file;
 
 /// The most keys or users that a cause names.
@@ -47,13 +48,16 @@ impl OverrideCheck {
         Self { seen: file.load().unwrap_or_default(), file, listed: Vec::new() }
     }
 
-    fn check(&mut self, config: &EffectiveConfig) -> Option<ProblemFinding> {
+    fn check(&mut self, config: &EffectiveConfig) -> Vec<ProblemFinding> {
         let mut overridden = config.overridden();
         // `usersNotApplied` covers these.
         overridden.retain(|key| !is_access_key(&key.place.to_string()));
         let before = self.seen.clone();
-        let keys: Vec<_> =
-            self.seen.update(config.local.fingerprint(), &overridden).iter().map(|key| format!("`{key}`")).collect();
+        let file = config.local.fingerprint();
+        let mut keys = self.seen.update(file, &overridden);
+        keys.extend(self.seen.copied_paths.update(config));
+        let keys: Vec<_> = keys.iter().map(|key| format!("`{key}`")).collect();
+        let reverted = self.seen.history.update(FileState::of(config), config.follows_settling());
         if self.seen != before {
             drop(self.file.save_in_background(&self.seen));
         }
@@ -66,7 +70,8 @@ impl OverrideCheck {
                       both remove what only the API has added, unless the import has `--merge`";
         let finding =
             ProblemFinding::new(ProblemCode::FileOverridden, SubjectKind::File, file_name(config), cause, remedy);
-        (!self.listed.is_empty()).then_some(finding)
+        let overridden = (!self.listed.is_empty()).then_some(finding);
+        overridden.into_iter().chain(reverted.map(|revision| reverted_file(config, revision))).collect()
     }
 }
 
@@ -136,6 +141,15 @@ impl SettingsCheck {
                       import also removes what the file lacks, unless it has `--merge`";
         Some(ProblemFinding::new(ProblemCode::UsersNotApplied, SubjectKind::File, file_name(config), cause, remedy))
     }
+}
+
+fn reverted_file(config: &EffectiveConfig, revision: u64) -> ProblemFinding {
+    let cause = "paths or users from the API were handed over to a file that had them too; the earlier file is back, and \
+                 lacks them";
+    let remedy = format!(
+        "`weft config rollback {revision}` brings them back; otherwise any change of the file or the settings ends this entry"
+    );
+    ProblemFinding::new(ProblemCode::FileReverted, SubjectKind::File, file_name(config), cause, remedy)
 }
 
 /// Warns while an open cluster still lacks a node that was absent at its formation. That node's file may have the users.

@@ -54,6 +54,7 @@ impl Site {
     pub(super) fn shell(&self, script: &str) -> Command {
         let mut command = sys::unshare();
         command.args(["--mount", "--", "sh", "-ec", script]).env("WEFT", tools::weft()).current_dir(self.folder.path());
+        command.env("XDG_STATE_HOME", self.path("home"));
         // A node warns of this variable of the tests.
         command.env_remove("WEFT_FFMPEG9");
         command
