@@ -15,6 +15,7 @@ mod merged_users;
 pub(crate) mod nginx_proxy;
 mod passwords;
 mod playback_access;
+mod private_networks;
 mod reload;
 mod saved_logins;
 pub(crate) mod setup;

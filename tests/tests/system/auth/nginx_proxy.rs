@@ -1,6 +1,7 @@
 //! Access through a real nginx, depending on the headers that it sets and those that the client forges.
 
 use std::net::{SocketAddr, TcpStream};
+use std::path::Path;
 use std::process::Command;
 
 use weft_tests::deadline::Deadline;
@@ -105,18 +106,18 @@ pub(crate) fn start_nginx(server: &Server, playback: SocketAddr, directives: &st
     ];
     let locations = upstreams.map(|(name, to)| format!("location /{name}/ {{ proxy_pass http://{to}/; }}")).concat();
     let http = format!("access_log off; server {{ listen {address}; proxy_bind 127.0.0.2; {directives} {locations} }}");
-    (run_nginx(server, address, &http), address)
+    (run_nginx(server.folder(), address, &http), address)
 }
 
-/// Runs nginx in the server's folder with this content of its `http` block, and waits until it listens on `address`.
-pub(crate) fn run_nginx(server: &Server, address: SocketAddr, http: &str) -> Process {
+/// Runs nginx in a folder with this content of its `http` block, and waits until it listens on `address`.
+pub(crate) fn run_nginx(folder: &Path, address: SocketAddr, http: &str) -> Process {
     let folders =
         ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"].map(|kind| format!("{kind}_temp_path .;")).concat();
     let configuration =
         format!("daemon off; master_process off; user root; pid nginx.pid; events {{}} http {{ {folders} {http} }}");
-    std::fs::write(server.folder().join("nginx.conf"), configuration).unwrap();
+    std::fs::write(folder.join("nginx.conf"), configuration).unwrap();
     let mut command = Command::new("/usr/sbin/nginx");
-    command.args(["-e", "stderr", "-c", "nginx.conf", "-p"]).arg(server.folder());
+    command.args(["-e", "stderr", "-c", "nginx.conf", "-p"]).arg(folder);
     let mut nginx = Process::start("nginx", command);
     wait::until("nginx to listen", 20, || {
         nginx.assert_running();

@@ -32,7 +32,7 @@ pub(super) fn start_cache(server: &Server) -> (Process, SocketAddr) {
         .replace("127.0.0.1:8888", &server.hls_address().to_string())
         .replace("/var/cache/weft-hls", "cache");
     let http = format!("log_format status $upstream_cache_status; access_log cache.log status; {recipe}");
-    (run_nginx(server, address, &http), address)
+    (run_nginx(server.folder(), address, &http), address)
 }
 
 fn get_as_cdn(server: &Server, uri: &str) -> BinaryAnswer {
