@@ -5,7 +5,7 @@
 import { get, inUrl } from './api.js';
 import { entryUser } from './audit.js';
 import { alert, empty, h, panel } from './dom.js';
-import { time } from './format.js';
+import { networks, time } from './format.js';
 import { table } from './lists.js';
 import { Loaded } from './loaded.js';
 import { href, toQuery } from './route.js';
@@ -46,7 +46,7 @@ function viewerTable({ permissions, links, authMethod }, camera) {
   };
   const through = (/** @type {string} */ path) => path !== camera && (path.startsWith('~') ? `Pattern ${path}` : path ? `Through ${titleOf(path)}` : 'All cameras');
   for (const { user, action, path, ips } of permissions) {
-    add(user === 'any' ? 'Everybody, without a login' : user ?? 'A user with a hashed name', [through(path), ips.length > 0 && `only from ${ips.join(', ')}`], action);
+    add(user === 'any' ? 'Everybody, without a login' : user ?? 'A user with a hashed name', [through(path), ips.length > 0 && `only from ${networks(ips)}`], action);
   }
   for (const { user, note, action, path, expires } of links) add(`A link${user && ` by ${user}`}`, [note, through(path), `until ${time(expires)}`], action);
   const allowed = (/** @type {string[]} */ actions) => [...new Set(actions)].filter((action) => action !== 'api' || !actions.includes('read')).map((action) => ACTIONS.get(action));

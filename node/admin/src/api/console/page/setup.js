@@ -2,12 +2,13 @@
 // The first steps on a new node: the page behind the setup link, and the way to the first camera.
 
 /** @import { Child, InternalUser, View, Viewer } from './types.js' */
-import { reporting } from './actions.js';
-import { explain, post, setCredentials } from './api.js';
+import { footer, openDialog, reporting } from './actions.js';
+import { explain, get, post, setCredentials } from './api.js';
 import { addCamera } from './camera-form.js';
 import { invalid } from './change.js';
 import { alert, empty, h } from './dom.js';
 import { VERBATIM, checkbox, field, textOf } from './fields.js';
+import { networks } from './format.js';
 import { Loaded } from './loaded.js';
 import { href, route } from './route.js';
 
@@ -37,7 +38,7 @@ function setupForm(token, anonymous) {
   const open = [...ANONYMOUS_ACTIONS].flatMap(([action, title]) => {
     const entries = anonymous.filter(({ permissions }) => permissions.some((one) => one.action === action));
     const ips = entries.flatMap((entry) => entry.ips);
-    const where = entries.some((entry) => !entry.ips.length) ? 'anywhere' : ips.every((ip) => ['127.0.0.1', '::1'].includes(ip)) ? 'the server’s machine' : ips.join(', ');
+    const where = entries.some((entry) => !entry.ips.length) ? 'anywhere' : ips.every((ip) => ['127.0.0.1', '::1'].includes(ip)) ? 'the server’s machine' : networks(ips);
     return entries.length ? [checkbox(`${title}, from ${where}`, 'keep', action === 'metrics', action)] : [];
   });
   const before = [h('h1', {}, 'Create the administrator'), field('Name', 'user', { ...VERBATIM, autocomplete: 'username', value: 'admin', required: true })];
@@ -87,14 +88,22 @@ export function newPasswordForm(before, after, verb, save) {
 export const setupNotice = (/** @type {Viewer} */ { needsSetup }) => needsSetup && alert('warning', h('strong', {}, 'There is no administrator yet. '),
   'To create one, open the setup link that Weft has printed, or run ', h('code', {}, 'weft setup'), ' on its machine for a new one.');
 
-export const addCameraButton = (classes = '') => h(`button.primary${classes}`, { onclick: reporting(addCamera) }, 'Add camera…');
+/** A camera would be open to the whole network while there is no administrator, whose form ends that. */
+async function addCameraAfterSetup() {
+  /** @type {Viewer} */
+  const viewer = await get('v3/viewer/paths?cameras=1&itemsPerPage=1');
+  if (!viewer.needsSetup) return addCamera();
+  const content = () => [setupNotice(viewer), footer(h('button.primary', {}, 'Close'))];
+  return openDialog('Create the administrator first', content, async (_, close) => close());
+}
+
+export const addCameraButton = (classes = '') => h(`button.primary${classes}`, { onclick: reporting(addCameraAfterSetup) }, 'Add camera…');
 
 /** Shown in place of the paths while there are none. */
 export const welcome = (/** @type {Viewer} */ viewer) => [
   h('section.panel.welcome', {},
     h('h2', {}, 'Add your first camera'),
     h('p', {}, 'You need its address and its password. Weft tries it, and shows you its picture before it saves anything.'),
-    addCameraButton(),
+    viewer.needsSetup ? setupNotice(viewer) : addCameraButton(),
     h('p.soft', {}, 'An encoder such as OBS can also publish to ', h('code', {}, `rtmp://${location.hostname}/NAME${viewer.needsSetup ? '' : '?user=USER&pass=PASSWORD'}`), '.')),
-  setupNotice(viewer),
 ];

@@ -7,6 +7,7 @@ import { get, setCredentials } from './api.js';
 import { invalid, openChange, original } from './change.js';
 import { alert, empty, h } from './dom.js';
 import { VERBATIM, checkbox, field, pair, textOf } from './fields.js';
+import { hasPrivateNetworks, networks } from './format.js';
 import { PAGE_ROWS, nothing, pager, searchBox, table } from './lists.js';
 import { Loaded } from './loaded.js';
 import { route } from './route.js';
@@ -71,8 +72,8 @@ function userTable(users, viewer) {
   /** @type {(label: string, open: typeof removeUser, user: InternalUser) => HTMLElement} */
   const button = (label, open, user) => h('button', { onclick: reporting(() => open(user.id, viewer)), 'aria-label': `${label} ${nameOf(user)}` }, `${label}…`);
   return [table(found.slice(Number(offset), Number(offset) + PAGE_ROWS), ({ id }) => id, [
-    { title: 'User', kind: 'wide', cell: (user) => [nameOf(user), user.ips.length > 0 && h('small', {}, `Only from ${user.ips.join(', ')}`),
-      user.user !== 'any' && !user.pass && h('small.problem', {}, 'Any password is accepted')] },
+    { title: 'User', kind: 'wide', cell: (user) => [nameOf(user), user.ips.length > 0 && h('small', {}, `Only from ${networks(user.ips)}`),
+      user.user !== 'any' && !user.pass && h('small.problem', {}, 'Has no password')] },
     { title: 'May', kind: 'wide', cell: ({ permissions }) => describe(permissions) || 'nothing' },
     { title: 'Actions', kind: 'wide actions', cell: (user) => h('div.buttons', {}, button('Edit', editUser, user), button('Remove', removeUser, user)) },
   ]), pager(found.length)];
@@ -169,7 +170,7 @@ function changeEffects(old, next, hasNewPassword) {
     gained.length > 0 && h('p', {}, `${name} may ${describe(gained)}.`),
     lost.length > 0 && h('p', {}, `${name} loses the permission to ${describe(lost)}. Sessions and links that rely on it end.`),
     old.id && (hasNewPassword || next.user !== old.user) && h('p', {}, `The login changes. The sessions, links and saved logins of ${old.user} end.`),
-    String(next.ips) !== String(old.ips) && h('p', {}, `This holds ${next.ips.length ? `only from ${next.ips.join(', ')}` : 'from anywhere'}.`),
+    String(next.ips) !== String(old.ips) && h('p', {}, `This holds ${next.ips.length ? `only from ${networks(next.ips)}` : 'from anywhere'}.`),
   ];
 }
 
@@ -179,8 +180,9 @@ function warnings(users, old, next, viewer) {
   const after = [...users.filter(({ id }) => id !== old.id), ...(next ? [next] : [])];
   const own = after.filter((user) => user.user === (viewer.user ?? 'any') && isAdministrator(user));
   const concernsViewer = old.user === (viewer.user ?? 'any') && isAdministrator(old);
-  const open = after.filter(({ user, ips }) => user === 'any' && !ips.length).flatMap(({ permissions }) => permissions)
-    .filter(({ action, path }) => PATH_ACTIONS.has(action) && !path);
+  const anonymous = after.filter(({ user, ips }) => user === 'any' && (!ips.length || hasPrivateNetworks(ips)));
+  const open = anonymous.flatMap(({ permissions }) => permissions).filter(({ action, path }) => PATH_ACTIONS.has(action) && !path);
+  const everybody = anonymous.some(({ ips }) => !ips.length) ? 'Everybody' : 'Everybody in a private network';
   return [
     concernsViewer && !own.length && alert('error', h('strong', {}, 'You lose your own access to these pages. '),
       after.some(isAdministrator) ? 'Another administrator can give it back.' : 'No administrator is left: run weft setup on the server’s machine to create one.'),
@@ -188,7 +190,7 @@ function warnings(users, old, next, viewer) {
       && alert('warning', 'You lose your own access unless your address is among those.'),
     next && isAdministrator(next) && ![...next.permissions, ...open].some(({ action }) => action === 'read')
       && alert('warning', `${nameOf(next)} sees no live picture without the permission Live.`),
-    next?.user !== 'any' && open.length > 0 && alert('warning', `Everybody may still ${describe(open)} without a login. Edit that entry to end it.`),
+    next?.user !== 'any' && open.length > 0 && alert('warning', `${everybody} may still ${describe(open)} without a login. Edit that entry to end it.`),
   ];
 }
 
