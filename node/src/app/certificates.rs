@@ -4,9 +4,11 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::path::PathBuf;
 
+use rustls::pki_types::CertificateDer;
 use weft_admin::acme;
 use weft_base::state::DataFolder;
 use weft_config::{Config, pem};
+use weft_serve::server::ServedCertificates;
 use x509_parser::prelude::{FromDer as _, X509Certificate};
 use x509_parser::time::ASN1Time;
 
@@ -21,15 +23,33 @@ pub(crate) enum Validity {
     Expired { days_ago: i64 },
 }
 
-/// Judges the configured certificates, the ACME one in the data `folder`, and those in `more_files`. Skips unreadable files,
-/// which loading the configuration reports. Blocks.
+/// Judges the stored certificates: the configured ones, the ACME one in the data `folder`, and those in `more_files`. Skips
+/// unreadable files, which loading the configuration reports. Blocks.
 pub(crate) fn check(config: &Config, folder: &DataFolder, more_files: Vec<PathBuf>) -> Vec<(String, Validity)> {
-    let configured = config.declarations().filter_map(|declared| Some(declared.certificate?.files[0].clone()));
-    let files: BTreeSet<PathBuf> = configured.chain(more_files).collect();
+    let files: BTreeSet<PathBuf> = pairs(config).into_iter().map(|[file, _]| file).chain(more_files).collect();
     let leaf_of =
         |file: &PathBuf| Some((file.display().to_string(), pem::certificates(file).ok()?.into_iter().next()?));
     let issued = config.acme.as_ref().and_then(|_| acme::stored_certificate(folder));
-    let leaves = files.iter().filter_map(leaf_of).chain(issued.map(|leaf| ("the ACME certificate".into(), leaf)));
+    judge(files.iter().filter_map(leaf_of), issued)
+}
+
+/// Judges the certificates that clients get. They differ from the stored ones while a renewal cannot be loaded or saved.
+pub(super) fn check_served(config: &Config, served: &ServedCertificates) -> Vec<(String, Validity)> {
+    let leaf_of = |files: [PathBuf; 2]| Some((files[0].display().to_string(), served.leaf(&files)?));
+    let issued = config.acme.as_ref().and_then(|_| served.managed.leaf());
+    judge(pairs(config).into_iter().filter_map(leaf_of), issued)
+}
+
+/// The certificate and key files that a configuration names.
+pub(super) fn pairs(config: &Config) -> BTreeSet<[PathBuf; 2]> {
+    config.declarations().filter_map(|declared| Some(declared.certificate?.files)).collect()
+}
+
+fn judge(
+    from_files: impl Iterator<Item = (String, CertificateDer<'static>)>,
+    issued: Option<CertificateDer<'static>>,
+) -> Vec<(String, Validity)> {
+    let leaves = from_files.chain(issued.map(|leaf| ("the ACME certificate".into(), leaf)));
     let now = ASN1Time::now().timestamp();
     let judged = leaves.filter_map(|(name, leaf)| {
         let period = X509Certificate::from_der(&leaf).ok()?.1.validity().clone();

@@ -166,6 +166,8 @@ struct Node {
     last_folder: last_folder::LastFolder,
     /// A reload that relaxes access, delayed in case the file is incomplete.
     delayed_reload: Option<reload::DelayedReload>,
+    /// The latest reload, if it has failed and is to be repeated.
+    failed_reload: Option<reload::FailedReload>,
     /// Why the latest reload has changed nothing.
     reload_failure: problems::SharedFindings,
     levels: LogLevels,
@@ -197,6 +199,7 @@ impl Node {
         self.report_file();
         loop {
             let reload_at = self.delayed_reload.as_ref().map(|delayed| delayed.due);
+            let retry_at = self.failed_reload.as_ref().map(|failed| failed.retry_at);
             tokio::select! {
                 () = &mut end => break,
                 Ok(why) = &mut self.ended => {
@@ -214,11 +217,11 @@ impl Node {
                     watch.set(self.files());
                 }
                 () = tokio::time::sleep_until(reload_at.unwrap_or_else(tokio::time::Instant::now)), if reload_at.is_some() => {
-                    self.reload().await;
+                    self.reload(watch::ReloadTrigger::Change).await;
                     watch.set(self.files());
                 }
-                () = watch.changed() => {
-                    self.reload().await;
+                trigger = watch.changed(retry_at) => {
+                    self.reload(trigger).await;
                     watch.set(self.files());
                 }
             }

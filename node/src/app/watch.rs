@@ -43,6 +43,15 @@ pub(super) struct ConfigWatcher {
     hang_up: ReloadSignal,
 }
 
+/// Why the configuration is read again.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum ReloadTrigger {
+    /// A file has changed, or a `SIGHUP` has arrived.
+    Change,
+    /// Nothing has changed, but the last reload has failed.
+    Retry,
+}
+
 /// The metadata used to detect that a file has changed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct FileFingerprint {
@@ -104,8 +113,8 @@ impl ConfigWatcher {
         self.files = files;
     }
 
-    /// Waits until a file changes or a `SIGHUP` arrives. Cancel-safe.
-    pub(super) async fn changed(&mut self) {
+    /// Waits until a file changes or a `SIGHUP` arrives, or until the first poll after `retry_at`. Cancel-safe.
+    pub(super) async fn changed(&mut self, retry_at: Option<Instant>) -> ReloadTrigger {
         loop {
             if self.poll_files().await != self.stamps {
                 // The file may still be being written.
@@ -124,12 +133,16 @@ impl ConfigWatcher {
                     }
                 }
                 self.stamps = now;
-                return;
+                return ReloadTrigger::Change;
+            }
+            // A retry follows a poll, so that it does not read a file that is being written.
+            if retry_at.is_some_and(|at| at <= Instant::now()) {
+                return ReloadTrigger::Retry;
             }
             tokio::select! {
                 () = self.hang_up.received() => {
                     self.stamps = self.stamped();
-                    return;
+                    return ReloadTrigger::Change;
                 }
                 Some(()) = self.events.recv() => {}
                 () = sleep(POLL_INTERVAL) => {}
@@ -195,7 +208,7 @@ mod tests {
         let mut watch = ConfigWatcher::start();
         watch.set(vec![file.clone()]);
         act(&file);
-        timeout(Duration::from_secs(10), watch.changed()).await.is_ok()
+        timeout(Duration::from_secs(10), watch.changed(None)).await.is_ok()
     }
 
     #[tokio::test]
@@ -222,7 +235,7 @@ mod tests {
         // The file changes again during a reload, before the watched files are set again.
         std::fs::write(&file, "newer").unwrap();
         watch.set(vec![file.clone()]);
-        assert!(timeout(Duration::from_secs(10), watch.changed()).await.is_ok());
+        assert!(timeout(Duration::from_secs(10), watch.changed(None)).await.is_ok());
     }
 
     #[tokio::test]
@@ -259,7 +272,7 @@ mod tests {
             sleep(Duration::from_millis(50)).await;
             std::fs::write(&file, "newer").unwrap();
         };
-        let (noticed, ()) = tokio::join!(timeout(Duration::from_secs(60), watch.changed()), write);
+        let (noticed, ()) = tokio::join!(timeout(Duration::from_secs(60), watch.changed(None)), write);
         assert!(noticed.is_ok());
     }
 
@@ -278,7 +291,7 @@ mod tests {
         watch.set(vec![at("weft.yml")]);
         sys::fs::symlink("2", at("next")).unwrap();
         std::fs::rename(at("next"), at("data")).unwrap();
-        assert!(timeout(Duration::from_secs(10), watch.changed()).await.is_ok());
+        assert!(timeout(Duration::from_secs(10), watch.changed(None)).await.is_ok());
     }
 
     #[test]

@@ -20,13 +20,13 @@ use std::sync::Arc;
 
 use rustls::pki_types::CertificateDer;
 use tokio::task::JoinHandle;
-use tracing::error;
+use tracing::{error, warn};
 use weft_base::state::DataFolder;
 use weft_cluster::membership::Cluster;
 use weft_cluster::task::spawn_local;
-use weft_config::Config;
 use weft_config::acme::AcmeConfig;
-use weft_serve::server::{Generation, ManagedCertificate, ServerError, Sockets};
+use weft_config::{Config, Mode};
+use weft_serve::server::{Generation, ManagedCertificate, ServedCertificates, ServerError, Sockets};
 
 use self::account::StoredAccount;
 use self::certificate::{CertificateSpec, IssuedCertificate};
@@ -38,6 +38,9 @@ use self::store::AcmeStore;
 /// The listener for challenges and the task that renews. It does nothing while `acme` is off.
 pub struct AcmeService {
     state: Rc<AcmeState>,
+    served: Arc<ServedCertificates>,
+    /// Whether a restart keeps the certificate: in the data folder, or on the other nodes.
+    is_kept: bool,
     sockets: Sockets,
     _generation: Generation,
     renewal: Option<(AcmeConfig, JoinHandle<()>)>,
@@ -61,24 +64,31 @@ pub fn stored_certificate(folder: &DataFolder) -> Option<CertificateDer<'static>
 impl AcmeService {
     /// Binds the listener and loads the stored certificate. Nothing is ordered before [`Self::start`].
     pub fn bind(config: &Config, folder: &DataFolder) -> Result<Self, ServerError> {
+        let served = Arc::<ServedCertificates>::default();
         let state = Rc::new(AcmeState {
-            managed: Arc::default(),
+            managed: served.managed.clone(),
             store: AcmeStore::in_folder(folder),
             issued: RefCell::default(),
             account: RefCell::default(),
             history: RefCell::default(),
             wanted: RefCell::default(),
         });
-        let sockets = listener::bind(config, &Sockets::unbound(state.managed.clone()))?;
+        let sockets = listener::bind(config, &Sockets::unbound(served.clone()))?;
         if let Some(acme) = &config.acme {
             state.restore(acme);
         }
-        Ok(Self { state, sockets, _generation: Generation::default(), renewal: None })
+        let is_kept = folder.path().is_some() || config.mode != Mode::Standalone;
+        Ok(Self { state, served, is_kept, sockets, _generation: Generation::default(), renewal: None })
     }
 
     /// Returns an empty socket set with the managed certificate, for the other servers to bind from.
     pub fn unbound(&self) -> Sockets {
-        Sockets::unbound(self.state.managed.clone())
+        Sockets::unbound(self.served.clone())
+    }
+
+    /// The certificates of all servers that were bound from [`Self::unbound`].
+    pub fn served(&self) -> Arc<ServedCertificates> {
+        self.served.clone()
     }
 
     /// Returns the state that answers peer queries.
@@ -98,6 +108,12 @@ impl AcmeService {
         }
         self.state.wanted.take();
         if let Some(acme) = &config.acme {
+            if !self.is_kept {
+                warn!(
+                    "this node has no data folder, so it orders a new ACME certificate at each start, and Let's Encrypt \
+                     issues only five a week for the same names: give it a folder with --data"
+                );
+            }
             self.sockets.announce();
             self.state.restore(acme);
             let task = spawn_local(renewal::run(self.state(), acme.clone(), cluster.clone()));

@@ -6,8 +6,9 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use arc_swap::ArcSwapOption;
+use arc_swap::{ArcSwap, ArcSwapOption};
 use parking_lot::Mutex;
+use rustls::pki_types::CertificateDer;
 use rustls::server::{ClientHello, ResolvesServerCert};
 use rustls::sign::CertifiedKey;
 
@@ -45,6 +46,11 @@ impl ManagedCertificate {
         self.current.store(Some(certificate));
     }
 
+    /// The certificate that is being served.
+    pub fn leaf(&self) -> Option<CertificateDer<'static>> {
+        self.current.load().as_ref()?.cert.first().cloned()
+    }
+
     /// Adds a challenge response, which is served for ten minutes.
     pub fn add_response(&self, response: ChallengeResponse) {
         let mut responses = self.responses.lock();
@@ -64,7 +70,7 @@ impl ManagedCertificate {
 #[derive(Debug)]
 pub(super) struct CertificateResolver {
     /// The certificate loaded from the server's own files, if any.
-    pub(super) own: Option<Arc<CertifiedKey>>,
+    pub(super) own: Option<Arc<ArcSwap<CertifiedKey>>>,
     pub(super) managed: Arc<ManagedCertificate>,
 }
 
@@ -74,6 +80,6 @@ impl ResolvesServerCert for CertificateResolver {
             let name = hello.server_name()?;
             return Some(self.managed.response(|response| response.domain.eq_ignore_ascii_case(name))?.certificate);
         }
-        self.own.clone().or_else(|| self.managed.current.load_full())
+        self.own.as_ref().map(|own| own.load_full()).or_else(|| self.managed.current.load_full())
     }
 }

@@ -30,7 +30,7 @@ pub use self::managed::{ChallengeResponse, ManagedCertificate};
 pub use self::running::{PreparedServer, Protocol, RunningServer};
 pub use self::sockets::{Sockets, resolve};
 pub use self::threaded::{ThreadedHandler, ThreadedServer};
-pub use self::tls::check_certificate;
+pub use self::tls::{ServedCertificates, check_certificate};
 use crate::camera::{DeviceReport, DiscoveredCamera};
 use crate::forward::ForwardClient;
 use crate::io::worker::bind::BindError;

@@ -15,7 +15,7 @@ use weft_config::{Config, Listener};
 
 use super::listeners::WorkerSocket;
 use super::tls::Certificate;
-use super::{Generation, Listeners, ManagedCertificate, ServerError};
+use super::{Generation, Listeners, ServedCertificates, ServerError};
 use crate::io::worker::bind::{self, BindError, PortSharing};
 use crate::io::worker::proxy_protocol::ProxyRules;
 
@@ -24,7 +24,7 @@ use crate::io::worker::proxy_protocol::ProxyRules;
 pub struct Sockets {
     bound: Vec<BoundListener>,
     certificate: Option<Certificate>,
-    managed: Arc<ManagedCertificate>,
+    served: Arc<ServedCertificates>,
     trusted_proxies: Arc<ProxyRules>,
     write_timeout: Duration,
 }
@@ -39,25 +39,24 @@ struct BoundListener {
 }
 
 impl Sockets {
-    /// Creates an empty set. Listeners opened from it use `managed` unless they have certificate files.
-    pub fn unbound(managed: Arc<ManagedCertificate>) -> Self {
-        Self { managed, ..Self::default() }
+    /// Creates an empty set. Listeners opened from it keep their certificates in `served`.
+    pub fn unbound(served: Arc<ServedCertificates>) -> Self {
+        Self { served, ..Self::default() }
     }
 
     /// Returns the sockets for a new declaration, binding any missing ones and reloading the certificate.
     pub fn reopen(&self, declared: Declaration, config: &Config, workers: usize) -> Result<Self, ServerError> {
         let encrypted = declared.listeners.iter().find(|listener| listener.is_encrypted);
         let files = declared.certificate.as_ref().filter(|files| !config.is_replaced_by_acme(files));
-        let managed = self.managed.clone();
         let certificate =
-            encrypted.map(|listener| Certificate::load(listener, files, config, managed.clone())).transpose()?;
+            encrypted.map(|listener| Certificate::load(listener, files, config, &self.served)).transpose()?;
         let bound =
             declared.listeners.into_iter().filter_map(|listener| self.open(listener, config, workers).transpose());
         let trusted_proxies = declared.trusted_proxies.map(ProxyRules::new).unwrap_or_default().into();
         Ok(Self {
             bound: bound.collect::<Result<_, _>>()?,
             certificate,
-            managed,
+            served: self.served.clone(),
             trusted_proxies,
             write_timeout: config.write_timeout,
         })

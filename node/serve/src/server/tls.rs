@@ -1,25 +1,67 @@
-//! The certificate of encrypted listeners.
+//! The certificates of encrypted listeners.
 
+use std::collections::HashMap;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Weak};
-use std::time::{Duration, SystemTime};
 
+use arc_swap::ArcSwap;
+use parking_lot::Mutex;
 use rustls::ServerConfig;
 use rustls::crypto::aws_lc_rs::default_provider;
+use rustls::pki_types::CertificateDer;
 use rustls::sign::CertifiedKey;
 use tokio_rustls::TlsAcceptor;
-use tracing::warn;
-use weft_cluster::task::spawn_local;
 use weft_config::section::CertificateFiles;
 use weft_config::{Config, Listener, pem};
-use x509_parser::prelude::{FromDer, X509Certificate};
 
 use super::ServerError;
 use super::managed::{CHALLENGE_ALPN, CertificateResolver, ManagedCertificate};
 
+/// The certificates that the listeners of a node present. They can be replaced without touching the listeners.
+#[derive(Debug, Default)]
+pub struct ServedCertificates {
+    /// The certificate of listeners without files.
+    pub managed: Arc<ManagedCertificate>,
+    /// The last pair that could be loaded, by its certificate and key files. The listeners own it.
+    pairs: Mutex<HashMap<[PathBuf; 2], Weak<ArcSwap<CertifiedKey>>>>,
+}
+
 /// A certificate chain and its key, ready for handshakes.
 #[derive(Clone)]
 pub(super) struct Certificate(Arc<ServerConfig>);
+
+impl ServedCertificates {
+    /// Reads a pair of files again, if a listener presents it. After an error, the earlier pair stays in use. Blocks.
+    pub fn reload(&self, files: &[PathBuf; 2]) -> Result<(), String> {
+        if let Some(served) = self.find(files) {
+            served.store(Arc::new(load(&files[0], &files[1])?));
+        }
+        Ok(())
+    }
+
+    /// The certificate that is presented for a pair of files, whatever they contain by now.
+    pub fn leaf(&self, files: &[PathBuf; 2]) -> Option<CertificateDer<'static>> {
+        self.find(files)?.load().cert.first().cloned()
+    }
+
+    fn find(&self, files: &[PathBuf; 2]) -> Option<Arc<ArcSwap<CertifiedKey>>> {
+        self.pairs.lock().get(files)?.upgrade()
+    }
+
+    /// Loads a pair of files. All listeners that name them share the result.
+    fn open(&self, files: &[PathBuf; 2]) -> Result<Arc<ArcSwap<CertifiedKey>>, String> {
+        let loaded = Arc::new(load(&files[0], &files[1])?);
+        if let Some(served) = self.find(files) {
+            served.store(loaded);
+            return Ok(served);
+        }
+        let served = Arc::new(ArcSwap::new(loaded));
+        let mut pairs = self.pairs.lock();
+        pairs.retain(|_, pair| pair.strong_count() > 0);
+        pairs.insert(files.clone(), Arc::downgrade(&served));
+        Ok(served)
+    }
+}
 
 impl Certificate {
     /// Loads a listener's PEM files, or uses the managed certificate if it has none.
@@ -27,17 +69,11 @@ impl Certificate {
         listener: &Listener,
         files: Option<&CertificateFiles>,
         config: &Config,
-        managed: Arc<ManagedCertificate>,
+        served: &ServedCertificates,
     ) -> Result<Self, ServerError> {
-        let (what, mut own) = (listener.name, None);
-        if let Some(CertificateFiles { files: [certificate, key], .. }) = files {
-            let loaded = Arc::new(load(certificate, key).map_err(|error| ServerError::Tls { what, error })?);
-            if let Some(ends) = loaded.cert.first().and_then(|first| expiry_of(first)) {
-                spawn_local(remind(what, certificate.clone(), ends, Arc::downgrade(&loaded)));
-            }
-            own = Some(loaded);
-        }
-        let resolver = Arc::new(CertificateResolver { own, managed });
+        let own = files.map(|named| served.open(&named.files)).transpose();
+        let own = own.map_err(|error| ServerError::Tls { what: listener.name, error })?;
+        let resolver = Arc::new(CertificateResolver { own, managed: served.managed.clone() });
         let mut tls = ServerConfig::builder().with_no_client_auth().with_cert_resolver(resolver);
         if config.acme.as_ref().is_some_and(|acme| acme.is_validated_at(listener)) {
             // Once there is a list, rustls refuses clients that offer only other protocols.
@@ -57,53 +93,10 @@ pub fn check_certificate(certificate: &Path, key: &Path) -> Result<(), String> {
     load(certificate, key).map(drop)
 }
 
-/// How long before expiry the warnings start. Automatically renewed certificates have been replaced by then.
-const EXPIRY_WARNING: Duration = Duration::from_secs(14 * 86_400);
-
-/// Warns daily about an expiring certificate for as long as it is in use.
-async fn remind(what: &'static str, file: PathBuf, ends: SystemTime, used: Weak<CertifiedKey>) {
-    while used.strong_count() > 0 {
-        if let Some(notice) = expiry_notice(ends, SystemTime::now()) {
-            warn!(file = %file.display(), "the TLS certificate of {what} {notice}: renew it, because clients refuse expired certificates");
-        }
-        tokio::time::sleep(Duration::from_secs(86_400)).await;
-    }
-}
-
-fn expiry_notice(ends: SystemTime, now: SystemTime) -> Option<String> {
-    match ends.duration_since(now) {
-        Ok(left) if left > EXPIRY_WARNING => None,
-        Ok(left) => Some(format!("expires in {} days", left.as_secs() / 86_400)),
-        Err(since) => Some(format!("expired {} days ago", since.duration().as_secs() / 86_400)),
-    }
-}
-
-/// Returns a certificate's expiry time, if it can be parsed.
-fn expiry_of(certificate: &[u8]) -> Option<SystemTime> {
-    let (_, certificate) = X509Certificate::from_der(certificate).ok()?;
-    let seconds = u64::try_from(certificate.validity().not_after.timestamp()).unwrap_or(0);
-    SystemTime::UNIX_EPOCH.checked_add(Duration::from_secs(seconds))
-}
-
 fn load(certificate: &Path, key: &Path) -> Result<CertifiedKey, String> {
     let loaded = CertifiedKey::from_der(pem::certificates(certificate)?, pem::private_key(key)?, &default_provider());
     loaded.map_err(|error| match error {
         rustls::Error::InconsistentKeys(_) => format!("{} is not the key of {}", key.display(), certificate.display()),
         error => format!("{}: {error}", certificate.display()),
     })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn warns_two_weeks_before_expiry() {
-        let day = |day: u64| SystemTime::UNIX_EPOCH + Duration::from_secs(day * 86_400);
-        assert_eq!(expiry_notice(day(100), day(80)), None);
-        assert_eq!(expiry_notice(day(100), day(90)).unwrap(), "expires in 10 days");
-        assert_eq!(expiry_notice(day(100), day(103)).unwrap(), "expired 3 days ago");
-        let made = rcgen::generate_simple_self_signed(vec!["a.example".into()]).unwrap();
-        assert!(expiry_of(made.cert.der()).unwrap() > SystemTime::now());
-    }
 }

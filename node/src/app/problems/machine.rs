@@ -14,6 +14,7 @@ use weft_cluster::limits::DISK_HUNG_AFTER;
 use weft_cluster::task::{spawn_blocking, spawn_local};
 use weft_cluster::{DiskCondition, Storage};
 use weft_config::{Config, Mode};
+use weft_serve::server::ServedCertificates;
 
 use super::SharedFindings;
 use crate::app::certificates::{self, Validity};
@@ -55,6 +56,7 @@ pub(super) fn start(
     config: Arc<ArcSwap<Config>>,
     folder: DataFolder,
     storage: Option<Storage>,
+    served: Arc<ServedCertificates>,
 ) -> SharedFindings {
     if let Some(storage) = storage {
         spawn_local(probe_disk(storage));
@@ -66,8 +68,9 @@ pub(super) fn start(
             let node = node.clone();
             let config = config.load_full();
             let folder = folder.clone();
+            let served = served.clone();
             // A panic has been logged.
-            shared.set(spawn_blocking(move || survey(&node, &config, &folder)).await.unwrap_or_default());
+            shared.set(spawn_blocking(move || survey(&node, &config, &folder, &served)).await.unwrap_or_default());
             sleep(SURVEY_INTERVAL).await;
         }
     });
@@ -87,7 +90,7 @@ async fn probe_disk(storage: Storage) {
 }
 
 /// Blocks.
-fn survey(node: &str, config: &Config, folder: &DataFolder) -> Vec<ProblemFinding> {
+fn survey(node: &str, config: &Config, folder: &DataFolder, served: &ServedCertificates) -> Vec<ProblemFinding> {
     let mut findings = Vec::new();
     if config.mode != Mode::Pool
         && let Some(Ok(volume)) = folder.path().map(resources::volume)
@@ -97,7 +100,7 @@ fn survey(node: &str, config: &Config, folder: &DataFolder) -> Vec<ProblemFindin
         let remedy = format!("keep at least {} free", size(FREE_BYTES_MIN));
         findings.push(ProblemFinding::new(ProblemCode::DiskAlmostFull, SubjectKind::Node, node, cause, remedy));
     }
-    for (name, validity) in certificates::check(config, folder, Vec::new()) {
+    for (name, validity) in certificates::check_served(config, served) {
         let code = match validity {
             Validity::Valid { .. } => continue,
             Validity::Expiring { .. } => ProblemCode::CertificateExpiring,

@@ -105,6 +105,7 @@ pub(super) struct CheckedParts {
     pub(super) forwards: ForwardRegistry,
     pub(super) problems: Arc<Problems>,
     pub(super) bootstrap: BootstrapProgress,
+    pub(super) certificates: Arc<weft_serve::server::ServedCertificates>,
     /// Set by each reload.
     pub(super) reload: SharedFindings,
     /// The sources that lack their standby.
@@ -130,7 +131,13 @@ pub(super) fn start(parts: CheckedParts) {
     let node = parts.services.fabric.node().to_owned();
     let config = parts.services.config.clone();
     let checker = Checker {
-        machine: machine::start(node, config.clone(), parts.services.data_folder.clone(), parts.storage.clone()),
+        machine: machine::start(
+            node,
+            config.clone(),
+            parts.services.data_folder.clone(),
+            parts.storage.clone(),
+            parts.certificates.clone(),
+        ),
         peers: peers::start(&parts.cluster, config),
         symptoms: unconnected::start(&parts.cluster),
         settings: SettingsCheck::new(&parts.cluster, &parts.services.data_folder),

@@ -156,3 +156,18 @@ fn config_check_reports_unbindable_port() {
         expect(&mut weft(check), 2, &format!("pid {}", std::process::id()));
     });
 }
+
+#[test]
+fn ephemeral_node_warns_of_repeated_orders() {
+    namespace::alone(|| {
+        let _limit = Deadline::seconds(120);
+        let folder = tempfile::tempdir().unwrap();
+        let keys = "acme: yes\nacmeDomains: [1.test]\nacmeDirectory: https://127.0.0.1:1\nhlsEncryption: yes";
+        fs::write(folder.path().join("weft.yml"), keys).unwrap();
+        let mut command = weft("--ephemeral weft.yml");
+        command.current_dir(folder.path());
+        let mut node = Process::start("the server", command);
+        wait_logged(&mut node, FAILED, 1);
+        assert!(node.log().contains("orders a new ACME certificate at each start"), "{}", node.log());
+    });
+}

@@ -4,6 +4,7 @@ mod acme;
 mod https_commands;
 mod https_ports;
 mod pebble;
+mod renewals;
 
 use std::process::Command;
 
