@@ -156,7 +156,9 @@ const READER_JOIN: Join = ClientLibrary::Libavformat.join(None);
 const fn rejection_of(refusal: &Refusal) -> Rejection {
     match refusal {
         Refusal::InvalidPath(_) | Refusal::Malformed(_) => Rejection::BAD_REQUEST,
-        Refusal::Auth(AuthError::Forbidden | AuthError::Denied) => Rejection::FORBIDDEN,
+        Refusal::Auth(AuthError::Forbidden | AuthError::MalformedPermission | AuthError::Denied) => {
+            Rejection::FORBIDDEN
+        }
         Refusal::Auth(error) if !error.is_temporary() => Rejection::UNAUTHORIZED,
         Refusal::Auth(AuthError::Throttled | AuthError::Busy)
         | Refusal::Subscribe(SubscribeError::TooManyReaders | SubscribeError::NodeFull) => Rejection::OVERLOAD,

@@ -235,9 +235,11 @@ const fn reason(error: AuthError) -> &'static str {
         AuthError::NoCredentials => "noCredentials",
         AuthError::WrongCredentials | AuthError::InvalidToken => "wrongCredentials",
         AuthError::Denied => "denied",
-        AuthError::Forbidden | AuthError::ApiClosed | AuthError::ForeignToken | AuthError::NoPermissionsClaim => {
-            "forbidden"
-        }
+        AuthError::Forbidden
+        | AuthError::ApiClosed
+        | AuthError::ForeignToken
+        | AuthError::NoPermissionsClaim
+        | AuthError::MalformedPermission => "forbidden",
         AuthError::ExpiredToken | AuthError::SessionOver | AuthError::LinkOver => "expired",
         AuthError::Throttled => "throttled",
         AuthError::Busy

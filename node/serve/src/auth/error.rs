@@ -38,6 +38,8 @@ pub enum AuthError {
     NeedsUplink,
     /// The token is that of no current link.
     LinkOver,
+    /// The token lacks the permission, but has one that cannot be parsed.
+    MalformedPermission,
 }
 
 impl AuthError {
@@ -63,6 +65,7 @@ impl AuthError {
             Self::ExpiredToken => "the token has expired or is not valid yet: get a new one",
             Self::ForeignToken => "the token has another issuer or audience: get one for this server",
             Self::NoPermissionsClaim => "the token lists no permissions: add the claim that authJWTClaimKey names",
+            Self::MalformedPermission => "no permission, and one in the token is malformed: the server's log says why",
             Self::SessionOver => "the session has ended or its permission was revoked: open the stream again",
             Self::LinkOver => "the link has expired or was revoked: ask for a new one",
             Self::ApiClosed => "the API is closed to other hosts: write `api: yes` in the node's configuration",

@@ -8,6 +8,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use jsonwebtoken::errors::ErrorKind;
 use jsonwebtoken::{Header, Validation};
+use parking_lot::Mutex;
 use serde_json::Value as Json;
 use tracing::warn;
 use weft_config::auth::{Access, IssuerConfig, Permission};
@@ -22,6 +23,8 @@ pub(super) struct JwtIssuer {
     pub(super) config: IssuerConfig,
     pub(super) keys: Arc<JwksCache>,
     ignored_path_warning: Once,
+    /// The last mistake in a token's permissions that was logged.
+    logged_mistake: Mutex<String>,
 }
 
 /// The contents of a valid token.
@@ -42,13 +45,14 @@ pub(super) async fn verify(
     let ValidJwt { issuer, subject, permissions, expires } =
         validate(issuers, token, access.address, admission).await?;
     let mode = issuer.config.incomplete_entries;
-    let matching = permissions.iter().flat_map(Permission::parse).filter(|permission| permission.allows(access));
-    let mut matching = matching.inspect(|permission| {
-        if let Some(warning) = permission.ignored_path(mode) {
-            issuer.ignored_path_warning.call_once(|| warn!("a token's {warning}"));
-        }
-    });
-    matching.find(|permission| permission.is_effective(mode)).ok_or(AuthError::Forbidden)?;
+    let matching: Vec<_> =
+        permissions.iter().flat_map(Permission::parse).filter(|permission| permission.allows(access)).collect();
+    if let Some(warning) = matching.iter().find_map(|permission| permission.ignored_path(mode)) {
+        issuer.ignored_path_warning.call_once(|| warn!("a token's {warning}"));
+    }
+    if !matching.iter().any(|permission| permission.is_effective(mode)) {
+        return Err(issuer.refusal(&permissions));
+    }
     let expires = expires.filter(|_| issuer.config.expiry_ends_sessions);
     Ok((subject, Grant::Jwt { issuer: issuer.config.revision, expires }))
 }
@@ -103,7 +107,22 @@ impl JwtIssuer {
             config: config.clone(),
             keys: JwksCache::new(config, position, uplink),
             ignored_path_warning: Once::new(),
+            logged_mistake: Mutex::default(),
         }
+    }
+
+    /// The refusal for a token without a fitting permission.
+    fn refusal(&self, permissions: &[Json]) -> AuthError {
+        let Some(mistake) = permissions.iter().find_map(|permission| Permission::parse(permission).err()) else {
+            return AuthError::Forbidden;
+        };
+        // An issuer makes the same mistake in all its tokens.
+        let mut logged = self.logged_mistake.lock();
+        if *logged != mistake {
+            warn!("a permission in a token is malformed, and is ignored: {mistake}");
+            *logged = mistake;
+        }
+        AuthError::MalformedPermission
     }
 
     fn claims(&self, token: &str, header: &Header, jwks: &Jwks) -> Result<Json, AuthError> {

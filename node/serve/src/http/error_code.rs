@@ -110,7 +110,7 @@ impl From<AuthError> for ErrorCode {
     fn from(error: AuthError) -> Self {
         match error {
             AuthError::NoCredentials | AuthError::WrongCredentials | AuthError::Denied => Self::Unauthorized,
-            AuthError::Forbidden | AuthError::ApiClosed => Self::Forbidden,
+            AuthError::Forbidden | AuthError::ApiClosed | AuthError::MalformedPermission => Self::Forbidden,
             AuthError::InvalidToken
             | AuthError::UnusableKey
             | AuthError::UnsupportedAlgorithm

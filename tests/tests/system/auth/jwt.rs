@@ -45,12 +45,15 @@ fn claims_and_issuer_keys_are_checked() {
         (with("aud", json!("other")), 401, "another issuer or audience"),
         (node.auth.token("read", &json!({"iss": "a"})), 401, "another issuer or audience"),
         (permissions(Value::Null), 401, "authJWTClaimKey"),
-        (permissions(json!([{"action": "read", "path": "live"}])), 401, "no permission"),
+        (permissions(json!([{"action": "read", "path": "live"}])), 401, "no permission for"),
+        (permissions(json!([{"Action": "read"}])), 401, "one in the token is malformed"),
+        (permissions(json!([{"Action": "read"}, {"action": "read"}])), 200, ""),
         (String::new(), 401, "?jwt=TOKEN"),
     ] {
         assert_answer(node.open_page(1, &format!("token={token}")), status, words);
     }
     node.server.wait_log(&["WAR", "a key of the JWKS cannot be used", "large"]);
+    node.server.wait_log(&["WAR", "a permission in a token is malformed", "not `Action`"]);
 }
 
 #[test]
