@@ -21,11 +21,13 @@ use weft_media::rendition::RenditionReader;
 use weft_proto::hls::Rendition;
 use weft_proto::id::PathName;
 use weft_proto::time::Now;
+use weft_serve::auth::Grant;
 use weft_serve::session::attending::Attending;
 use weft_serve::session::registry::{SessionCounters, SessionKind, SessionRecord, StopReason};
 use weft_serve::session::{Services, SessionEnd};
 use weft_serve::view::ReadTarget;
 
+use crate::extension::SessionJwt;
 use crate::limits::{HLS_NEW_VIEWERS_MAX, HLS_SESSION_IDLE, HLS_SESSIONS_MAX};
 use crate::segments::member_of;
 
@@ -47,6 +49,8 @@ pub(super) struct Details {
 #[derive(Debug)]
 pub(super) struct Session {
     pub(super) record: Arc<SessionRecord<Details>>,
+    /// Set if the viewer was admitted with a JWT.
+    pub(super) jwt: Option<Mutex<SessionJwt>>,
     attending: Attending,
     seen_micros: AtomicU64,
     /// One past the number of the last part requested from this node, or 0 if none.
@@ -132,6 +136,15 @@ impl Session {
         Some(self.next_part.load(Ordering::Relaxed)).filter(|next| *next > 0)
     }
 
+    /// Whether its token must be refused from now on, because it was stopped.
+    fn is_banned(&self) -> bool {
+        match self.record.stopped() {
+            // Each request shows that a JWT has expired, and a fresh one may continue the session.
+            Some(StopReason::Revoked) => self.jwt.is_none(),
+            reason => reason.is_some(),
+        }
+    }
+
     fn is_idle(&self, now: Now) -> bool {
         now.since(Now::from_micros(self.seen_micros.load(Ordering::Relaxed))) > HLS_SESSION_IDLE
     }
@@ -215,7 +228,7 @@ impl Sessions {
         }
         let Some(session) = inner.by_id.get(id).cloned() else { return SessionLookup::No };
         match session.attending.ended() {
-            Some(SessionEnd::Stopped(_)) => {
+            Some(SessionEnd::Stopped(_)) if session.is_banned() => {
                 inner.kick(*id);
                 SessionLookup::Kicked
             }
@@ -223,7 +236,7 @@ impl Sessions {
                 session.seen_micros.store(self.clock.now().micros(), Ordering::Relaxed);
                 SessionLookup::Left(session)
             }
-            // The path ended, but may have been recreated since.
+            // The path or the JWT has ended, but there may be a new one.
             Some(_) => {
                 inner.forget(id);
                 SessionLookup::No
@@ -252,13 +265,14 @@ impl Sessions {
     }
 
     /// Adds a viewer that is registered as a reader of its path.
-    pub(super) fn add(&self, record: Arc<SessionRecord<Details>>, attending: Attending) -> Arc<Session> {
+    pub(super) fn add(&self, record: Arc<SessionRecord<Details>>, attending: Attending, grant: &Grant) -> Arc<Session> {
         let (id, peer) = (record.id, record.peer);
         info!(path = %attending.stream().path(), session = %id, %peer, protocol = KIND.protocol, user = record.user(), "reader joined");
         let new_viewer = Mutex::new((!record.details.is_cdn).then(|| self.place(peer.ip())));
         let seen_micros = AtomicU64::new(self.clock.now().micros());
         let session = Arc::new(Session {
             record,
+            jwt: SessionJwt::of(grant).map(Mutex::new),
             attending,
             next_part: AtomicU64::new(0),
             conversion: Mutex::default(),
@@ -295,7 +309,7 @@ impl Sessions {
             let ended = session.attending.ended();
             // A viewer that keeps polling after the publisher left resumes when the publisher returns.
             if !matches!(ended, None | Some(SessionEnd::Fabric(EndReason::PublisherGone))) || session.is_idle(now) {
-                gone.push((session.clone(), matches!(ended, Some(SessionEnd::Stopped(_)))));
+                gone.push((session.clone(), session.is_banned()));
             }
         }
         for (session, kicked) in &gone {

@@ -131,8 +131,10 @@ impl RequestHead {
         let (token, by_cookie) = self.token().ok_or(SESSION_OVER)?;
         Box::pin(server.services.signer.ready()).await;
         let (address, now) = (self.peer.ip(), SystemTime::now());
-        let TokenClaims { subject, is_expired, needs_renewal } =
+        let TokenClaims { mut subject, is_expired, needs_renewal } =
             server.services.signer.check(token, address, path.as_str(), now).ok_or(SESSION_OVER)?;
+        // An anonymous viewer has no grant, and is spared the allocation.
+        let is_extended = !subject.sealed_grant.is_empty() && Box::pin(self.extend(server, path, &mut subject)).await?;
         let target = self.target(server, path)?;
         let session = match server.sessions.find(&subject.id) {
             // The viewer has chosen a rendition of another path.
@@ -151,7 +153,7 @@ impl RequestHead {
             // The viewer was here earlier, or comes from a node with the same key.
             SessionLookup::No => self.attend_again(server, subject.id, self.resume(server, path, &subject)?).await?,
         };
-        let renews = needs_renewal && (by_cookie || renews_uris);
+        let renews = (needs_renewal || is_extended) && (by_cookie || renews_uris);
         let token =
             if renews { server.services.signer.token(&subject, address, path.as_str(), now) } else { token.to_owned() };
         let gets_cookie = !by_cookie && renews_uris && self.takes_cookie();
@@ -190,9 +192,18 @@ impl RequestHead {
     }
 
     /// Restores the permit for a token, if the permission is still valid.
-    fn resume(&self, server: &HlsServer, path: &PathName, subject: &TokenSubject) -> Result<Permit, HttpError> {
+    pub(super) fn resume(
+        &self,
+        server: &HlsServer,
+        path: &PathName,
+        subject: &TokenSubject,
+    ) -> Result<Permit, HttpError> {
         let grant = server.services.signer.unseal(subject).ok_or(SESSION_OVER)?;
-        let permit = server.services.unchecked_permit(path.clone(), &self.query, &subject.user);
+        self.resume_grant(server, server.services.unchecked_permit(path.clone(), &self.query, &subject.user), grant)
+    }
+
+    /// Attaches a permit to a grant, if that is still valid for this client.
+    pub(super) fn resume_grant(&self, server: &HlsServer, permit: Permit, grant: Grant) -> Result<Permit, HttpError> {
         server
             .services
             .resume_permit(Action::Read, permit, grant, self.peer.ip(), self.needs_login)
@@ -237,7 +248,7 @@ impl RequestHead {
         let handle = server.services.viewer(&permit, record.info()).attend_shared(&target).await.map_err(refusal)?;
         let attending = Attending::at(handle, record.clone());
         record.attach_hooks(&server.services);
-        Ok(server.sessions.add(record, attending))
+        Ok(server.sessions.add(record, attending, permit.grant()))
     }
 
     pub(super) async fn permit(

@@ -238,8 +238,16 @@ impl PlaybackHandler {
 
     pub(super) async fn session(&self, request: &PlaybackRequest) -> Result<PlaylistSession<'_>, PlaybackError> {
         let address = request.client().ip();
-        PlaylistSession::resume(&self.services, &self.state.rechecked, request.query(), address, request.needs_login)
-            .await
+        let log_in = self.permit(request);
+        PlaylistSession::resume(
+            &self.services,
+            &self.state.rechecked,
+            request.query(),
+            address,
+            request.needs_login,
+            log_in,
+        )
+        .await
     }
 
     pub(super) async fn permit(&self, request: &PlaybackRequest) -> Result<Permit, PlaybackError> {

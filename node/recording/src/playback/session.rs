@@ -55,13 +55,15 @@ impl<'a> PlaylistSession<'a> {
         Self::new(services, id, permit, interval, &token)
     }
 
-    /// Verifies the token in a query, and that its permission still holds.
+    /// Verifies the token in a query, and that its permission still holds. Once its JWT has expired, `log_in`
+    /// checks the request's credentials, which may be a fresh one.
     pub(super) async fn resume(
         services: &'a Services,
         permits: &RecheckedPermits,
         query: &str,
         address: IpAddr,
         needs_login: bool,
+        log_in: impl Future<Output = Result<Permit, PlaybackError>>,
     ) -> Result<Self, PlaybackError> {
         let path = query_value(query, "path").and_then(|path| PathName::new(&path).ok()).ok_or(SESSION_OVER)?;
         let number = |name| parameter(query, name).map(|text| text.parse().map_err(|_| SESSION_OVER)).transpose();
@@ -75,11 +77,19 @@ impl<'a> PlaylistSession<'a> {
         let permit = services.resume_permit(
             Action::Playback,
             services.unchecked_permit(path, "", &subject.user),
-            grant,
+            grant.clone(),
             address,
             needs_login,
         );
-        let permit = permit.map_err(PlaybackError::Auth)?;
+        let permit = match permit {
+            Ok(permit) => permit,
+            Err(_) if matches!(grant, Grant::Jwt { .. }) => match log_in.await {
+                Ok(fresh) if fresh.user == subject.user && fresh.grant().outlasts(&grant) => fresh,
+                Err(PlaybackError::Auth(error)) if error.is_temporary() => return Err(PlaybackError::Auth(error)),
+                _ => return Err(SESSION_OVER),
+            },
+            Err(error) => return Err(PlaybackError::Auth(error)),
+        };
         let permit = if is_rechecked { rechecked(permits, subject.id, permit)? } else { permit };
         Ok(Self::new(services, subject.id, permit, interval, token))
     }

@@ -43,6 +43,17 @@ pub enum Grant {
     Login(uuid::Uuid),
 }
 
+impl Grant {
+    /// Whether both come from JWTs of one issuer, and this one expires later.
+    pub fn outlasts(&self, other: &Self) -> bool {
+        let (Self::Jwt { issuer, expires }, Self::Jwt { issuer: other_issuer, expires: other_expires }) = (self, other)
+        else {
+            return false;
+        };
+        issuer == other_issuer && expires.unwrap_or(u64::MAX) > other_expires.unwrap_or(u64::MAX)
+    }
+}
+
 impl Lease {
     /// Creates a lease that lasts until `revoked` completes.
     pub fn new(grant: Grant, revoked: impl Future<Output = ()> + Send + 'static) -> Self {
@@ -55,8 +66,30 @@ impl Lease {
     }
 }
 
+impl fmt::Debug for Grant {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Grant(<redacted>)")
+    }
+}
+
 impl fmt::Debug for Lease {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Lease").finish_non_exhaustive()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_later_jwt_of_same_issuer_outlasts() {
+        let jwt = |issuer, expires| Grant::Jwt { issuer, expires };
+        let first = jwt(1, Some(100));
+        assert!(jwt(1, Some(101)).outlasts(&first) && jwt(1, None).outlasts(&first));
+        for other in [jwt(1, Some(100)), jwt(1, Some(99)), jwt(2, Some(101)), Grant::User(1), Grant::Anonymous] {
+            assert!(!other.outlasts(&first));
+        }
+        assert!(!first.outlasts(&jwt(1, None)) && !first.outlasts(&Grant::Anonymous));
     }
 }

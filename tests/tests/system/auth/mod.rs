@@ -9,6 +9,7 @@ mod defaults;
 mod endpoint;
 mod endpoint_sessions;
 mod jwt;
+mod jwt_extension;
 pub(crate) mod link_lifetime;
 mod links;
 mod merged_users;
