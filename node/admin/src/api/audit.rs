@@ -60,13 +60,21 @@ pub(super) async fn record(State(audit): State<Arc<ApiAudit>>, request: Request,
         .extend(SHOWN_PARAMETERS.iter().filter_map(|name| Some(format!(" {name}={}", query_value(query, name)?))));
     // See `log_in`.
     let is_act = act.is_some_and(|act| act != AuditAct::Login);
+    let is_change = !head.method.is_safe();
     let audited = AuditedRequest { trail: audit.trail.clone(), event, is_act, is_admitted: false };
     let respond = async {
         let response = next.run(Request::from_parts(head, body)).await;
         update(|request| request.conclude(response.status()));
-        response
+        let was_attempted = REQUEST.with(|request| request.borrow().was_attempted());
+        (response, was_attempted)
     };
-    REQUEST.scope(RefCell::new(audited), respond).await
+    // The end of the scope records the request.
+    let (response, was_attempted) = REQUEST.scope(RefCell::new(audited), respond).await;
+    if is_change && was_attempted {
+        // A change that was acknowledged must be in the trail, even if the node is killed right after.
+        audit.trail.flush().await;
+    }
+    response
 }
 
 /// Notes that the caller was admitted.
@@ -132,6 +140,11 @@ fn update(change: impl FnOnce(&mut AuditedRequest)) {
 }
 
 impl AuditedRequest {
+    /// Whether it is an act that has reached its handler.
+    const fn was_attempted(&self) -> bool {
+        self.is_act && self.is_admitted
+    }
+
     fn conclude(&mut self, status: StatusCode) {
         self.event.result = match (self.event.result, status) {
             (refused @ AuditResult::Refused(_), _) => refused,
@@ -147,7 +160,7 @@ impl Drop for AuditedRequest {
     fn drop(&mut self) {
         let is_recorded = match self.event.result {
             AuditResult::Refused(error) => self.is_act || error != AuthError::NoCredentials,
-            _ => self.is_act && self.is_admitted,
+            _ => self.was_attempted(),
         };
         if is_recorded {
             self.trail.record(&self.event);

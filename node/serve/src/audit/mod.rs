@@ -1,6 +1,7 @@
 //! The audit trail: a stored entry, a log line and an optional webhook event for each sensitive act.
 //!
-//! Recording an act never waits for the disk. Entries stay in memory until a task has stored them.
+//! Recording an act never waits for the disk. Entries stay in memory until a task has stored them. Only the response to a
+//! change waits for that, with [`AuditTrail::flush`].
 
 mod entry;
 mod journal;
@@ -38,8 +39,8 @@ const COUNT_INTERVAL: Duration = Duration::from_secs(3600);
 /// A session repeats its event this often, which keeps its series open.
 const SESSION_INTERVAL: Duration = Duration::from_secs(60);
 
-/// How long a node that stops waits for the disk.
-const FINISH_TIMEOUT: Duration = Duration::from_secs(1);
+/// How long a flush waits for the disk.
+const FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The audit trail of one node.
 pub struct AuditTrail {
@@ -48,6 +49,8 @@ pub struct AuditTrail {
     journal: Mutex<AuditJournal>,
     /// Locked while the files are in use, so that a search finds each entry once. Only blocking threads lock it.
     folder: Mutex<DataFolder>,
+    /// Held during a write, so that a hung disk blocks one thread however many flushes time out.
+    writing: Arc<tokio::sync::Mutex<()>>,
     has_news: Notify,
 }
 
@@ -65,7 +68,14 @@ impl AuditTrail {
     /// Creates the trail of the node with this label.
     pub fn new(node: &str, hooks: Arc<Hooks>, folder: DataFolder) -> Arc<Self> {
         let folder = Mutex::new(folder);
-        Arc::new(Self { node: node.to_owned(), hooks, journal: Mutex::default(), folder, has_news: Notify::new() })
+        Arc::new(Self {
+            node: node.to_owned(),
+            hooks,
+            journal: Mutex::default(),
+            folder,
+            writing: Arc::default(),
+            has_news: Notify::new(),
+        })
     }
 
     /// Stores the entries. Never returns.
@@ -91,7 +101,13 @@ impl AuditTrail {
     /// Stores what is left, before the node stops.
     pub async fn finish(self: &Arc<Self>) {
         self.end_counts();
-        let _ = timeout(FINISH_TIMEOUT, self.store()).await;
+        self.flush().await;
+    }
+
+    /// Writes the entries recorded so far, so that they survive the process. If the disk is full or hangs, they stay in
+    /// memory and are written later.
+    pub async fn flush(self: &Arc<Self>) {
+        let _ = timeout(FLUSH_TIMEOUT, self.store()).await;
     }
 
     /// Records an act.
@@ -159,7 +175,13 @@ impl AuditTrail {
     /// Returns whether nothing is left to retry.
     async fn store(self: &Arc<Self>) -> bool {
         let trail = self.clone();
-        spawn_blocking(move || trail.write_files()).await.unwrap_or(false)
+        let turn = self.writing.clone().lock_owned().await;
+        let write = move || {
+            // The turn ends with the write, even if the caller has stopped waiting.
+            let _turn = turn;
+            trail.write_files()
+        };
+        spawn_blocking(write).await.unwrap_or(false)
     }
 
     fn write_files(&self) -> bool {
@@ -236,4 +258,26 @@ fn log(entry: &AuditEntry) {
     let [reason, detail] = [reason, detail].map(|text| (!text.is_empty()).then_some(text));
     let [omitted, count] = [omitted, count].map(|number| (*number > 0).then_some(number));
     info!(parent: None, act, result, reason, address, user, object, detail, omitted, count, "audit");
+}
+
+#[cfg(test)]
+mod tests {
+    use arc_swap::ArcSwap;
+
+    use super::*;
+
+    #[actix::test]
+    #[expect(clippy::await_holding_lock, reason = "the lock stands for a disk that hangs")]
+    async fn flush_gives_up_on_a_hung_disk() {
+        let config = weft_config::testing::config("");
+        let hooks = Hooks::new(Arc::new(ArcSwap::from_pointee(config)), "a", actix_rt::Arbiter::current(), None);
+        let trail = AuditTrail::new("a", hooks, DataFolder::default());
+        let hung = trail.folder.lock();
+        let flushes = futures_util::future::join_all((0..10).map(|_| trail.flush()));
+        let flushed = timeout(5 * FLUSH_TIMEOUT, flushes).await;
+        let blocked_threads = Arc::strong_count(&trail) - 1;
+        drop(hung);
+        assert!(flushed.is_ok());
+        assert_eq!(blocked_threads, 1);
+    }
 }

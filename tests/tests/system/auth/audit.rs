@@ -155,3 +155,18 @@ fn core_node_lists_the_entries_of_an_edge() {
     cluster.wait("both entries", |_| nodes(0) == ["a", "shop"]);
     assert_eq!(nodes(shop), ["shop"]);
 }
+
+#[test]
+fn acknowledged_changes_survive_a_kill() {
+    let _limit = Deadline::seconds(120);
+    let mut server = Server::with(USERS);
+    for round in 1..=3 {
+        for number in 0..10 {
+            let route = format!("/v3/config/paths/add/cam{round}{number}");
+            assert_eq!(send_as(server.api_address(), BOSS, "POST", &route, &json!({})).status, 200);
+        }
+        server.kill_and_start();
+        let entries = summaries(&server.api("/cluster/audit").json(), &["act", "result"]);
+        assert_eq!(entries, vec!["change ok"; round * 10]);
+    }
+}
