@@ -92,7 +92,6 @@ impl Bucket {
                 CatalogEntry { segment, bytes: *bytes, uploaded_micros, is_protected: *is_protected, is_misdated };
             self.listings.add(&entry);
         }
-        self.report_versioning();
         Ok(())
     }
 

@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant, SystemTime};
 
 use async_trait::async_trait;
+use hyper::Method;
 use hyper::header::{DATE, HeaderMap};
 use object_store::ClientOptions;
 use object_store::client::{
@@ -48,11 +49,16 @@ impl ServiceFacts {
         self.is_versioned.load(Ordering::Relaxed)
     }
 
-    fn observe(&self, headers: &HeaderMap, is_write: bool) {
+    fn observe(&self, method: &Method, headers: &HeaderMap) {
         if let Some(time) = headers.get(DATE).and_then(|date| httpdate::parse_http_date(date.to_str().ok()?).ok()) {
             *self.clock.lock() = Some((time, Instant::now()));
         }
-        if is_write && headers.get("x-amz-version-id").is_some_and(|version| version != "null") {
+        // A version id alone proves nothing: Garage and R2 send one for each upload, and keep no versions.
+        let leaves_marker =
+            method == Method::DELETE && headers.get("x-amz-delete-marker").is_some_and(|marker| marker == "true");
+        // While versioning is suspended, the marker replaces the object.
+        let is_suspended = headers.get("x-amz-version-id").is_some_and(|version| version == "null");
+        if leaves_marker && !is_suspended {
             self.is_versioned.store(true, Ordering::Relaxed);
         }
     }
@@ -69,9 +75,9 @@ impl HttpConnector for ObservingConnector {
 impl HttpService for ObservingClient {
     async fn call(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
         let is_listing = request.uri().query().is_some_and(|query| query.contains("list-type=2"));
-        let is_write = !request.method().is_safe();
+        let method = request.method().clone();
         let response = self.inner.execute(request).await?;
-        self.facts.observe(response.headers(), is_write);
+        self.facts.observe(&method, response.headers());
         if !is_listing || !response.status().is_success() {
             return Ok(response);
         }
@@ -110,6 +116,21 @@ fn has_control_reference(text: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_delete_markers_mean_versions() {
+        let is_versioned = |method, marker: &str, version: &str| {
+            let headers = [("x-amz-delete-marker", marker), ("x-amz-version-id", version)];
+            let headers = headers.map(|(name, value)| (name.parse().unwrap(), value.parse().unwrap()));
+            let facts = ServiceFacts::default();
+            facts.observe(&method, &HeaderMap::from_iter(headers));
+            facts.is_versioned()
+        };
+        assert!(is_versioned(Method::DELETE, "true", "7"));
+        assert!(!is_versioned(Method::PUT, "", "7"));
+        assert!(!is_versioned(Method::DELETE, "false", "7"));
+        assert!(!is_versioned(Method::DELETE, "true", "null"));
+    }
 
     #[test]
     fn odd_keys_are_removed() {

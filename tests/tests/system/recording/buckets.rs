@@ -84,9 +84,13 @@ fn locked_bucket_gets_checksums_and_warns_of_versions() {
     };
     upload_to(format!("{location}&checksum=sha256"));
     service.wait_segments("locked", 1);
-    assert!(wait_problem(api, "versioned").contains("lifecycle rule"));
     wait_no_problem(api, "uploadFails");
     wait_end(api, "uploadFailing");
+    // Only a deletion shows versions, because some services without them give each upload a version id.
+    wait_no_problem(api, "versioned");
+    let keys = json!({"recordUploadDeleteAfter": "1s"});
+    change(api, "PATCH", "pathdefaults/patch", &keys);
+    assert!(wait_problem(api, "versioned").contains("lifecycle rule"));
     wait_start(api, "storageVersioned", &["lifecycle rule"]);
     upload_to(service.location("video"));
     assert_says(recordings(api, "forget s3://locked"), 0, &["Forgot"]);
