@@ -14,7 +14,9 @@ use hyper::server::conn::{http1, http2};
 use hyper::service::service_fn;
 use hyper::{HeaderMap, Request, Response};
 use hyper_util::rt::{TokioExecutor, TokioIo};
-use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
+use opentelemetry_proto::tonic::collector::trace::v1::{
+    ExportTracePartialSuccess, ExportTraceServiceRequest, ExportTraceServiceResponse,
+};
 use opentelemetry_proto::tonic::common::v1::{KeyValue, any_value};
 use opentelemetry_proto::tonic::trace::v1::Span;
 use prost::Message as _;
@@ -30,12 +32,18 @@ pub(super) struct Collector {
     pub(super) address: SocketAddr,
     spans: Arc<Mutex<Vec<Span>>>,
     refuses: Arc<AtomicBool>,
+    rejects: Arc<AtomicBool>,
 }
 
 impl Collector {
     /// Creates a collector that is not listening yet.
     pub(super) fn down() -> Self {
-        Self { address: ([127, 0, 0, 1], ports::tcp()).into(), spans: Arc::default(), refuses: Arc::default() }
+        Self {
+            address: ([127, 0, 0, 1], ports::tcp()).into(),
+            spans: Arc::default(),
+            refuses: Arc::default(),
+            rejects: Arc::default(),
+        }
     }
 
     pub(super) fn start() -> Self {
@@ -61,6 +69,11 @@ impl Collector {
     /// The next export fails with a status that is not retried.
     pub(super) fn refuse_next(&self) {
         self.refuses.store(true, Ordering::Relaxed);
+    }
+
+    /// From now on, each export succeeds, but one of its spans is reported as rejected.
+    pub(super) fn reject_spans(&self) {
+        self.rejects.store(true, Ordering::Relaxed);
     }
 
     /// Returns the setup of a node that exports to this collector.
@@ -124,9 +137,17 @@ impl Collector {
             }
         }
         let status = HeaderMap::from_iter([("grpc-status".parse().unwrap(), 0.into())]);
-        let frames = vec![Frame::trailers(status), Frame::data(Bytes::from_static(&GRPC_HEAD))];
+        let rejection = ExportTracePartialSuccess { rejected_spans: 1, error_message: "over quota".into() };
+        let partial_success = self.rejects.load(Ordering::Relaxed).then_some(rejection);
+        let message = ExportTraceServiceResponse { partial_success }.encode_to_vec();
+        let frames = if is_grpc {
+            let framed = [&[0][..], &u32::try_from(message.len()).unwrap().to_be_bytes(), &message].concat();
+            vec![Frame::trailers(status), Frame::data(framed.into())]
+        } else {
+            vec![Frame::data(message.into())]
+        };
         let response = Response::builder().header("content-type", &request.headers()["content-type"]);
-        Ok(response.body(Frames(if is_grpc { frames } else { Vec::new() })).unwrap())
+        Ok(response.body(Frames(frames)).unwrap())
     }
 }
 

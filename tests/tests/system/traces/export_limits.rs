@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use weft_tests::cluster::Cluster;
 use weft_tests::deadline::Deadline;
-use weft_tests::{publisher, rtmp, wait};
+use weft_tests::{http, ports, publisher, rtmp, wait};
 
 use super::collector::{Collector, attribute};
 
@@ -66,4 +66,44 @@ fn collector_outage_logs_once_and_recovers() {
     let log = node.log();
     assert!(log.contains(&format!("cannot connect to {}", collector.address)), "{log}");
     assert!(log.matches("cannot export traces").count() == 1 && !log.contains("hunter2"), "{log}");
+}
+
+#[test]
+fn rejected_spans_are_logged_and_counted() {
+    let _limit = Deadline::seconds(120);
+    for protocol in ["grpc", "http/protobuf"] {
+        let collector = Collector::start();
+        collector.reject_spans();
+        let metrics = ([127, 0, 0, 1], ports::tcp()).into();
+        let keys = format!("metrics: yes\nmetricsAddress: {metrics}");
+        let cluster = Cluster::with(&[collector.node("a", protocol).with(&keys)]);
+        let node = &cluster.nodes[0];
+        cluster.wait("two rejections", |_| {
+            drop(publisher::claim(node.rtsp_address(), "cam"));
+            let page = http::get(metrics, "/metrics").unwrap().body;
+            let dropped = page.lines().find_map(|line| line.strip_prefix("weft_spans_dropped_total "));
+            dropped.unwrap().parse::<u64>().unwrap() >= 2
+        });
+        cluster.wait("the warning", |_| node.log().contains("over quota"));
+        assert_eq!(node.log().matches("over quota").count(), 1, "{protocol}");
+    }
+}
+
+#[test]
+fn unsupported_variables_leave_traces_on() {
+    let _limit = Deadline::seconds(120);
+    for protocol in ["grpc", "http/protobuf"] {
+        let collector = Collector::start();
+        let setup = collector
+            .node("a", protocol)
+            .with_variable("OTEL_EXPORTER_OTLP_COMPRESSION", "gzip")
+            .with_variable("OTEL_EXPORTER_OTLP_TIMEOUT", "0")
+            .with_variable("OTEL_TRACES_SAMPLER", "xray")
+            .with_variable("OTEL_RESOURCE_ATTRIBUTES", "team=video, site=New%20York%2C%20NY");
+        let cluster = Cluster::with(&[setup]);
+        let _publisher = cluster.publish(0, "cam");
+        assert_eq!(attribute(&collector.wait("path cam"), "site"), "New York, NY");
+        let log = cluster.nodes[0].log();
+        assert!(log.contains("sent uncompressed") && !log.contains("cannot export"), "{log}");
+    }
 }

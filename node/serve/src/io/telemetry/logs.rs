@@ -128,7 +128,9 @@ fn targets(level: LogLevel) -> Targets {
         LogLevel::Debug => (LevelFilter::DEBUG, LevelFilter::INFO),
     };
     // Raft warns about every message to a node that is down, and the cluster crate already logs what matters.
-    Targets::new().with_target("weft", ours).with_target("openraft", LevelFilter::ERROR).with_default(libraries)
+    let targets = Targets::new().with_target("weft", ours).with_target("openraft", LevelFilter::ERROR);
+    // OpenTelemetry quotes the collector's URL and headers. `traces` logs its failures without those.
+    targets.with_target("opentelemetry", LevelFilter::OFF).with_default(libraries)
 }
 
 struct LineLayer {

@@ -4,7 +4,7 @@
 //! while the collector is down.
 
 use std::pin::pin;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use opentelemetry::Context;
 use opentelemetry_sdk::error::OTelSdkResult;
@@ -16,6 +16,7 @@ use weft_cluster::raft::SharedState;
 use weft_cluster::trace;
 
 use super::ids;
+use super::rejection::Rejection;
 use super::settings::TraceSettings;
 use super::transport::OtlpTransport;
 
@@ -24,6 +25,9 @@ const PATH_CREATION_WAIT: Duration = Duration::from_millis(500);
 
 /// After a failed export, nothing is recorded for this long.
 const FAILURE_PAUSE: Duration = Duration::from_secs(5);
+
+/// A collector may object to every batch, so that is logged only this often.
+const REJECTION_LOG_INTERVAL: Duration = Duration::from_secs(600);
 
 const OVERDUE_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -59,6 +63,7 @@ pub(super) struct ExportLoop {
     pub(super) stopping: watch::Receiver<bool>,
     /// The last export failed, and the failure has been logged.
     pub(super) is_failing: bool,
+    pub(super) rejection_logged_at: Option<Instant>,
 }
 
 impl ExportLoop {
@@ -108,8 +113,14 @@ impl ExportLoop {
     }
 
     async fn send(&mut self, batch: Vec<SpanData>) {
+        let sent = batch.len();
         let error = match timeout(self.settings.timeout, self.transport.send(batch)).await {
-            Ok(result) => result.err().map(|error| self.settings.redact(&error)),
+            Ok(Ok(None)) => None,
+            Ok(Ok(Some(rejection))) => {
+                self.report_rejection(&rejection, sent);
+                None
+            }
+            Ok(Err(error)) => Some(self.settings.redact(&error)),
             Err(_) => Some("timed out".to_owned()),
         };
         let collector = self.settings.collector();
@@ -122,6 +133,17 @@ impl ExportLoop {
             ),
             (true, None) => info!(collector, "traces are exported again"),
             _ => {}
+        }
+    }
+
+    /// OTLP forbids sending rejected spans again.
+    fn report_rejection(&mut self, rejection: &Rejection, sent: usize) {
+        let rejected = rejection.spans.min(sent);
+        trace::count_dropped(rejected);
+        if self.rejection_logged_at.is_none_or(|at| at.elapsed() >= REJECTION_LOG_INTERVAL) {
+            self.rejection_logged_at = Some(Instant::now());
+            let reason = self.settings.redact(&rejection.message);
+            warn!(collector = self.settings.collector(), rejected, sent, reason, "the collector objects to spans");
         }
     }
 

@@ -1,10 +1,12 @@
 //! Exports the spans of [`weft_cluster::trace`] over OTLP, if the `OTEL_*` variables enable it.
 //!
 //! `tracing-opentelemetry` puts each finished span into a bounded queue. A dedicated thread (`export`) assigns its
-//! `ids`, samples it, and sends it over the `transport` selected in the `settings`.
+//! `ids`, samples it, and sends it over the `transport` selected in the `settings`. `rejection` learns what the
+//! collector has not accepted.
 
 mod export;
 mod ids;
+mod rejection;
 mod settings;
 mod transport;
 
@@ -14,7 +16,7 @@ use std::time::Duration;
 use opentelemetry::KeyValue;
 use opentelemetry::trace::TracerProvider as _;
 use opentelemetry_sdk::Resource;
-use opentelemetry_sdk::resource::{EnvResourceDetector, TelemetryResourceDetector};
+use opentelemetry_sdk::resource::TelemetryResourceDetector;
 use opentelemetry_sdk::trace::{Sampler, SdkTracerProvider};
 use tokio::sync::{mpsc, watch};
 use tracing::{info, warn};
@@ -76,7 +78,15 @@ fn spawn(
         }
     };
     let (sender, queue) = mpsc::channel(settings.queue_max);
-    let export = ExportLoop { transport, queue, settings, state: cluster.state().clone(), stopping, is_failing: false };
+    let export = ExportLoop {
+        transport,
+        queue,
+        settings,
+        state: cluster.state().clone(),
+        stopping,
+        is_failing: false,
+        rejection_logged_at: None,
+    };
     std::thread::Builder::new().name("traces".into()).spawn(move || runtime.block_on(export.run()))?;
 
     // Sampling needs the trace id, which only the export knows.
@@ -100,7 +110,8 @@ fn resource(settings: &TraceSettings, node: &str, cluster: &Cluster) -> Resource
         .with_attribute(KeyValue::new("service.version", env!("CARGO_PKG_VERSION")))
         .with_attribute(KeyValue::new("service.instance.id", cluster.id().to_string()))
         .with_attribute(KeyValue::new("weft.node", node.to_owned()))
-        .with_detectors(&[Box::new(TelemetryResourceDetector), Box::new(EnvResourceDetector::new())])
+        .with_detector(Box::new(TelemetryResourceDetector))
+        .with_attributes(settings.attributes.clone())
         .with_attributes(settings.service_name.clone().map(|name| KeyValue::new("service.name", name)))
         .build()
 }

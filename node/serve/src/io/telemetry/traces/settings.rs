@@ -1,11 +1,20 @@
 //! OpenTelemetry's environment variables. The exporter itself reads the headers, and completes the endpoint.
+//!
+//! As the specification asks, a value that is not supported is logged and replaced by its default. Only a mistake in where
+//! the spans go turns traces off.
 
 use std::fmt::Display;
 use std::ops::RangeInclusive;
 use std::str::FromStr;
 use std::time::Duration;
 
+use opentelemetry::KeyValue;
+use percent_encoding::percent_decode_str;
+use tracing::warn;
 use url::{Position, Url};
+
+/// The longest timeout, in milliseconds. It also stands in for 0, which means no limit.
+const TIMEOUT_MILLIS_MAX: u64 = 600_000;
 
 /// How traces are exported.
 #[derive(Clone)]
@@ -16,6 +25,8 @@ pub(super) struct TraceSettings {
     pub(super) certificate: Option<String>,
     pub(super) timeout: Duration,
     pub(super) service_name: Option<String>,
+    /// Further attributes of the resource.
+    pub(super) attributes: Vec<KeyValue>,
     /// The fraction of traces to sample.
     pub(super) ratio: f64,
     /// How long spans are batched. Shorter than the standard 5 s, because a killed node loses them.
@@ -48,19 +59,24 @@ impl TraceSettings {
             }
         };
         if variables.otlp("COMPRESSION").is_some_and(|compression| compression != "none") {
-            return Err("compression is not supported: unset OTEL_EXPORTER_OTLP_COMPRESSION".into());
+            warn!("{} is ignored: spans are sent uncompressed", variables.otlp_name("COMPRESSION"));
         }
+        let timeout_millis = match variables.number(&variables.otlp_name("TIMEOUT"), 10_000, 0..=u64::MAX) {
+            0 => TIMEOUT_MILLIS_MAX,
+            millis => millis.min(TIMEOUT_MILLIS_MAX),
+        };
         let settings = Self {
             endpoint: variables.endpoint(is_grpc)?,
             is_grpc,
             certificate: variables.otlp("CERTIFICATE"),
-            timeout: Duration::from_millis(variables.number(&variables.otlp_name("TIMEOUT"), 10_000, 1..=600_000)?),
+            timeout: Duration::from_millis(timeout_millis),
             service_name: variables.text("OTEL_SERVICE_NAME"),
-            ratio: variables.ratio()?,
+            attributes: variables.attributes(),
+            ratio: variables.ratio(),
             // The cluster forgets an unused path, and with it the id of its trace, after a minute.
-            delay: Duration::from_millis(variables.number("OTEL_BSP_SCHEDULE_DELAY", 250, 0..=30_000)?),
-            queue_max: variables.number("OTEL_BSP_MAX_QUEUE_SIZE", 2048, 1..=1 << 20)?,
-            batch_max: variables.number("OTEL_BSP_MAX_EXPORT_BATCH_SIZE", 512, 1..=1 << 20)?,
+            delay: Duration::from_millis(variables.number("OTEL_BSP_SCHEDULE_DELAY", 250, 0..=30_000)),
+            queue_max: variables.number("OTEL_BSP_MAX_QUEUE_SIZE", 2048, 1..=1 << 20),
+            batch_max: variables.number("OTEL_BSP_MAX_EXPORT_BATCH_SIZE", 512, 1..=1 << 20),
         };
         Ok((settings.ratio > 0.0).then_some(settings))
     }
@@ -97,15 +113,20 @@ impl<F: Fn(&str) -> Option<String>> OtelVariables<F> {
         self.text(&self.otlp_name(suffix))
     }
 
-    fn number<T: FromStr + PartialOrd + Display>(
-        &self,
-        name: &str,
-        default: T,
-        range: RangeInclusive<T>,
-    ) -> Result<T, String> {
-        let Some(text) = self.text(name) else { return Ok(default) };
-        let number = text.parse().ok().filter(|number| range.contains(number));
-        number.ok_or_else(|| format!("{name} is `{text}`: use a number from {} to {}", range.start(), range.end()))
+    fn number<T: FromStr + PartialOrd + Display>(&self, name: &str, default: T, range: RangeInclusive<T>) -> T {
+        let Some(text) = self.text(name) else { return default };
+        text.parse().ok().filter(|number| range.contains(number)).unwrap_or_else(|| {
+            warn!("{name} is `{text}`, so {default} applies: use a number from {} to {}", range.start(), range.end());
+            default
+        })
+    }
+
+    /// The SDK's own detector does not decode the pairs.
+    fn attributes(&self) -> Vec<KeyValue> {
+        let decode = |part: &str| percent_decode_str(part.trim()).decode_utf8_lossy().into_owned();
+        let text = self.text("OTEL_RESOURCE_ATTRIBUTES").unwrap_or_default();
+        let pairs = text.split(',').filter_map(|pair| pair.split_once('='));
+        pairs.map(|(key, value)| KeyValue::new(decode(key), decode(value))).collect()
     }
 
     fn endpoint(&self, is_grpc: bool) -> Result<Url, String> {
@@ -120,12 +141,15 @@ impl<F: Fn(&str) -> Option<String>> OtelVariables<F> {
     }
 
     /// Callers are linked and never become parents, so `parentbased_` changes nothing.
-    fn ratio(&self) -> Result<f64, String> {
+    fn ratio(&self) -> f64 {
         match self.word("OTEL_TRACES_SAMPLER").as_deref().map(|name| name.trim_start_matches("parentbased_")) {
-            Some("always_on") | None => Ok(1.0),
-            Some("always_off") => Ok(0.0),
+            Some("always_on") | None => 1.0,
+            Some("always_off") => 0.0,
             Some("traceidratio") => self.number("OTEL_TRACES_SAMPLER_ARG", 1.0, 0.0..=1.0),
-            Some(other) => Err(format!("OTEL_TRACES_SAMPLER is `{other}`: use `always_on` or `traceidratio`")),
+            Some(other) => {
+                warn!("OTEL_TRACES_SAMPLER is `{other}`, so all traces are kept: use `always_on` or `traceidratio`");
+                1.0
+            }
         }
     }
 }
@@ -154,14 +178,19 @@ mod tests {
 
     #[test]
     fn errors_name_the_variable() {
-        for (name, value) in [
-            ("EXPORTER_OTLP_PROTOCOL", "http/json"),
-            ("EXPORTER_OTLP_ENDPOINT", "a:4318"),
-            ("BSP_MAX_QUEUE_SIZE", "0"),
-            ("TRACES_SAMPLER_ARG", "NaN"),
-        ] {
-            let result = read(&format!("TRACES_EXPORTER=otlp TRACES_SAMPLER=traceidratio {name}={value}"));
+        for (name, value) in [("EXPORTER_OTLP_PROTOCOL", "http/json"), ("EXPORTER_OTLP_ENDPOINT", "a:4318")] {
+            let result = read(&format!("TRACES_EXPORTER=otlp {name}={value}"));
             assert!(result.is_err_and(|error| error.contains(name)), "{name}");
         }
+    }
+
+    #[test]
+    fn unsupported_values_fall_back() {
+        let with = |pairs| read(&format!("TRACES_EXPORTER=otlp {pairs}")).unwrap().unwrap();
+        assert_eq!(with("EXPORTER_OTLP_COMPRESSION=gzip BSP_MAX_QUEUE_SIZE=0").queue_max, 2048);
+        assert_eq!(with("EXPORTER_OTLP_TIMEOUT=0").timeout, Duration::from_secs(600));
+        assert_eq!(with("EXPORTER_OTLP_TIMEOUT=5s").timeout, Duration::from_secs(10));
+        assert!(with("TRACES_SAMPLER=xray").ratio >= 1.0);
+        assert!(with("TRACES_SAMPLER=traceidratio TRACES_SAMPLER_ARG=NaN").ratio >= 1.0);
     }
 }

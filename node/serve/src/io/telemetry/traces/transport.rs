@@ -14,7 +14,10 @@ use parking_lot::Mutex;
 use rustls::RootCertStore;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject as _;
+use tracing::Dispatch;
+use tracing::instrument::WithSubscriber as _;
 
+use super::rejection::{Rejection, RejectionListener};
 use super::settings::TraceSettings;
 use crate::io::client::{HttpClient, Trust};
 
@@ -30,6 +33,8 @@ type LastFailure = Arc<Mutex<Option<String>>>;
 pub(super) struct OtlpTransport {
     exporter: SpanExporter,
     failure: LastFailure,
+    rejections: RejectionListener,
+    subscriber: Dispatch,
 }
 
 impl OtlpTransport {
@@ -38,13 +43,15 @@ impl OtlpTransport {
         let failure = LastFailure::default();
         let mut exporter = exporter(settings, failure.clone())?;
         exporter.set_resource(resource);
-        Ok(Self { exporter, failure })
+        let rejections = RejectionListener::default();
+        Ok(Self { exporter, failure, subscriber: rejections.subscriber(), rejections })
     }
 
     /// Sends a batch, with the retries of OTLP. The caller sets the deadline.
-    pub(super) async fn send(&self, batch: Vec<SpanData>) -> Result<(), String> {
-        let result = self.exporter.export(batch).await;
-        result.map_err(|error| self.failure.lock().take().unwrap_or_else(|| error.to_string()))
+    pub(super) async fn send(&self, batch: Vec<SpanData>) -> Result<Option<Rejection>, String> {
+        let result = self.exporter.export(batch).with_subscriber(self.subscriber.clone()).await;
+        result.map_err(|error| self.failure.lock().take().unwrap_or_else(|| error.to_string()))?;
+        Ok(self.rejections.take())
     }
 }
 
@@ -55,9 +62,9 @@ fn exporter(settings: &TraceSettings, failure: LastFailure) -> Result<SpanExport
     if !settings.is_grpc {
         let client = CollectorClient { http: HttpClient::new(trust).with_trust_setting(CERTIFICATE), failure };
         let builder = SpanExporter::builder().with_http().with_protocol(Protocol::HttpBinary);
-        return Ok(builder.with_http_client(client).build()?);
+        return Ok(builder.with_http_client(client).with_timeout(settings.timeout).build()?);
     }
-    let mut builder = SpanExporter::builder().with_tonic();
+    let mut builder = SpanExporter::builder().with_tonic().with_timeout(settings.timeout);
     if settings.endpoint.scheme() == "https" {
         builder = builder.with_tls_config(match authorities {
             Some(pem) => ClientTlsConfig::new().ca_certificate(Certificate::from_pem(pem)),
