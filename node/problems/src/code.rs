@@ -93,6 +93,7 @@ codes! {
     NodeStalling = "nodeStalling", Warning, Local, 0, "Node keeps stalling";
     NodeOverloaded = "nodeOverloaded", Error, Local, 0, "Node too slow for its viewers";
     NodeFull = "nodeFull", Warning, Local, 0, "Node full";
+    ConnectionsRefused = "connectionsRefused", Warning, Local, 0, "Connections refused";
     NodeLagging = "nodeLagging", Warning, Local, 4, "Node lagging";
     NodeDraining = "nodeDraining", Note, Shared, 0, "Node draining";
     SingleVoter = "singleVoter", Warning, Shared, 7, "Single voter";
