@@ -21,8 +21,8 @@ mod unix;
 mod windows;
 
 pub use self::os::{
-    account, event_log, firewall, fs, local_socket, log_socket, machine, process, resources, restart_on_exit, run_main,
-    signal, socket, time_zone, usage,
+    account, descriptors, event_log, firewall, fs, local_socket, log_socket, machine, process, resources,
+    restart_on_exit, run_main, signal, socket, time_zone, usage,
 };
 #[cfg(unix)]
 use self::unix as os;

@@ -243,8 +243,12 @@ fn check_space(
 /// Writes a file without a name where the folder is, or would be created.
 fn try_write(folder: &str) -> Result<(), FolderFault> {
     let written = tempfile::tempfile_in(nearest_existing(folder)).and_then(|mut file| file.write_all(&[0; 4096]));
-    written
-        .map_err(|error| FolderFault { cause: format!("cannot be written: {}", error.kind()), remedy: advice(&error) })
+    written.map_err(|error| {
+        // The kind of this error reads "uncategorized error".
+        let is_exhausted = sys::descriptors::are_exhausted(&error);
+        let reason = if is_exhausted { "too many open files".into() } else { error.kind().to_string() };
+        FolderFault { cause: format!("cannot be written: {reason}"), remedy: advice(&error) }
+    })
 }
 
 /// The result may be a file or a broken link, which is then in the folder's way.

@@ -287,10 +287,27 @@ fn create(root: &Path, file: &Path, access: ReadAccess) -> io::Result<File> {
 }
 
 pub(super) fn advice(error: &io::Error) -> &'static str {
+    // This error has no `ErrorKind` of its own.
+    if sys::descriptors::are_exhausted(error) {
+        return "raise the limit of open files (systemd: LimitNOFILE; Docker: --ulimit nofile)";
+    }
     match error.kind() {
         ErrorKind::StorageFull | ErrorKind::QuotaExceeded => "free some space, or lower `recordDeleteAfter`",
         ErrorKind::InvalidFilename => "rename the path, or change `recordPath`",
         ErrorKind::FileTooLarge => "lower `recordSegmentDuration`",
         _ => "set `recordPath` to a folder that this node's user can write",
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn advice_names_the_limit_of_open_files() {
+        const EMFILE: i32 = 24;
+        let has_limit = sys::descriptors::limit().is_some();
+        assert_eq!(advice(&io::Error::from_raw_os_error(EMFILE)).contains("limit of open files"), has_limit);
+        assert!(advice(&ErrorKind::PermissionDenied.into()).contains("`recordPath`"));
     }
 }

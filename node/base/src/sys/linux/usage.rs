@@ -26,7 +26,7 @@ impl ProcessUsage {
 }
 
 /// Since Linux 6.2, the directory's size is the descriptor count, which avoids listing thousands of entries.
-fn open_descriptors() -> Option<u64> {
+pub(crate) fn open_descriptors() -> Option<u64> {
     match fs::metadata("/proc/self/fd").ok()?.len() {
         0 => Some(fs::read_dir("/proc/self/fd").ok()?.count() as u64),
         count => Some(count),

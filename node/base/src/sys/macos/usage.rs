@@ -13,11 +13,17 @@ impl ProcessUsage {
             resident_bytes: task.pti_resident_size,
             virtual_bytes: task.pti_virtual_size,
             threads: task.pti_threadnum.try_into().ok()?,
-            descriptors: Some(libproc::descriptors(pid).len() as u64),
+            descriptors: open_descriptors(),
             // SAFETY: `sysconf` takes no pointer and changes nothing.
             descriptors_max: unsafe { libc::sysconf(libc::_SC_OPEN_MAX) }.try_into().ok(),
         })
     }
+}
+
+/// Returns `None` if the list cannot be read, which libproc reports as an empty one.
+pub(crate) fn open_descriptors() -> Option<u64> {
+    let count = libproc::descriptors(std::process::id()).len();
+    (count > 0).then_some(count as u64)
 }
 
 /// libproc reports this too, but in ticks whose length depends on the processor.

@@ -1,6 +1,7 @@
 //! The code that Linux and macOS share.
 
 pub mod account;
+pub mod descriptors;
 pub mod event_log;
 pub mod fs;
 pub mod local_socket;

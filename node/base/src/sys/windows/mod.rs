@@ -1,6 +1,7 @@
 //! The Windows implementation.
 
 pub mod account;
+pub mod descriptors;
 pub mod event_log;
 pub mod firewall;
 pub mod fs;
