@@ -11,6 +11,10 @@ pub(crate) const RECORDING_READ_BYTES_MAX: u64 = 1 << 20;
 /// Files kept open for running downloads. Beyond that, the one that was read longest ago is closed.
 pub(crate) const RECORDING_HELD_FILES_MAX: usize = 128;
 
+/// They also take at most one in this many of the process's descriptors, which is one share of the reserve that clients
+/// leave free.
+pub(crate) const RECORDING_HELD_FILES_DIVISOR: u64 = 32;
+
 /// Size of a peer's response about its recordings: the start times of 1.8 million segments.
 pub(crate) const RECORDING_ANSWER_BYTES_MAX: usize = 16 << 20;
 

@@ -11,8 +11,9 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
+use weft_base::sys::descriptors;
 
-use crate::limits::RECORDING_HELD_FILES_MAX;
+use crate::limits::{RECORDING_HELD_FILES_DIVISOR, RECORDING_HELD_FILES_MAX};
 
 /// How long a file stays open after a read. The disk space of a deleted file is freed that much later.
 const HOLD: Duration = Duration::from_secs(30);
@@ -48,7 +49,7 @@ impl HeldFiles {
             held.is_sweeping = thread::Builder::new().name("held-files".into()).spawn(move || files.sweep()).is_ok();
         }
         let replaced = held.is_sweeping.then(|| held.files.insert(name.to_owned(), (file.clone(), Instant::now())));
-        let is_full = held.files.len() > RECORDING_HELD_FILES_MAX;
+        let is_full = held.files.len() > held_files_max();
         let oldest =
             is_full.then(|| held.files.iter().min_by_key(|(_, (_, used))| *used).map(|(name, _)| name.clone()));
         let evicted = oldest.flatten().and_then(|name| held.files.remove(&name));
@@ -82,4 +83,10 @@ impl HeldFiles {
             }
         }
     }
+}
+
+/// One client can read many files within [`HOLD`], and must not take the descriptors that recorders need.
+fn held_files_max() -> usize {
+    let share = descriptors::limit().unwrap_or(u64::MAX) / RECORDING_HELD_FILES_DIVISOR;
+    share.min(RECORDING_HELD_FILES_MAX as u64) as usize
 }
