@@ -18,6 +18,8 @@ pub(crate) struct Launcher {
     pub(crate) program: Option<PathBuf>,
     /// Puts the data folder on a private tmpfs of this size.
     pub(crate) disk_megabytes: Option<u32>,
+    /// A hard limit of open files.
+    pub(crate) open_files: Option<u32>,
     /// Later ones win.
     pub(crate) variables: Vec<(String, String)>,
 }
@@ -43,6 +45,11 @@ impl Launcher {
             Some(megabytes) => weft_chaos::with_small_disk(&program, &self.data(), u64::from(megabytes) << 20),
             None => Command::new(program),
         };
+        if let Some(limit) = self.open_files {
+            let mut limited = Command::new("prlimit");
+            limited.arg(format!("--nofile={limit}:{limit}")).arg(command.get_program()).args(command.get_args());
+            command = limited;
+        }
         command.envs(self.variables.iter().cloned()).env("WEFT_DATADIR", self.data()).current_dir(&self.folder);
         // The node remembers its data folder there, which would otherwise be the user's home.
         command.env("XDG_STATE_HOME", &self.folder);

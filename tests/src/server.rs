@@ -117,6 +117,20 @@ impl Server {
 
     /// Starts a node with a configuration built from its ports.
     pub fn configured(configuration: impl Fn(&Ports) -> String) -> Self {
+        Self::launched(configuration, launch)
+    }
+
+    /// Like [`Self::with`], with a hard limit of open files. A restart does not keep the limit.
+    pub fn with_open_files(limit: u32, more: &str) -> Self {
+        let launch = |folder: &Path, configuration: &str| {
+            let mut command = Launcher { open_files: Some(limit), ..Launcher::new(folder) }.command(configuration);
+            command.arg("weft.yml");
+            Process::start("the server", command)
+        };
+        Self::launched(|ports| ports.configuration(more), launch)
+    }
+
+    fn launched(configuration: impl Fn(&Ports) -> String, launch: impl Fn(&Path, &str) -> Process) -> Self {
         launcher::with_free_ports(|| {
             let folder = TempDir::new().expect("make a temporary folder");
             certificate(folder.path());

@@ -16,7 +16,7 @@ use weft_serve::session::SessionEnd;
 use weft_serve::session::permit::Role;
 use weft_serve::session::stream_loop::cases::assert_frames_are_published_before;
 use weft_serve::session::stream_loop::{Accepted, StreamLoop};
-use weft_serve::session::testing::{TestClient, TestConnection, TestNode};
+use weft_serve::session::testing::{PORT, TestClient, TestConnection, TestNode};
 use weft_serve::shared_cases;
 
 use super::server::LocalServer;
@@ -140,7 +140,7 @@ async fn pipelined_requests_yield_to_other_clients() {
     let peer = ([127, 0, 0, 1], 1).into();
     let session = Session::new(local, Accepted { peer, is_proxied: false, local_port: 554, is_encrypted: false });
     let (requests, mut responses) = (RtspTestClient::ping().repeat(2000), Vec::new());
-    let admitted = node.services.admission.admit(peer.ip()).unwrap();
+    let admitted = node.services.admission.admit(PORT, peer.ip()).unwrap();
     assert!(StreamLoop::new(session, admitted, &requests[..], &mut responses).run().now_or_never().is_none());
     let answered = String::from_utf8(responses).unwrap().matches("200 OK").count();
     assert!((1..100).contains(&answered), "{answered}");

@@ -1,20 +1,35 @@
 //! Limits on the resources that clients of any protocol can use on a node, and their totals.
 //!
-//! Before authentication, [`HALF_OPEN_NODE_MAX`] connections with up to 16 KB of buffered head each take 64 MB. An
-//! established connection buffers one incomplete message or frame (64 KB at most) and one shared batch of units. A
+//! Before authentication, [`HALF_OPEN_PORT_MAX`] connections with up to 16 KB of buffered head each take 32 MB per port.
+//! An established connection buffers one incomplete message or frame (64 KB at most) and one shared batch of units. A
 //! publisher also holds up to [`PARTIAL_UNIT_BYTES`] of an incomplete unit, and all publishers share another
 //! [`PARTIAL_UNIT_SHARED_BYTES_MAX`].
 
 use std::time::Duration;
 
-/// Connections from one address that have not completed their handshake and authentication.
+/// Connections at one port that have not completed their handshake and authentication.
+pub(crate) const HALF_OPEN_PORT_MAX: u32 = 2048;
+
+/// Half-open connections from one address at one port.
 pub(crate) const HALF_OPEN_ADDRESS_MAX: u32 = 256;
 
-/// The same for the API, where one backend may send many changes at once. Each counts until it has its response.
-pub const HALF_OPEN_API_ADDRESS_MAX: u32 = 2048;
+/// The same for the API and the metrics. One backend may send many changes at once, and each counts until it has its
+/// response.
+pub(crate) const HALF_OPEN_OPERATOR_ADDRESS_MAX: u32 = 2048;
 
-/// Half-open connections on the whole node.
-pub(crate) const HALF_OPEN_NODE_MAX: u32 = 4096;
+/// Half-open connections at each of those two ports, so that one such backend leaves places for others.
+pub(crate) const HALF_OPEN_OPERATOR_PORT_MAX: u32 = 2 * HALF_OPEN_OPERATOR_ADDRESS_MAX;
+
+/// Clients leave one in this many of the process's descriptors free. With a limit of 1,024, that lets 100 cameras
+/// connect and start recording on a node that is full of viewers.
+pub(crate) const DESCRIPTOR_RESERVE_DIVISOR: u64 = 4;
+
+/// The largest such reserve.
+pub(crate) const DESCRIPTOR_RESERVE_MAX: u64 = 4096;
+
+/// The reserve has this many shares. One each may go to the API, the metrics, requests to the authentication endpoint,
+/// dropped connections that are still closing, and the files of downloads.
+pub(crate) const DESCRIPTOR_RESERVE_SHARES: u64 = 8;
 
 /// Connections on the whole node. Each established one costs about 10 KB, plus its share of media.
 pub const CONNECTIONS_MAX: u32 = 65_536;
@@ -99,7 +114,7 @@ pub(crate) const QUERY_CHARS_MAX: usize = 1024;
 /// Maximum size of an HTTP request head.
 pub(crate) const HTTP_HEAD_BYTES_MAX: usize = 16 << 10;
 
-/// An HTTP connection is closed after this long without a request.
+/// An HTTP connection is closed after this long without a further request.
 pub(crate) const HTTP_IDLE: Duration = Duration::from_secs(30);
 
 /// Concurrent requests on one HTTP/2 connection.

@@ -21,8 +21,7 @@ use weft_config::Config;
 use weft_recording::Recording;
 use weft_serve::auth::AuthManager;
 use weft_serve::http::{self, HttpHandler, HttpOptions};
-use weft_serve::io::worker::admission::Admission;
-use weft_serve::limits::HALF_OPEN_API_ADDRESS_MAX;
+use weft_serve::io::worker::admission::{Admission, PortAudience};
 use weft_serve::server::{Generation, ServerError, Sockets};
 
 use super::configuration::ConfigManager;
@@ -50,8 +49,6 @@ pub(super) struct ApiServer {
     console: Arc<Console>,
     sockets: Sockets,
     address_file: StateFile<[u8]>,
-    /// Separate from the media servers' limits, so that media clients cannot lock the operator out.
-    admission: Arc<Admission>,
     _generation: Generation,
 }
 
@@ -62,6 +59,7 @@ struct ApiHandler {
 
 impl HttpHandler for ApiHandler {
     const NAME: &'static str = "API";
+    const AUDIENCE: PortAudience = PortAudience::Operator;
 
     type Body = Body;
 
@@ -94,11 +92,10 @@ impl ApiServer {
 
     /// Starts serving.
     pub(super) fn start(config: &Config, answers: ApiBackends, console: Arc<Console>, mut sockets: Sockets) -> Self {
-        let admission = Arc::new(Admission::with_address_max(HALF_OPEN_API_ADDRESS_MAX));
-        let generation = serve(config, &answers, &console, &mut sockets, &admission);
+        let generation = serve(config, &answers, &console, &mut sockets);
         let address_file = StateFile::new(&answers.node.services.data_folder, API_ADDRESS);
         record_address(&address_file, &sockets);
-        Self { answers, console, sockets, address_file, admission, _generation: generation }
+        Self { answers, console, sockets, address_file, _generation: generation }
     }
 
     /// Returns the current listening sockets.
@@ -108,7 +105,7 @@ impl ApiServer {
 
     /// Switches to new settings and sockets.
     pub(super) fn change(&mut self, config: &Config, mut sockets: Sockets) {
-        let generation = serve(config, &self.answers, &self.console, &mut sockets, &self.admission);
+        let generation = serve(config, &self.answers, &self.console, &mut sockets);
         if sockets.local_addr("apiAddress") != self.sockets.local_addr("apiAddress") {
             record_address(&self.address_file, &sockets);
         }
@@ -120,11 +117,12 @@ impl ApiServer {
 pub(super) fn serve_probes(
     config: &Config,
     sockets: &Sockets,
+    admission: Arc<Admission>,
     since: Instant,
     reason: WaitReason,
 ) -> Result<Generation, ServerError> {
     let router = waiting(env!("CARGO_PKG_VERSION"), since, reason);
-    Ok(accept(router, Arc::default(), config, &mut bind(config, sockets)?))
+    Ok(accept(router, admission, config, &mut bind(config, sockets)?))
 }
 
 /// Returns this machine's host names.
@@ -136,13 +134,7 @@ fn hosts(config: &Config) -> Vec<String> {
     names.filter(|name| !name.is_empty()).collect()
 }
 
-fn serve(
-    config: &Config,
-    answers: &ApiBackends,
-    console: &Arc<Console>,
-    sockets: &mut Sockets,
-    admission: &Arc<Admission>,
-) -> Generation {
+fn serve(config: &Config, answers: &ApiBackends, console: &Arc<Console>, sockets: &mut Sockets) -> Generation {
     let access = RouterOptions {
         authenticator: answers.auth.clone(),
         auth: Some(answers.auth.clone()),
@@ -165,7 +157,7 @@ fn serve(
         listeners: config.listeners().iter().map(|listener| listener.key).collect(),
     };
     let router = router(answers.node.clone(), access);
-    accept(router, admission.clone(), config, sockets)
+    accept(router, answers.node.services.admission.clone(), config, sockets)
 }
 
 fn accept(router: Router, admission: Arc<Admission>, config: &Config, sockets: &mut Sockets) -> Generation {

@@ -33,6 +33,7 @@ use weft_serve::http::{HealthProbes, PlaybackLink, PlayerLink};
 use weft_serve::io::telemetry::logs::LogLevels;
 use weft_serve::io::telemetry::traces::Traces;
 use weft_serve::io::worker::WorkerPool;
+use weft_serve::io::worker::admission::Admission;
 use weft_serve::pull::SourceRegistry;
 use weft_serve::server::{RunningServer, Sockets};
 use weft_serve::session::capacity::NodeCapacity;
@@ -63,7 +64,8 @@ impl Node {
         let config = &loaded.config;
         let cores = || std::thread::available_parallelism().map_or(1, usize::from);
         let workers = config.workers.unwrap_or_else(cores).max(1);
-        let mut acme = AcmeService::bind(config, &data_folder)?;
+        let admission = Admission::start();
+        let mut acme = AcmeService::bind(config, &data_folder, admission.clone())?;
         let sockets = PROTOCOLS.iter().map(|protocol| protocol.bind(config, &acme.unbound(), workers));
         let sockets = sockets.collect::<Result<Vec<_>, _>>()?;
         let api_sockets = control::bind(config, &acme.unbound())?;
@@ -96,7 +98,7 @@ impl Node {
         let progress = bootstrap.progress.clone();
         let joining = cluster::start(config, bootstrap, log_disk, clock, host.clone(), observer);
         let joining = start_mode.join(&data_folder, joining);
-        let (cluster, ended) = answering_probes(joining, config, &api_sockets, progress.clone()).await?;
+        let (cluster, ended) = answering_probes(joining, config, &api_sockets, &admission, progress.clone()).await?;
         let traces = Traces::start(&cluster::name(config), &cluster);
 
         let mut effective = configuration::begin(&loaded, &cluster, &agreed_tx);
@@ -105,7 +107,7 @@ impl Node {
         levels.set(config.log.level);
         sockets.iter().chain([&api_sockets, &metrics_sockets, &playback_sockets]).for_each(Sockets::announce);
         let policy = Arc::new(ConfigPolicy::new(config.clone()));
-        let (services, auth) = start_services(config, &policy, &cluster, &data_folder, local_token, clock);
+        let (services, auth) = start_services(config, &policy, &cluster, &data_folder, admission, local_token, clock);
         let fabric = services.fabric.clone();
         host.set(fabric.host(), cluster.identity().is_some());
         let pool = WorkerPool::start(workers);
@@ -284,6 +286,7 @@ async fn answering_probes<T>(
     joining: impl Future<Output = Result<T, StartError>>,
     config: &Config,
     sockets: &Sockets,
+    admission: &Arc<Admission>,
     progress: BootstrapProgress,
 ) -> Result<T, StartError> {
     let (begun, mut joining) = (Instant::now(), pin!(joining));
@@ -291,7 +294,7 @@ async fn answering_probes<T>(
         return joined;
     }
     let reason = Arc::new(move || format!("this node is not in a cluster yet: {}", progress.reason()));
-    let _serving = control::serve_probes(config, sockets, begun, reason)?;
+    let _serving = control::serve_probes(config, sockets, admission.clone(), begun, reason)?;
     joining.await
 }
 
@@ -301,6 +304,7 @@ fn start_services(
     policy: &Arc<ConfigPolicy>,
     cluster: &Cluster,
     data_folder: &DataFolder,
+    admission: Arc<Admission>,
     local_token: Option<String>,
     clock: Clock,
 ) -> (Arc<Services>, Arc<AuthManager>) {
@@ -312,7 +316,6 @@ fn start_services(
         policy: policy.clone(),
         clock,
     });
-    let admission = Arc::default();
     let uplink = Uplink::new(cluster.clone());
     let auth = Arc::new(AuthManager::with_uplink(config.auth.clone(), Arc::clone(&admission), local_token, uplink));
     let hooks = hooks::start(policy.config.clone(), &fabric, cluster);

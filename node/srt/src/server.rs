@@ -17,6 +17,7 @@ use weft_proto::srt::{IncomingCall, ListenerInput, Rejection, SrtStreamId, SrtUr
 use weft_serve::forward::ForwardClient;
 use weft_serve::io::telemetry::refusals::RefusedClient;
 use weft_serve::io::worker::Worker;
+use weft_serve::io::worker::admission::{ClientPort, PortAudience};
 use weft_serve::io::worker::udp::UdpPort;
 use weft_serve::pull::{PullContext, SourceEnd};
 use weft_serve::server::{Listeners, ProtocolClient, ProtocolServer, ServerError, Sockets};
@@ -155,7 +156,8 @@ impl SrtServer {
             (Ok(sent), None) => sent,
             (Err(error), None) => return refuse(Rejection::BAD_REQUEST, &error),
         };
-        let Some(admitted) = self.services.admission.admit(peer.ip()) else {
+        let port = ClientPort { name: "SRT", number: address.port(), audience: PortAudience::Datagram };
+        let Ok(admitted) = self.services.admission.admit(port, peer.ip()) else {
             return refuse(Rejection::BACKLOG, &Rejection::BACKLOG);
         };
         let mut session = Session::new(self.clone(), worker.clone(), call, route, outlet, admitted);

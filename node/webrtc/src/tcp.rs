@@ -21,7 +21,7 @@ use weft_cluster::metrics::LatencySample;
 use weft_proto::webrtc::ice::{CandidatePair, LocalEndpoint};
 use weft_proto::webrtc::stun;
 use weft_serve::io::worker::accept;
-use weft_serve::io::worker::admission::AdmissionGuard;
+use weft_serve::io::worker::admission::{AdmissionGuard, LoginStage, PortAudience};
 
 use super::mux::IceTarget;
 use super::server::LocalServer;
@@ -53,7 +53,7 @@ pub(super) enum IceTcpWrite {
 pub(crate) async fn accept(local_server: Rc<LocalServer>, listener: accept::ListenSocket) -> io::Result<()> {
     let admission = local_server.server.services.admission.clone();
     let serve = |stream, peer, admitted| serve(local_server.clone(), stream, peer, admitted);
-    accept::connections("WebRTC media", listener, admission, serve).await
+    accept::connections("WebRTC media", PortAudience::Public, listener, admission, serve).await
 }
 
 async fn serve(local_server: Rc<LocalServer>, stream: TcpStream, peer: SocketAddr, admitted: AdmissionGuard) {
@@ -61,7 +61,8 @@ async fn serve(local_server: Rc<LocalServer>, stream: TcpStream, peer: SocketAdd
     let id = local_server.server.mux.connect(queue);
     let write_timeout = local_server.server.services.config.load().write_timeout;
     let mut incoming = IceTcpConnection {
-        local_server: local_server.clone(),
+        local_server,
+        id,
         pair: CandidatePair { from: LocalEndpoint::Tcp(id), to: peer },
         session: None,
         admitted,
@@ -75,7 +76,6 @@ async fn serve(local_server: Rc<LocalServer>, stream: TcpStream, peer: SocketAdd
     if let Err(error) = ended {
         debug!(%peer, "WebRTC connection ended: {error}");
     }
-    local_server.server.mux.disconnect(id);
 }
 
 async fn write(mut stream: OwnedWriteHalf, mut queued: mpsc::Receiver<IceTcpWrite>, limit: Duration) -> io::Result<()> {
@@ -99,10 +99,19 @@ async fn write(mut stream: OwnedWriteHalf, mut queued: mpsc::Receiver<IceTcpWrit
 
 struct IceTcpConnection {
     local_server: Rc<LocalServer>,
+    /// Its id in the mux.
+    id: u64,
     pair: CandidatePair,
     /// The session that it belongs to, once a check has named it.
     session: Option<IceTarget>,
     admitted: AdmissionGuard,
+}
+
+impl Drop for IceTcpConnection {
+    /// Also runs when the connection has to make way, which aborts its task.
+    fn drop(&mut self) {
+        self.local_server.server.mux.disconnect(self.id);
+    }
 }
 
 impl IceTcpConnection {
@@ -113,6 +122,7 @@ impl IceTcpConnection {
             if timeout(IDLE_TIMEOUT, stream.read_buf(&mut buffer)).await?? == 0 {
                 return Ok(());
             }
+            self.admitted.set_stage(LoginStage::Talking);
             self.take(&mut buffer)?;
         }
     }

@@ -13,6 +13,7 @@ use axum::response::{IntoResponse, Response};
 use hyper::body::Incoming;
 use weft_config::Config;
 use weft_serve::http::{self, HttpHandler, HttpOptions};
+use weft_serve::io::worker::admission::Admission;
 use weft_serve::io::worker::bind::BindError;
 use weft_serve::server::{Generation, ManagedCertificate, ServerError, Sockets};
 
@@ -33,11 +34,16 @@ pub(super) fn bind(config: &Config, old: &Sockets) -> Result<Sockets, ServerErro
 }
 
 /// Serves until the result is dropped.
-pub(super) fn serve(sockets: &mut Sockets, managed: Arc<ManagedCertificate>, write_timeout: Duration) -> Generation {
+pub(super) fn serve(
+    sockets: &mut Sockets,
+    managed: Arc<ManagedCertificate>,
+    admission: Arc<Admission>,
+    write_timeout: Duration,
+) -> Generation {
     let generation = Generation::default();
     let mut listeners = sockets.take_listeners(&generation);
     let handler = ChallengeHandler { managed };
-    let options = HttpOptions { admission: Arc::default(), tls: listeners.tls().cloned(), write_timeout };
+    let options = HttpOptions { admission, tls: listeners.tls().cloned(), write_timeout };
     listeners.accept("acmeAddress", |listener| http::accept(Rc::new(handler), options, listener));
     generation
 }

@@ -26,6 +26,7 @@ use weft_cluster::membership::Cluster;
 use weft_cluster::task::spawn_local;
 use weft_config::acme::AcmeConfig;
 use weft_config::{Config, Mode};
+use weft_serve::io::worker::admission::Admission;
 use weft_serve::server::{Generation, ManagedCertificate, ServedCertificates, ServerError, Sockets};
 
 use self::account::StoredAccount;
@@ -42,6 +43,7 @@ pub struct AcmeService {
     /// Whether a restart keeps the certificate: in the data folder, or on the other nodes.
     is_kept: bool,
     sockets: Sockets,
+    admission: Arc<Admission>,
     _generation: Generation,
     renewal: Option<(AcmeConfig, JoinHandle<()>)>,
 }
@@ -63,7 +65,7 @@ pub fn stored_certificate(folder: &DataFolder) -> Option<CertificateDer<'static>
 
 impl AcmeService {
     /// Binds the listener and loads the stored certificate. Nothing is ordered before [`Self::start`].
-    pub fn bind(config: &Config, folder: &DataFolder) -> Result<Self, ServerError> {
+    pub fn bind(config: &Config, folder: &DataFolder, admission: Arc<Admission>) -> Result<Self, ServerError> {
         let served = Arc::<ServedCertificates>::default();
         let state = Rc::new(AcmeState {
             managed: served.managed.clone(),
@@ -78,7 +80,7 @@ impl AcmeService {
             state.restore(acme);
         }
         let is_kept = folder.path().is_some() || config.mode != Mode::Standalone;
-        Ok(Self { state, served, is_kept, sockets, _generation: Generation::default(), renewal: None })
+        Ok(Self { state, served, is_kept, sockets, admission, _generation: Generation::default(), renewal: None })
     }
 
     /// Returns an empty socket set with the managed certificate, for the other servers to bind from.
@@ -98,7 +100,8 @@ impl AcmeService {
 
     /// Answers challenges, and keeps the certificate valid.
     pub fn start(&mut self, config: &Config, cluster: &Cluster) {
-        self._generation = listener::serve(&mut self.sockets, self.state.managed.clone(), config.write_timeout);
+        let managed = self.state.managed.clone();
+        self._generation = listener::serve(&mut self.sockets, managed, self.admission.clone(), config.write_timeout);
         // Other reloads must not cut a pause short: authorities limit failed orders.
         if self.renewal.as_ref().map(|(running, _)| running) == config.acme.as_ref() {
             return;

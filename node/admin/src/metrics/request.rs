@@ -17,7 +17,7 @@ use weft_base::query::QueryRouter;
 use weft_config::Config;
 use weft_config::section::Declaration;
 use weft_serve::http::HttpHandler;
-use weft_serve::io::worker::admission::Admission;
+use weft_serve::io::worker::admission::{Admission, PortAudience};
 use weft_serve::server::ThreadedHandler;
 
 use super::MetricSources;
@@ -33,8 +33,6 @@ const QUEUE_TIMEOUT: Duration = Duration::from_secs(5);
 #[derive(Clone)]
 pub struct ScrapeHandler {
     sources: Arc<MetricSources>,
-    /// Separate from the media servers', so that a flood of clients cannot block monitoring.
-    admission: Arc<Admission>,
 }
 
 impl ThreadedHandler for ScrapeHandler {
@@ -45,12 +43,13 @@ impl ThreadedHandler for ScrapeHandler {
     }
 
     fn admission(&self) -> Arc<Admission> {
-        self.admission.clone()
+        self.sources.services.admission.clone()
     }
 }
 
 impl HttpHandler for ScrapeHandler {
     const NAME: &'static str = "metrics";
+    const AUDIENCE: PortAudience = PortAudience::Operator;
 
     type Body = Body;
 
@@ -84,7 +83,7 @@ impl HttpHandler for ScrapeHandler {
 impl ScrapeHandler {
     /// Creates a handler that reads from `sources`.
     pub fn new(sources: MetricSources) -> Self {
-        Self { sources: Arc::new(sources), admission: Arc::default() }
+        Self { sources: Arc::new(sources) }
     }
 
     /// Gives an edge's figures to the core node that exports them.

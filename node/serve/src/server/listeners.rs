@@ -19,7 +19,7 @@ use weft_config::Listener;
 use crate::http::{PlayerLink, PlayerProtocol};
 use crate::io::worker::accept;
 use crate::io::worker::accept::{ListenSocket, SocketFate};
-use crate::io::worker::admission::AdmissionGuard;
+use crate::io::worker::admission::{AdmissionGuard, PortAudience};
 use crate::io::worker::proxy_protocol::ProxyRules;
 use crate::io::worker::udp::UdpPort;
 use crate::session::Services;
@@ -121,7 +121,8 @@ impl Listeners {
         let tls = self.tls.clone().filter(|_| declared.is_encrypted);
         let acceptor = Rc::new(SessionAcceptor { tls, trusted_proxies: self.trusted_proxies.clone(), open });
         let serve = move |stream, peer, admitted| acceptor.clone().serve(stream, peer, admitted);
-        let accepting = accept::connections(declared.name, socket, services.admission.clone(), serve);
+        let accepting =
+            accept::connections(declared.name, PortAudience::Public, socket, services.admission.clone(), serve);
         spawn_local(logging_failure(declared.name, accepting));
     }
 
@@ -179,7 +180,7 @@ struct SessionAcceptor<F> {
 }
 
 impl<S: StreamSession, F: Fn(Accepted) -> S> SessionAcceptor<F> {
-    async fn serve(self: Rc<Self>, mut stream: TcpStream, peer: SocketAddr, admitted: AdmissionGuard) {
+    async fn serve(self: Rc<Self>, mut stream: TcpStream, peer: SocketAddr, mut admitted: AdmissionGuard) {
         let is_proxied = self.trusted_proxies.trusts(peer);
         let peer = match self.trusted_proxies.client(&mut stream, peer).await {
             Ok(client) => client,
@@ -189,7 +190,7 @@ impl<S: StreamSession, F: Fn(Accepted) -> S> SessionAcceptor<F> {
         let accepted = Accepted { peer, is_proxied, local_port: local.port(), is_encrypted: self.tls.is_some() };
         if let Some(tls) = &self.tls {
             // Boxed so that the futures of plain connections do not reserve space for a handshake.
-            let handshake = async move { accept::handshake(tls, stream, peer).await.map(tokio::io::split) };
+            let handshake = async { accept::handshake(tls, stream, peer, &mut admitted).await.map(tokio::io::split) };
             let Some((reader, writer)) = Box::pin(handshake).await else { return };
             StreamLoop::new((self.open)(accepted), admitted, reader, writer).run().await;
         } else {

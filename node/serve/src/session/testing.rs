@@ -20,10 +20,14 @@ use super::stream_loop::{Accepted, StreamLoop, StreamSession};
 use super::{Services, SessionEnd};
 use crate::auth::{AuthDecision, AuthError, AuthRequest, Authenticator, Credentials, Grant, Lease};
 use crate::io::worker::Worker;
+use crate::io::worker::admission::{ClientPort, PortAudience};
 use crate::server::{ProtocolServer, Sockets};
 
 /// The address of all test clients. Nothing is sent to it.
 pub(crate) const PEER: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::new(192, 0, 2, 1)), 5000);
+
+/// The port that admits them.
+pub const PORT: ClientPort = ClientPort { name: "test", number: 554, audience: PortAudience::Public };
 
 /// Bytes that an in-memory connection holds in each direction.
 const PIPE_BYTES: usize = 8 << 10;
@@ -128,7 +132,7 @@ impl TestNode {
         let (reader, writer) = tokio::io::split(server_end);
         let mut session = open(Accepted { peer: PEER, is_proxied: false, local_port: 554, is_encrypted: false });
         let (record, admitted) =
-            (session.connection().record.clone(), self.services.admission.admit(PEER.ip()).unwrap());
+            (session.connection().record.clone(), self.services.admission.admit(PORT, PEER.ip()).unwrap());
         TestConnection {
             stream,
             record,

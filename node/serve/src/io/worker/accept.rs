@@ -12,10 +12,10 @@ use tokio::time::timeout;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 use tracing::{debug, warn};
+use weft_base::sys::descriptors;
 use weft_base::sys::ports::IpProtocol;
-use weft_cluster::task::spawn_local;
 
-use super::admission::{Admission, AdmissionGuard};
+use super::admission::{Admission, AdmissionGuard, ClientPort, LoginStage, PortAudience};
 use super::bind::BACKLOG;
 use super::tcp::MaybeTlsStream;
 use super::turns::SocketTurns;
@@ -23,6 +23,9 @@ use crate::limits::HANDSHAKE_TIMEOUT;
 
 /// Pause after `accept` fails for lack of descriptors or memory. Retrying immediately would spin.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
+
+/// Pause while other workers close the connections that have made way.
+const CLOSE_PAUSE: Duration = Duration::from_millis(1);
 
 /// A busy worker accepts one connection for each such time that its other tasks take. A handshake costs about a
 /// millisecond, so a crowd that arrives at once waits in the socket's queue, and does not delay those that are there.
@@ -45,9 +48,11 @@ pub enum SocketFate {
     Closed,
 }
 
-/// Accepts connections until the next reload, and runs `serve` for each in its own task.
+/// Accepts connections until the next reload, and runs `serve` for each in its own task. That task is aborted if
+/// its connection has to make way while it is half open.
 pub async fn connections<F>(
     what: &'static str,
+    audience: PortAudience,
     ListenSocket { listener, mut reloaded }: ListenSocket,
     admission: Arc<Admission>,
     serve: impl Fn(TcpStream, SocketAddr, AdmissionGuard) -> F,
@@ -56,16 +61,17 @@ where
     F: Future<Output = ()> + 'static,
 {
     let listener = TcpListener::from_std(listener)?;
-    let turns = SocketTurns::of(listener.local_addr()?, IpProtocol::Tcp);
+    let address = listener.local_addr()?;
+    let port = ClientPort { name: what, number: address.port(), audience };
+    let turns = SocketTurns::of(address, IpProtocol::Tcp);
     let start = |stream: TcpStream, peer: SocketAddr| {
         // Report IPv4 clients of a dual-stack socket by their plain IPv4 address.
         let peer = SocketAddr::new(peer.ip().to_canonical(), peer.port());
-        let Some(admitted) = admission.admit(peer.ip()) else {
-            return debug!(%peer, "connection refused: too many unauthenticated connections");
-        };
-        match MaybeTlsStream::tune(&stream) {
-            Ok(()) => drop(spawn_local(serve(stream, peer, admitted))),
-            Err(error) => debug!(%peer, "connection closed at once: {error}"),
+        if let Err(error) = MaybeTlsStream::tune(&stream) {
+            return debug!(%peer, "connection closed at once: {error}");
+        }
+        if let Err(limit) = admission.spawn(port, peer.ip(), |admitted| serve(stream, peer, admitted)) {
+            debug!(%peer, ?limit, "{what} connection refused");
         }
     };
     let mut allowance = 1;
@@ -77,6 +83,10 @@ where
         }
         allowance -= 1;
         let accept = async {
+            // A flood could otherwise take descriptors faster than the connections that it displaces return them.
+            while admission.must_pause(port) {
+                tokio::time::sleep(CLOSE_PAUSE).await;
+            }
             let _turn = turns.take().await;
             listener.accept().await
         };
@@ -89,6 +99,9 @@ where
         match accepted {
             Ok((stream, peer)) => start(stream, peer),
             Err(error) => {
+                if descriptors::are_exhausted(&error) {
+                    admission.note_exhausted(port);
+                }
                 warn!("cannot accept {what} connections: {error}");
                 tokio::time::sleep(ACCEPT_PAUSE).await;
             }
@@ -104,9 +117,25 @@ where
     Ok(())
 }
 
+/// Waits until the client sends something or hangs up. The caller sets the deadline.
+pub(crate) async fn first_byte(stream: &TcpStream, admitted: &mut AdmissionGuard) -> io::Result<()> {
+    stream.peek(&mut [0]).await?;
+    admitted.set_stage(LoginStage::Talking);
+    Ok(())
+}
+
 /// Performs the TLS handshake; `None` if it fails or times out.
-pub(crate) async fn handshake(tls: &TlsAcceptor, stream: TcpStream, peer: SocketAddr) -> Option<TlsStream<TcpStream>> {
-    match timeout(HANDSHAKE_TIMEOUT, tls.accept(stream)).await {
+pub(crate) async fn handshake(
+    tls: &TlsAcceptor,
+    stream: TcpStream,
+    peer: SocketAddr,
+    admitted: &mut AdmissionGuard,
+) -> Option<TlsStream<TcpStream>> {
+    let handshake = async {
+        first_byte(&stream, admitted).await?;
+        tls.accept(stream).await
+    };
+    match timeout(HANDSHAKE_TIMEOUT, handshake).await {
         Ok(Ok(stream)) => return Some(stream),
         Ok(Err(error)) => debug!(%peer, "TLS handshake failed: {error}"),
         Err(_) => debug!(%peer, "TLS handshake timed out"),
@@ -132,7 +161,7 @@ mod tests {
                 served.set(served.get() + 1);
                 async {}
             };
-            connections("test", socket, Arc::default(), serve).await.unwrap();
+            connections("test", PortAudience::Public, socket, Arc::default(), serve).await.unwrap();
             assert_eq!((served.get(), successor.accept().is_ok()), expected, "{fate:?}");
         }
     }

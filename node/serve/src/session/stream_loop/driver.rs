@@ -13,7 +13,7 @@ use weft_cluster::path::PublisherEvent;
 use weft_proto::time::Now;
 
 use super::StreamSession;
-use crate::io::worker::admission::AdmissionGuard;
+use crate::io::worker::admission::{AdmissionGuard, LoginStage};
 use crate::io::worker::read_batch::ReadBatcher;
 use crate::io::worker::tcp::poll_read_chunk;
 use crate::limits::{
@@ -158,6 +158,10 @@ impl<S: StreamSession, R: AsyncRead + Unpin, W: AsyncWrite + Unpin> StreamLoop<S
         let connection = self.session.connection();
         if connection.is_established {
             self.admitted.establish();
+        } else if connection.is_waiting() {
+            self.admitted.set_stage(LoginStage::Busy);
+        } else if connection.read_bytes > 0 {
+            self.admitted.set_stage(LoginStage::Talking);
         }
         connection.is_throttled = !self.admitted.hold(incomplete, || connection.now());
     }
