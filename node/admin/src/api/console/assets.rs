@@ -13,12 +13,19 @@ macro_rules! files {
 }
 
 const FILES: &[(&str, &str)] = files!(
-    "index.html" "icon.svg" "base.css" "views.css" "cameras.css" "actions.js" "api.js" "audit.js" "camera.js" "cameras.js" "change.js"
-    "charts.js" "connection.js" "configuration.js" "details.js" "discovery.js" "dom.js" "fields.js" "footage.js" "format.js" "forwards.js" "links.js"
-    "lists.js" "loaded.js" "main.js" "overview.js" "path-form.js" "path-name.js" "playback.js" "problems.js" "retention.js" "route.js" "setup.js"
-    "thumbnails.js" "tiles.js" "topology.js" "users.js" "wall.js"
-    "differences.js" "logins.js" "menu.js" "protection.js" "revocable.js" "sub-stream.js"
-    "access.js" "camera-form.js" "camera-trial.js" "other-nodes.js" "password.js" "pictures.js" "recording-choice.js" "review.js" "titles.js"
+    "index.html" "icon.svg" "base.css" "views.css" "cameras.css"
+    "shell/actions.js" "shell/api.js" "shell/change.js" "shell/connection.js" "shell/differences.js" "shell/dom.js"
+    "shell/fields.js" "shell/format.js" "shell/lists.js" "shell/loaded.js" "shell/main.js" "shell/menu.js"
+    "shell/other-nodes.js" "shell/review.js" "shell/revocable.js" "shell/route.js" "shell/titles.js"
+    "cameras/camera.js" "cameras/camera-form.js" "cameras/camera-trial.js" "cameras/cameras.js" "cameras/discovery.js"
+    "cameras/forwards.js" "cameras/path-form.js" "cameras/path-name.js" "cameras/sub-stream.js" "cameras/thumbnails.js"
+    "cameras/tiles.js" "cameras/wall.js"
+    "footage/footage.js" "footage/pictures.js" "footage/playback.js" "footage/protection.js"
+    "footage/recording-choice.js" "footage/retention.js"
+    "people/access.js" "people/audit.js" "people/links.js" "people/logins.js" "people/password.js" "people/setup.js"
+    "people/users.js"
+    "cluster/charts.js" "cluster/configuration.js" "cluster/details.js" "cluster/overview.js" "cluster/problems.js"
+    "cluster/topology.js"
 );
 
 /// The page runs only its own files, talks only to this node, cannot be framed, and cannot turn text into markup.

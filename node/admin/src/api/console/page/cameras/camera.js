@@ -1,0 +1,172 @@
+// @ts-check
+// The first part of a path's page, and all that staff see of it: the picture and the timeline. The address follows a recording
+// that plays, in `at`.
+
+/** @import { WeftPlayer } from '../shared.js' */
+/** @import { Camera, Child, RecordingStatus, Viewer } from '../types.js' */
+import { reporting } from '../shell/actions.js';
+import { authorizationHeader, credentials, get, nodeUrl } from '../shell/api.js';
+import { editCamera } from './camera-form.js';
+import { liveSource, problemNote, recordingMark } from './cameras.js';
+import { alert, badge, h, redraw } from '../shell/dom.js';
+import { editForwards } from './forwards.js';
+import { share } from '../people/links.js';
+import { Loaded } from '../shell/loaded.js';
+import { removeCamera, renameCamera } from './path-form.js';
+import { RECORDED, playbackOffer } from '../footage/playback.js';
+import { ProtectionList } from '../footage/protection.js';
+import { diskAllowance, keptFor } from '../footage/retention.js';
+import { href, pathLink, route, toQuery } from '../shell/route.js';
+import { Timeline } from '../shared.js';
+import { titleOf } from '../shell/titles.js';
+import { menu } from './wall.js';
+
+/** Milliseconds between two updates of the address. Browsers limit their rate. */
+const ADDRESS_INTERVAL = 1000;
+
+/** Milliseconds between two requests for the state of the disks. */
+const STATUS_INTERVAL = 60000;
+
+/** The open timeline, and the `at` that this page has last read or written. @type {{ timeline: Timeline, path: string, at: string, timer: number } | null} */
+let open = null;
+
+/** The timeline changes it too, so it is not redrawn. @type {WeftPlayer | null} */
+let player = null;
+
+/** @type {Loaded<Viewer>} */
+const others = new Loaded();
+/** The camera's earlier names that still have footage. @type {Loaded<string[]>} */
+const earlier = new Loaded();
+/** @type {Loaded<RecordingStatus>} */
+const status = new Loaded();
+const protection = new ProtectionList();
+
+/**
+ * @param {Viewer} viewer
+ * @param {Child} state a badge, if more is known than whether the path is live
+ * @param {Child} moreActions
+ * @returns {Child}
+ */
+export function cameraPage(viewer, state, moreActions) {
+  const { path: name = '' } = route().parameters;
+  const camera = viewer.items.find((one) => one.name === name);
+  if (!camera) return [h('div.title', {}, h('h1', {}, name)), alert('', viewer.isAdministrator ? 'No path can have this name.' : 'There is no such camera, or you may not see it.')];
+  const { isAdministrator } = viewer;
+  const isGone = camera.kind === 'footage';
+  const isManaged = isAdministrator && !isGone;
+  player ??= /** @type {WeftPlayer} */ (h('weft-player', { controls: true }));
+  const timeline = camera.actions.includes('playback') ? timelineOf(camera, viewer, player) : null;
+  const isReplaying = Boolean(timeline?.replay.isActive);
+  const hasTimeline = timeline !== null && !timeline.root.hidden;
+  if (hasTimeline && isAdministrator) timeline.recordings.protectedFootage = protection.of([name]).intervals;
+  /** @type {(label: string, edit: (name: string) => Promise<void>) => HTMLElement} */
+  const action = (label, edit) => h('button', { onclick: reporting(() => edit(name)) }, `${label}…`);
+  return [
+    h('div.title', {},
+      h('h1', { dir: 'auto' }, titleOf(name)), titleOf(name) !== name && h('span.soft', {}, name),
+      isReplaying ? badge('replay') : state || badge(camera.ready ? 'live' : 'offline'), !isGone && recordingMark(camera),
+      h('div.buttons.end', {}, cameraChoice(camera), !viewer.linkExpires && h('button', { onclick: () => share(camera, moment()) }, 'Share…'),
+        isManaged && action('Settings', () => editCamera(name, camera.tracks)))),
+    h('section.panel.camera', {}, h('div.picture', {}, picture(camera, player, timeline)), hasTimeline && slot('timeline')),
+    footageFacts(camera, viewer),
+    isAdministrator && !hasTimeline && playbackOffer(camera, closeCamera),
+    camera.original && h('p.soft', {}, 'This is a rendition of ', pathLink(camera.original), '.'),
+    isManaged && h('div.buttons.manage', {}, action('Forwards', editForwards), action('Rename', renameCamera), action('Remove', removeCamera), moreActions),
+    isAdministrator && protection.panel(),
+  ];
+}
+
+const slot = (/** @type {string} */ part) => h('div', { 'data-key': part, 'data-slot': part });
+
+/** @type {(camera: Camera, player: WeftPlayer, timeline: Timeline | null) => Child} */
+function picture(camera, player, timeline) {
+  const hasTimeline = timeline && !timeline.root.hidden;
+  const mayWatch = camera.actions.includes('read');
+  const showsLive = mayWatch && !(camera.kind === 'footage' && hasTimeline);
+  player.authorization = authorizationHeader();
+  for (const [name, value] of Object.entries(liveSource(camera))) player.setAttribute(name, showsLive ? value : '');
+  if (timeline?.replay.isActive) return slot('player');
+  const note = problemNote(camera);
+  if (showsLive) return [slot('player'), !camera.ready && note];
+  if (!timeline) return h('div.screen', {}, 'You lack the permission to watch this path.');
+  return h('div.screen', {}, mayWatch && 'No camera has this name now. ', hasTimeline ? 'Choose a time on the timeline.' : 'There are no recordings.');
+}
+
+/** @type {(camera: Camera, viewer: Viewer) => Child} */
+function footageFacts({ name, kind, recording, retentionSeconds, formerNames = [] }, { isAdministrator }) {
+  const withFootage = (/** @type {string} */ path) => get(`console/playback/list${toQuery({ path })}`).then((spans) => (spans.length ? [path] : []), () => []);
+  const names = earlier.use(formerNames.join(), async () => (await Promise.all(formerNames.map(withFootage))).flat()).value ?? [];
+  const isKept = kind !== 'footage' && retentionSeconds !== undefined && (RECORDED.includes(recording) || open?.timeline.root.hidden === false);
+  const all = isKept && isAdministrator && status.use(String(Math.floor(performance.now() / STATUS_INTERVAL)), () => get('v3/recordings/status')).value;
+  const allowed = all && diskAllowance(all, name);
+  return h('p.soft.kept', {},
+    kind === 'camera' && !RECORDED.includes(recording) && 'This camera is not recorded. ',
+    isKept && `Footage is kept for ${keptFor(retentionSeconds)}. `, allowed && ['The disk has room for ', allowed, '. '],
+    open?.timeline.root.hidden === false && [h('a', { href: href('recordings', { camera: name }) }, 'Browse its recordings'), '. '],
+    names.length > 0 && ['Footage from before it was renamed: ', names.map((path, index) => [index > 0 && ', ', pathLink(path, path)]), '.']);
+}
+
+/** Changing the camera keeps the time. */
+function cameraChoice(/** @type {Camera} */ camera) {
+  const all = others.use('all', () => get('v3/viewer/paths?cameras=1')).value?.items ?? [];
+  const names = new Map([...all.map(({ name, title }) => /** @type {const} */ ([name, title || name])), [camera.name, titleOf(camera.name)]]);
+  const change = (/** @type {string} */ path) => { location.hash = href('path', { path, at: moment() }); };
+  return names.size > 1 && menu('Camera', [...names], camera.name, change);
+}
+
+/** The time of the recording that plays, or nothing while live. */
+const moment = () => (open?.timeline.replay.isActive ? `${new Date(open.timeline.position).toISOString().slice(0, 19)}Z` : '');
+
+/** @type {(camera: Camera, viewer: Viewer, player: WeftPlayer) => Timeline} */
+function timelineOf({ name }, { isAdministrator }, player) {
+  open ??= {
+    timeline: new Timeline({
+      player,
+      name: titleOf(name),
+      url: (file) => nodeUrl(`console/playback/${file}${toQuery({ path: name })}`),
+      headers: credentials,
+      changed: () => queueMicrotask(redraw),
+      protect: isAdministrator ? (...change) => protection.change(name, ...change) : undefined,
+    }),
+    path: name,
+    at: '',
+    timer: setInterval(writeAddress, ADDRESS_INTERVAL),
+  };
+  const { timeline } = open;
+  const { at = '' } = route().parameters;
+  if (at !== open.at) {
+    open.at = at;
+    if (Number.isNaN(Date.parse(at))) timeline.goLive();
+    else timeline.seek(Date.parse(at));
+  }
+  return timeline;
+}
+
+function writeAddress() {
+  const { page, parameters } = route();
+  if (!open || open.at !== (parameters.at ?? '') || open.at === moment() || parameters.path !== open.path) return;
+  open.at = moment();
+  history.replaceState(null, '', href(page, { ...parameters, at: open.at }));
+}
+
+/** Pauses or resumes a replay, and returns whether there is one. */
+export function togglePause() {
+  if (open?.timeline.replay.isActive) open.timeline.togglePause();
+  return Boolean(open?.timeline.replay.isActive);
+}
+
+/** Puts the player and the timeline into their slots, after a draw. */
+export function mountCamera() {
+  for (const [name, content] of Object.entries({ player, timeline: open?.timeline.root })) {
+    const slot = document.querySelector(`[data-slot=${name}]`);
+    if (slot && content && content.parentNode !== slot) slot.replaceChildren(content);
+  }
+}
+
+export function closeCamera() {
+  clearInterval(open?.timer);
+  open?.timeline.close();
+  open = null;
+  player = null;
+  for (const loaded of [others, earlier, status, protection]) loaded.clear();
+}

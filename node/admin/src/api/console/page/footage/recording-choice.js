@@ -1,0 +1,170 @@
+// @ts-check
+// The choice of when to record, for how long, and what a full disk does: for one camera, and for the defaults.
+
+/** @import { Child, Effect, Keys, RecordingStatus, Step } from '../types.js' */
+import { get, getTagged } from '../shell/api.js';
+import { dryRun, openChange, original } from '../shell/change.js';
+import { h } from '../shell/dom.js';
+import { checkbox, choice, field, pair, radios } from '../shell/fields.js';
+import { bitrate } from '../shell/format.js';
+import { START_PLAYBACK, isPlaybackOff, playbackEffect } from './playback.js';
+import { UNITS, UNIT_NAMES, inLargestUnit, keptFor, roughly, secondsOf } from './retention.js';
+
+const DEFAULTS = 'v3/config/path-defaults';
+
+const MODES = [['always', 'Always'], ['events', 'On events'], ['never', 'Never']];
+
+const MODE_EFFECTS = new Map([
+  ['always', 'Recording runs all the time.'], ['events', 'Only events are recorded.'], ['never', 'Recording stops. Footage stays until it expires.'],
+]);
+
+const WHEN_FULL = [['deleteOldest', 'Delete the oldest footage'], ['stop', 'Stop recording']];
+
+/** What a clip shows before its event. */
+const PRE_ROLL = '5s';
+
+/** The retention that is proposed if the defaults state none, and the bits per second of a camera if none is recorded. */
+const [USUAL_RETENTION, USUAL_BITRATE] = ['14d', 4e6];
+
+/** @type {(keys: Keys) => string} */
+export const modeOf = ({ record, recordPreRoll }) => (record ? 'always' : recordPreRoll === '0s' ? 'never' : 'events');
+
+export class RecordingChoice {
+  /**
+   * @param {Keys} keys those of a camera or of the defaults
+   * @param {{ defaults: Keys, stated: Keys, status: RecordingStatus, freeBytes: number | null }} server `stated` are the defaults that somebody has set
+   */
+  constructor(keys, { defaults, stated, status, freeBytes }) {
+    this.keys = keys;
+    this.defaults = defaults;
+    this.stated = stated;
+    this.status = status;
+    this.freeBytes = freeBytes;
+    const hasFootage = status.missingNodes.length > 0 || status.paths.some(({ oldest }) => oldest) || status.disks.some(({ recordedBytes }) => recordedBytes);
+    /** Whether the form may choose for its user, because that can cost no footage. */
+    this.isUndecided = !stated.recordWhenFull && !hasFootage;
+  }
+
+  static async load(/** @type {Keys} */ keys) {
+    const [{ body: defaults, tag }, status, space] = await Promise.all([
+      getTagged(`${DEFAULTS}/get`), get('v3/recordings/status'), get('v3/recordings/space/camera').catch(() => null)]);
+    // If it is not known what somebody has set, everything counts as set.
+    const says = await get(`cluster/config/revisions/${tag.match(/\d+/)}`).then((revision) => revision.says, () => null);
+    const stated = Object.fromEntries(Object.entries(defaults).filter(([key]) => !says || `pathDefaults.${key}` in says));
+    return new RecordingChoice(keys, { defaults, stated, status, freeBytes: space && Math.max(space.freeBytes - space.minFreeBytes, 0) });
+  }
+
+  /** @type {(subject: 'new' | 'camera' | 'defaults') => Child} */
+  fields(subject) {
+    const { keys, stated, defaults } = this;
+    const isAdded = subject === 'new' || (subject === 'camera' && modeOf(keys) === 'never');
+    const isUsual = isAdded && !stated.recordDeleteAfter && keys.recordDeleteAfter === defaults.recordDeleteAfter && secondsOf(keys.recordDeleteAfter) > 0;
+    const seconds = secondsOf(isUsual ? USUAL_RETENTION : keys.recordDeleteAfter);
+    const [amount, unit] = inLargestUnit(seconds);
+    const units = [...new Set(/** @type {const} */ (['h', 'd', unit]))].map((name) => [name, `${UNIT_NAMES[name]}s`]);
+    const mode = subject === 'new' && modeOf(keys) === 'never' && stated.record !== false ? 'always' : modeOf(keys);
+    const asks = subject === 'defaults' || (isAdded && defaults.recordWhenFull === 'stop' && !this.isUndecided);
+    const present = subject === 'defaults' ? defaults.recordWhenFull : stated.recordWhenFull;
+    return h('div.stack.recording-choice', {},
+      radios('Record', 'recording', MODES, mode),
+      h(subject === 'defaults' ? 'div.stack' : 'div.stack.if-recorded', {},
+        pair(field('Keep footage for', 'keep', { type: 'number', min: 1, max: 99999, value: amount || 30, required: true }),
+          choice('Unit', 'unit', [...units, ['forever', 'for ever']], seconds ? unit : 'forever')),
+        h('p.soft', {}, this.#allowance(isAdded), !asks && isAdded && ' When it is full, the oldest footage of any camera is deleted.',
+          !asks && isAdded && defaults.recordWhenFull === 'stop' && ' That becomes the default, which you can change under Recordings.'),
+        asks && radios('When the disk is full, for all cameras', 'whenFull', WHEN_FULL, this.isUndecided ? 'deleteOldest' : present)));
+  }
+
+  /** What the fullest disk holds, perhaps with one more camera. */
+  #allowance(/** @type {boolean} */ isAdded) {
+    const { disks, paths } = this.status;
+    const recorded = paths.filter(({ state }) => state === 'recording').length;
+    const measured = disks.reduce((sum, { bytesPerDay }) => sum + bytesPerDay, 0) / UNITS.d;
+    const rate = measured && recorded ? measured / recorded : USUAL_BITRATE / 8;
+    const added = isAdded || !measured ? rate : 0;
+    const times = disks.map((disk) => Math.max(disk.recordedBytes + disk.freeBytes - disk.minFreeBytes, 0) / (disk.bytesPerDay / UNITS.d + added));
+    const seconds = disks.length ? Math.min(...times.filter((time) => !Number.isNaN(time))) : (this.freeBytes ?? NaN) / rate;
+    if (Number.isNaN(seconds)) return 'The size of the disk is not known.';
+    return `The disk has room for ${roughly(seconds)}${added ? `, if a camera sends ${bitrate(rate * 8)}` : ''}.`;
+  }
+
+  /**
+   * The keys that differ, their effects, and the further steps that they need.
+   * @type {(form: FormData, subject: 'new' | 'camera' | 'defaults') => Promise<{ changes: Keys, effects: Child, steps: Step[], hides: (effect: Effect) => boolean }>}
+   */
+  async changes(form, subject) {
+    const { keys, defaults } = this;
+    const [mode, before] = [String(form.get('recording')), modeOf(keys)];
+    const recordDeleteAfter = form.get('unit') === 'forever' ? '0s' : `${form.get('keep')}${form.get('unit')}`;
+    const starts = mode !== 'never' && (before === 'never' || subject === 'new');
+    const isKept = mode !== 'never' || subject === 'defaults';
+    const recordPreRoll = mode === 'never' ? '0s' : mode === 'events' && keys.recordPreRoll === '0s' ? PRE_ROLL : keys.recordPreRoll;
+    const recordWhenFull = form.get('whenFull') ?? (starts && this.isUndecided ? 'deleteOldest' : defaults.recordWhenFull);
+    const setsWhenFull = isKept && recordWhenFull !== defaults.recordWhenFull;
+    const changes = {
+      // A stated value stays when the default changes.
+      ...((mode !== before || subject === 'new') && { record: mode === 'always' }),
+      ...((recordPreRoll !== keys.recordPreRoll || (mode === 'never' && subject === 'new')) && { recordPreRoll }),
+      ...(isKept && (starts || secondsOf(recordDeleteAfter) !== secondsOf(keys.recordDeleteAfter)) && { recordDeleteAfter }),
+      ...(setsWhenFull && subject === 'defaults' && { recordWhenFull }),
+    };
+    const needsPlayback = starts && await isPlaybackOff();
+    const steps = [
+      ...(setsWhenFull && subject !== 'defaults' ? [{ method: 'PATCH', path: `${DEFAULTS}/patch`, body: { recordWhenFull } }] : []),
+      ...(needsPlayback ? [START_PLAYBACK] : []),
+    ];
+    const seconds = secondsOf(recordDeleteAfter);
+    const effects = [
+      (subject === 'new' ? starts : mode !== before) && h('p', {}, MODE_EFFECTS.get(mode)),
+      'recordDeleteAfter' in changes && h('p', {}, `${subject === 'defaults' ? 'By default, footage' : 'Footage'} is kept for ${keptFor(seconds)}.`),
+      setsWhenFull && h('p', {}, `When the disk is full, ${recordWhenFull === 'stop' ? 'recording stops' : 'the oldest footage of any camera is deleted'}.`),
+      needsPlayback && playbackEffect(),
+    ];
+    // The camera's step is checked before the defaults have changed.
+    const undone = setsWhenFull && subject !== 'defaults' ? ['recordingWillStop'] : [];
+    return { changes, effects, steps, hides: ({ kind }) => kind === 'retentionChanged' || undone.includes(kind) };
+  }
+}
+
+const INCLUDE = 'Include cameras that have their own retention';
+
+const isOwnRetention = (/** @type {Effect} */ { kind, key }) => kind === 'defaultOverridden' && key === 'recordDeleteAfter';
+
+/** The paths that have their own retention. A plan names them for any change of the default. */
+async function exceptions() {
+  const { plan } = await dryRun({ method: 'PATCH', path: `${DEFAULTS}/patch`, body: { recordDeleteAfter: '36524d1s' } });
+  return plan?.find(isOwnRetention)?.paths ?? [];
+}
+
+export async function editRecordingDefaults() {
+  const edits = await original(`${DEFAULTS}/get`);
+  const recording = await RecordingChoice.load(edits.body);
+  openChange({
+    title: 'Defaults for recording',
+    verb: 'Save',
+    fields: [h('p.soft', {}, 'These settings apply to every camera that has none of its own.'), recording.fields('defaults'), checkbox(INCLUDE, 'include', false)],
+    edits,
+    async plan(form) {
+      const { changes, effects, steps, hides } = await recording.changes(form, 'defaults');
+      const others = await exceptions();
+      const includes = form.has('include') && others.length > 0;
+      const recordDeleteAfter = changes.recordDeleteAfter ?? edits.body.recordDeleteAfter;
+      const batch = (/** @type {string | null} */ value) => (
+        { method: 'POST', path: 'v3/config/paths/batch', body: { patch: Object.fromEntries(others.map((name) => [name, { recordDeleteAfter: value }])) } });
+      const defaults = Object.keys(changes).length ? [{ method: 'PATCH', path: `${DEFAULTS}/patch`, body: changes }] : [];
+      return {
+        steps: [...defaults, ...(includes ? [batch(recordDeleteAfter)] : []), ...steps],
+        // Without a value of their own, they follow the next change too. A dry run would check this against the old default.
+        finalSteps: includes ? [batch(null)] : [],
+        effects: [
+          effects,
+          includes && h('p', {}, `Cameras that had their own retention follow the default of ${keptFor(secondsOf(recordDeleteAfter))}.`),
+          !includes && others.length > 0 && 'recordDeleteAfter' in changes && h('p', {}, `For all cameras, go back and choose “${INCLUDE}”.`),
+        ],
+        // A plan lists 1,000 paths at most.
+        hides: (effect) => hides(effect) || (includes && others.length < 1000 && isOwnRetention(effect)),
+        done: () => 'Saved.',
+      };
+    },
+  });
+}

@@ -1,0 +1,46 @@
+// @ts-check
+// Retentions and forecasts in words.
+
+/** @import { RecordingStatus } from '../types.js' */
+import { h } from '../shell/dom.js';
+import { count } from '../shell/format.js';
+
+export const UNITS = { d: 86400, h: 3600, m: 60, s: 1 };
+
+/** The length of a duration as the API writes it, such as `2d12h0m0s`. */
+export function secondsOf(/** @type {string} */ duration) {
+  const parts = [...duration.matchAll(/([\d.]+)([dhms])(?!s)/g)];
+  return parts.reduce((sum, [, amount, unit]) => sum + Number(amount) * UNITS[/** @type {keyof UNITS} */ (unit)], 0);
+}
+
+/** @returns {[number, keyof UNITS]} */
+export function inLargestUnit(/** @type {number} */ seconds) {
+  const unit = /** @type {const} */ (['d', 'h', 'm']).find((name) => seconds % UNITS[name] === 0) || 's';
+  return [seconds / UNITS[unit], unit];
+}
+
+export const UNIT_NAMES = { d: 'day', h: 'hour', m: 'minute', s: 'second' };
+
+/** A retention in words. */
+export function keptFor(/** @type {number} */ seconds) {
+  const [amount, unit] = inLargestUnit(seconds);
+  return seconds ? count(amount, UNIT_NAMES[unit]) : 'ever';
+}
+
+/** A forecast time in words. */
+export function roughly(/** @type {number} */ seconds) {
+  if (seconds > 730 * UNITS.d) return 'over 2 years';
+  const unit = /** @type {const} */ (['d', 'h']).find((name) => seconds >= 2 * UNITS[name]) || 'm';
+  return count(Math.floor(seconds / UNITS[unit]), UNIT_NAMES[unit]);
+}
+
+/** How much footage fits on a camera's disk at the present rate of all cameras. It stands out if that is less than the retention. */
+export function diskAllowance(/** @type {RecordingStatus} */ { paths, disks }, /** @type {string} */ name) {
+  const path = paths.find((one) => one.name === name);
+  // The status does not tell which of a node's disks a path is on, so the fullest counts.
+  const own = disks.filter(({ node }) => !path?.node || node === path.node);
+  const seconds = Math.min(...own.map((disk) => (disk.shortPaths.includes(name) ? disk.shortSeconds : (disk.days ?? Infinity) * UNITS.d)));
+  if (!path || seconds === Infinity) return null;
+  if (own.some((disk) => disk.stopsInSeconds !== null)) return h('b.problem', {}, `only ${roughly(seconds)}, then recording stops`);
+  return seconds < (path.retentionSeconds ?? 0) ? h('b.problem', {}, `only ${roughly(seconds)}`) : roughly(seconds);
+}
