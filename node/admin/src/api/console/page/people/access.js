@@ -5,7 +5,8 @@
 import { get, inUrl } from '../shell/api.js';
 import { entryUser } from './audit.js';
 import { alert, empty, h, panel } from '../shell/dom.js';
-import { networks, time } from '../shell/format.js';
+import { time } from '../shell/format.js';
+import { networks } from './networks.js';
 import { table } from '../shell/lists.js';
 import { Loaded } from '../shell/loaded.js';
 import { href, toQuery } from '../shell/route.js';

@@ -8,7 +8,7 @@ import { addCamera } from '../cameras/camera-form.js';
 import { invalid } from '../shell/change.js';
 import { alert, empty, h } from '../shell/dom.js';
 import { VERBATIM, checkbox, field, textOf } from '../shell/fields.js';
-import { networks } from '../shell/format.js';
+import { networks } from './networks.js';
 import { Loaded } from '../shell/loaded.js';
 import { href, route } from '../shell/route.js';
 

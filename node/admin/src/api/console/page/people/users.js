@@ -7,7 +7,7 @@ import { get, setCredentials } from '../shell/api.js';
 import { invalid, openChange, original } from '../shell/change.js';
 import { alert, empty, h } from '../shell/dom.js';
 import { VERBATIM, checkbox, field, pair, textOf } from '../shell/fields.js';
-import { hasPrivateNetworks, networks } from '../shell/format.js';
+import { hasPrivateNetworks, networks } from './networks.js';
 import { PAGE_ROWS, nothing, pager, searchBox, table } from '../shell/lists.js';
 import { Loaded } from '../shell/loaded.js';
 import { route } from '../shell/route.js';
