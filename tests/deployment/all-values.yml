@@ -3,6 +3,7 @@ imagePullSecrets: [{name: registry}]
 replicas: 5
 existingSecret: mine
 config:
+  authInternalUsers: [{user: any, permissions: [{action: read}]}]
   apiEncryption: true
   rtspEncryption: optional
   rtmpEncryption: strict

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from harness import OWN_ADDRESS
+from harness import OWN_ADDRESS, PUBLIC_ADDRESS
 from jobs import running_checks
 from kit.commands import attempt, run
 from kit.processes import Processes
@@ -23,6 +23,7 @@ def network() -> None:
     # Set a fixed MAC address; otherwise the bridge changes it as ports are added.
     run("ip", "link", "add", "nodes", "up", "address", "02:00:00:00:00:01", "type", "bridge")
     run("ip", "addr", "add", f"{OWN_ADDRESS}/16", "dev", "nodes")
+    run("ip", "addr", "add", f"{PUBLIC_ADDRESS}/32", "dev", "nodes")
 
 
 @pytest.fixture

@@ -24,6 +24,9 @@ RELEASED_CHART = "weft-0.1.0.tgz"
 IMAGE = "--set=image.repository=weft"
 # Within the Terraform example's network.
 OWN_ADDRESS = "10.87.255.1"
+# A second address of the tests, outside the private networks.
+PUBLIC_ADDRESS = "203.0.113.9"
+USERS = "--set=config.authInternalUsers[0].user=ann,config.authInternalUsers[0].pass=secret"
 
 
 def load(path: str | Path) -> Any:
@@ -100,6 +103,15 @@ class Node:
         wait(f"{self.host} to be ready", lambda: http_status(f"http://{self.address}:9997/ready") == 200)
 
 
+def admits(node: Node, source: str, login: str = "", header: str = "") -> bool:
+    """Whether a viewer at this address may read a path, on which nobody publishes."""
+    flags = ["--interface", source, "--header", header, *(["--user", login] if login else [])]
+    url = f"http://{node.address}:8888/cam/index.m3u8"
+    status = run("curl", "--silent", "--location", "--output", "/dev/null", "--write-out", "%{http_code}", *flags, url)
+    assert status in {"401", "404"}, status
+    return status == "404"
+
+
 def node_of(statefulset: Any, ordinal: int, subnet: str = "10.87.10") -> Node:
     """Builds a node from the pod template, as a kubelet would."""
     template, metadata = statefulset["spec"]["template"], statefulset["metadata"]
@@ -133,7 +145,7 @@ def connect(node: Node) -> None:
     run("ip", "netns", "add", name)
     run("ip", "link", "add", name, "master", "nodes", "type", "veth", "peer", "name", "eth0", "netns", name)
     run("ip", "link", "set", name, "up")
-    commands = f"link set lo up\nlink set eth0 up\naddr add {name}/16 dev eth0\n"
+    commands = f"link set lo up\nlink set eth0 up\naddr add {name}/16 dev eth0\nroute add {PUBLIC_ADDRESS} dev eth0\n"
     run("nsenter", f"--net=/run/netns/{name}", "ip", "-batch", "-", stdin=commands)
     with open("/run/hosts", "a") as hosts:
         print(node.address, node.host, file=hosts)

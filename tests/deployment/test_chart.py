@@ -5,7 +5,7 @@ import json
 import pytest
 import yaml
 
-from harness import CHART, IMAGE, http_status, node_of, render, render_all, start_cluster
+from harness import CHART, IMAGE, USERS, http_status, node_of, render, render_all, start_cluster
 from jobs import LOGS
 from kit.commands import attempt, run
 from kit.processes import Processes
@@ -18,7 +18,7 @@ IMPORT = "--set=importConfig.enabled=true"
 @pytest.mark.parametrize(
     ("level", "flags"),
     [
-        ("restricted", [IMPORT, "--set=checkReadyImage=kubectl,pool.enabled=true"]),
+        ("restricted", [IMPORT, "--set=checkReadyImage=kubectl,pool.enabled=true,pool.existingSecret=token"]),
         ("privileged", ["--values=all-values.yml"]),
     ],
 )
@@ -126,7 +126,7 @@ def test_playback_port_exposed_when_enabled() -> None:
     ],
 )
 def test_values_that_cannot_work_are_refused(values: str, advice: str) -> None:
-    refused = attempt("helm", "template", CHART, IMAGE, "--set", values)
+    refused = attempt("helm", "template", CHART, IMAGE, USERS, "--set", values)
     assert refused.returncode != 0 and advice in refused.stderr
 
 

@@ -24,16 +24,15 @@ from kit.commands import attempt, run
 from kit.processes import Processes
 from kit.waiting import wait
 
-POOL = "--set=pool.enabled=true"
+POOL = "--set=pool.enabled=true,pool.existingSecret=token"
 AUTOSCALING = "--set=pool.autoscaling.enabled=true"
-TOKEN = "--set=pool.existingSecret=token"
 ALL_VALUES = "--values=all-values.yml"
 
 
 def test_pool_is_optional_and_restarts_no_core_pod() -> None:
     assert not render_all("Deployment") and not render_all("HorizontalPodAutoscaler", AUTOSCALING)
     assert not render_all("HorizontalPodAutoscaler", POOL)
-    assert render("StatefulSet", POOL, TOKEN, "--set=pool.nodeSelector.a=b") == render("StatefulSet")
+    assert render("StatefulSet", POOL, "--set=pool.nodeSelector.a=b") == render("StatefulSet")
 
 
 def test_selectors_separate_pool_and_core() -> None:
@@ -78,6 +77,7 @@ def test_canary_pauses_the_pool() -> None:
 @pytest.mark.parametrize(
     ("values", "advice"),
     [
+        ("pool.existingSecret=", "weft cluster token --pool"),
         ("pool.replicas=57", "at most 56 pods"),
         ("pool.replicas=0,pool.ingress=true", "without pods"),
         ("pool.autoscaling.enabled=true,pool.autoscaling.maxReplicas=57", "at most 56 pods"),
@@ -118,26 +118,23 @@ def test_pods_join_and_leave(servers: Processes) -> None:
     def roles() -> dict[str, str]:
         return {one["name"]: one["role"] for one in core[0].status()["nodes"]}
 
-    def run_pod(template: Any, address: str, secrets: dict[str, str]) -> None:
-        (container,) = template["spec"]["containers"]
-        name = "weft-pool-5d9c7b6f48-x7k2p"
-        env = environment(container, name, address)
-        assert secrets.keys() <= env.keys()
-        # No other pod can resolve the name of a Deployment's pod.
-        node = Node(f"{name}.invalid", address, template["metadata"]["annotations"]["weft.yml"], "", env | secrets)
-        connect(node)
-        (node.folder / "weft.yml").write_text(node.config)
-        process = servers.start(*node.inside("weft", *container["args"]))
-        node.wait_ready()
-        wait("a pool node", lambda: roles().get(name) == "pool")
-        assert f"\n{metric} " in run("curl", "--fail", f"http://{address}:9998/metrics")
-        process.terminate()
-        wait("the drain", lambda: http_status(f"http://{address}:9997/ready") == 503)
-        assert process.wait(template["spec"]["terminationGracePeriodSeconds"]) == 0
-        wait("the node to leave", lambda: name not in roles())
-
-    run_pod(render("Deployment", *flags)["spec"]["template"], "10.87.40.10", {})
-    template = render("Deployment", *flags, TOKEN)["spec"]["template"]
+    template = render("Deployment", *flags)["spec"]["template"]
     assert "secretName" not in str(template) and "/run/secrets" not in str(template)
-    token = run(*core[0].inside("weft", "cluster", "token", "--pool")).strip()
-    run_pod(template, "10.87.40.11", {"WEFT_JOIN": token})
+    (container,) = template["spec"]["containers"]
+    name = "weft-pool-5d9c7b6f48-x7k2p"
+    address = "10.87.40.10"
+    env = environment(container, name, address)
+    assert "WEFT_JOIN" in env
+    env["WEFT_JOIN"] = run(*core[0].inside("weft", "cluster", "token", "--pool")).strip()
+    # No other pod can resolve the name of a Deployment's pod.
+    node = Node(f"{name}.invalid", address, template["metadata"]["annotations"]["weft.yml"], "", env)
+    connect(node)
+    (node.folder / "weft.yml").write_text(node.config)
+    process = servers.start(*node.inside("weft", *container["args"]))
+    node.wait_ready()
+    wait("a pool node", lambda: roles().get(name) == "pool")
+    assert f"\n{metric} " in run("curl", "--fail", f"http://{address}:9998/metrics")
+    process.terminate()
+    wait("the drain", lambda: http_status(f"http://{address}:9997/ready") == 503)
+    assert process.wait(template["spec"]["terminationGracePeriodSeconds"]) == 0
+    wait("the node to leave", lambda: name not in roles())

@@ -4,12 +4,12 @@ from pathlib import Path
 
 import pytest
 
-from harness import CHART, IMAGE, RELEASED_CHART, documented, get
+from harness import CHART, IMAGE, RELEASED_CHART, USERS, documented, get
 from kit.commands import attempt, run
 
 pytestmark = pytest.mark.usefixtures("kubernetes")
 
-POD_SERVICES = "--set=podServices.enabled=true,podServices.host=$(POD_NAME).example"
+POD_SERVICES = f"{USERS},podServices.enabled=true,podServices.host=$(POD_NAME).example"
 UDP = ("UDP", 8189)
 
 

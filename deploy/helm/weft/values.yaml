@@ -32,16 +32,8 @@ config:
   metricsPerSession: false
   # RTP over UDP does not pass through a Service. With `udp`, clients must connect to a pod's own address.
   rtspTransports: [tcp]
-  authInternalUsers:
-    - user: any
-      permissions: [{action: publish}, {action: read}]
-    - user: any
-      ips: [127.0.0.1, "::1"]
-      permissions: [{action: api}, {action: metrics}]
-    # The NetworkPolicy narrows this to `networkPolicy.metricsFrom`.
-    - user: any
-      ips: [10.0.0.0/8, 100.64.0.0/10, 172.16.0.0/12, 192.168.0.0/16, "fc00::/7"]
-      permissions: [{action: metrics}]
+  # Without `authInternalUsers` or `authMethod`, private networks may publish, read and scrape metrics. A LoadBalancer, a NodePort,
+  # `ingress`, `podServices` and `hostPorts` require one of these keys: see "Who gets in" in docs/cluster/kubernetes.md.
 
 # Runs `weft config check` in a Job before an upgrade, which stops if `config` or `env` is wrong. It also stops a change that would lose a port.
 checkConfig: true
@@ -52,6 +44,7 @@ checkReady: true
 checkReadyImage: ""
 
 # Imports the paths and users in `config` after each upgrade and rollback. This removes those that were added through the API, and keeps what `env` supplies.
+# Unless `config` has a named user or an `authMethod`, the Job fails rather than remove users, open access or delete footage.
 importConfig:
   enabled: false
   # An image whose entry point is kubectl, within one minor version of the cluster.
@@ -108,7 +101,7 @@ pool:
   enabled: false
   # Without autoscaling. The pool grows until the cluster has 60 nodes, including those of `replicas` and one more during an upgrade.
   replicas: 2
-  # A Secret whose key `token` comes from `weft cluster token --pool`. Otherwise the pods get the cluster's secret, which gives full control.
+  # Required: a Secret whose key `token` comes from `weft cluster token --pool`. The pods wait until it exists.
   existingSecret: ""
   # Sends `ingress.hlsHost` to the pool.
   ingress: false

@@ -82,11 +82,14 @@ the new port, or removes both.
 {{- end }}
 {{- end }}
 
-{{/* Fails if the pool could not reach its size, or its Ingress would lead nowhere. */}}
+{{/* Fails if the pool could not join or reach its size, or its Ingress would lead nowhere. */}}
 {{- define "weft.requireValidPool" -}}
 {{- $pool := .Values.pool }}
 {{- if not (and (hasKey $pool "replicas") ($pool.autoscaling).targetPercent) }}
   {{- fail "the pool's default values are missing: upgrade with --reset-then-reuse-values instead of --reuse-values" }}
+{{- end }}
+{{- if not $pool.existingSecret }}
+  {{- fail "set pool.existingSecret to a Secret whose key `token` comes from `weft cluster token --pool`: see \"A pool for viewers\" in docs/cluster/kubernetes.md" }}
 {{- end }}
 {{- $largest := ternary $pool.autoscaling.maxReplicas $pool.replicas $pool.autoscaling.enabled | int }}
 {{- $limit := sub 59 .Values.replicas }}

@@ -109,6 +109,9 @@ resources:
 {{- end }}
 {{- $bootstrap := dict "expect" 3 "peers" $peers "secretFile" "/run/secrets/weft/cluster.key" }}
 {{- $own := dict "metrics" true "chaos" .Values.chaos "cluster" (dict "bootstrap" $bootstrap) }}
+{{- if not (kindIs "slice" .Values.config.authInternalUsers) }}
+{{- $_ := set $own "authInternalUsers" (include "weft.defaultUsers" .Values.config | fromYamlArray) }}
+{{- end }}
 {{- if (.Values.ingress).enabled }}
 {{- $proxies := .Values.ingress.trustedProxies | default list }}
 {{- if not $proxies }}

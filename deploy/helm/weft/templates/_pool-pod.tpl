@@ -1,7 +1,5 @@
-{{/* The pool's pod template. */}}
+{{/* The pool's pod template. It joins with a token, and does not get the cluster's secret. */}}
 {{- define "weft.poolPod" -}}
-{{- $token := .Values.pool.existingSecret }}
-
 {{- /* The shared templates get the pool's values. Host ports would keep a core pod from returning to its machine. */}}
 {{- $values := set (deepCopy .Values) "hostPorts" false }}
 {{- range $key := list "resources" "nodeSelector" "tolerations" }}
@@ -10,10 +8,8 @@
 {{- $pool := dict "Values" $values }}
 
 {{- $config := include "weft.config" . | fromYaml }}
-{{- if $token }}
-  {{- $_ := set $config.cluster "peers" (concat ($config.cluster.peers | default list) $config.cluster.bootstrap.peers) }}
-  {{- $_ := unset $config.cluster "bootstrap" }}
-{{- end -}}
+{{- $_ := set $config.cluster "peers" (concat ($config.cluster.peers | default list) $config.cluster.bootstrap.peers) }}
+{{- $_ := unset $config.cluster "bootstrap" -}}
 metadata:
   labels: {{- include "weft.poolSelector" . | nindent 4 }}
   annotations: {{- merge (dict "weft.yml" (toYaml $config)) (.Values.podAnnotations | default dict) | toYaml | nindent 4 }}
@@ -32,9 +28,7 @@ spec:
       env:
         {{- include "weft.identityEnv" . | nindent 8 }}
         - {name: WEFT_SERVICEDRAINTIMEOUT, value: {{ .Values.drainSeconds }}s}
-        {{- with $token }}
-        - {name: WEFT_JOIN, valueFrom: {secretKeyRef: {name: {{ quote . }}, key: token}}}
-        {{- end }}
+        - {name: WEFT_JOIN, valueFrom: {secretKeyRef: {name: {{ quote .Values.pool.existingSecret }}, key: token}}}
         {{- include "weft.optionalEnv" . | trim | nindent 8 }}
       ports: {{- include "weft.containerPorts" $pool | trim | nindent 8 }}
       {{- include "weft.probes" . | nindent 6 }}
@@ -44,7 +38,7 @@ spec:
       volumeMounts:
         - {name: data, mountPath: /var/lib/weft}
         {{- range include "weft.volumeMounts" . | fromYamlArray }}
-        {{- if not (and $token (eq .name "secret")) }}
+        {{- if ne .name "secret" }}
         - {{ toJson . }}
         {{- end }}
         {{- end }}
@@ -52,7 +46,7 @@ spec:
     # In memory, because the cluster autoscaler does not remove a machine whose pods have local storage.
     - {name: data, emptyDir: {medium: Memory}}
     {{- range include "weft.volumes" . | fromYamlArray }}
-    {{- if not (and $token (eq .name "secret")) }}
+    {{- if ne .name "secret" }}
     - {{ toJson . }}
     {{- end }}
     {{- end }}

@@ -53,7 +53,9 @@ spec:
       containers:
         - name: import
           image: {{ quote $image }}
-          args: [exec, {{ $name }}-0, --container=weft, "--", weft, config, import, /etc/weft/weft.yml]
+          {{- /* Values without logins must not replace the users that somebody has added through the API. */}}
+          {{- $consent := ternary "--yes, " "" (include "weft.hasLogins" .Values.config | eq "true") }}
+          args: [exec, {{ $name }}-0, --container=weft, "--", weft, config, import, {{ $consent }}/etc/weft/weft.yml]
           terminationMessagePolicy: FallbackToLogsOnError
           securityContext: {{- include "weft.containerSecurity" . | nindent 12 }}
           resources: {{- include "weft.jobResources" . | nindent 12 }}

@@ -1,4 +1,5 @@
 {{- $name := include "weft.name" . }}
+{{- include "weft.requireAccessRules" . }}
 {{- /* `helm upgrade --reuse-values` from an older chart leaves `recordings` unset. */}}
 {{- $recordings := .Values.recordings | default dict }}
 {{- if $recordings.enabled }}
