@@ -56,12 +56,13 @@ resource "aws_instance" "node" {
   tags                   = { Name = "weft-${each.key}" }
 
   user_data = templatefile("${path.module}/cloud-init.yml.tftpl", {
-    name        = each.key
-    node        = each.value
-    peers       = [for node in local.nodes : "${node.address}:8700"]
-    public_host = aws_eip.node[each.key].public_ip
-    network     = local.network
-    unit        = file("${path.module}/../weft.service")
+    name               = each.key
+    node               = each.value
+    peers              = [for node in local.nodes : "${node.address}:8700"]
+    public_host        = aws_eip.node[each.key].public_ip
+    network            = local.network
+    anonymous_networks = var.anonymous_networks
+    unit               = file("${path.module}/../weft.service")
   })
 
   root_block_device {

@@ -14,8 +14,14 @@ variable "admin_networks" {
 }
 
 variable "client_networks" {
-  description = "IPv4 networks that reach the media ports. Until you add users, anyone in them may publish and read."
+  description = "IPv4 networks that reach the media ports."
   type        = list(string)
+}
+
+variable "anonymous_networks" {
+  description = "Networks that may publish and read without a login. The cluster reads them once, when it forms."
+  type        = list(string)
+  default     = []
 }
 
 variable "instance_type" {

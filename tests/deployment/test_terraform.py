@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 import yaml
 
-from harness import DEPLOY, Node, http_status, start_cluster
+from harness import DEPLOY, OWN_ADDRESS, PUBLIC_ADDRESS, Node, admits, http_status, start_cluster
 from kit.commands import run
 from kit.processes import Processes
 
@@ -54,3 +54,25 @@ def test_machines_form_a_cluster(servers: Processes, events: list[Any]) -> None:
     start_cluster(servers, nodes)
     assert len({member["zone"] for member in nodes[0].status()["nodes"]}) == 3
     assert http_status(f"http://{nodes[0].address}:9998/metrics") == 200
+    # A balancer in the VPC would connect from the first address.
+    assert not admits(nodes[0], OWN_ADDRESS) and not admits(nodes[0], PUBLIC_ADDRESS)
+    assert "#setup?token=" in run(*nodes[0].inside("weft", "setup"))
+
+
+@pytest.mark.parametrize("networks", [[], ["192.0.2.0/24"]])
+def test_only_listed_networks_need_no_login(tmp_path: Path, networks: list[str]) -> None:
+    variables = {
+        "name": "a",
+        "node": {"zone": "z", "address": "10.87.0.10"},
+        "peers": [],
+        "public_host": "h",
+        "network": "10.87.0.0/16",
+        "anonymous_networks": networks,
+        "unit": "",
+    }
+    expression = (
+        f'jsonencode(yamldecode(templatefile("{DEPLOY}/terraform/cloud-init.yml.tftpl", {json.dumps(variables)})))'
+    )
+    rendered = json.loads(json.loads(run("tofu", f"-chdir={tmp_path}", "console", stdin=expression)))
+    users = yaml.safe_load(rendered["write_files"][0]["content"])["authInternalUsers"]
+    assert [user.get("ips") for user in users if "publish" in str(user)] == ([networks] if networks else [])
