@@ -32,9 +32,21 @@ services:
     environment: *balanced
     networks: {default: {aliases: [all-nodes]}}
 
+  # Ends the default anonymous access if WEFT_BIND is not loopback, and exits.
+  require-login:
+    extends: {file: compose.images.yml, service: busybox}
+    command: [sh, /require-login.sh, "${WEFT_BIND:-127.0.0.1}"]
+    depends_on: [a, b, c]
+    volumes: ["./require-login.sh:/require-login.sh:ro", "state-a:/state/a:ro", "state-b:/state/b:ro", "state-c:/state/c:ro"]
+    read_only: true
+    cap_drop: [ALL]
+    # To read the nodes' API tokens.
+    cap_add: [DAC_OVERRIDE]
+
   balancer:
     extends: {file: compose.images.yml, service: haproxy}
-    depends_on: [a, b, c]
+    depends_on:
+      require-login: {condition: service_completed_successfully}
     # Its log would hide the setup link. `docker compose logs balancer` shows it.
     attach: false
     networks: {default: {ipv4_address: *address}}

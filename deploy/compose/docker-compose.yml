@@ -3,7 +3,7 @@
 # This file has no `name`: installations that were started in this folder find their volumes by the folder's name.
 #
 # Variables, in the environment or in a .env file:
-#   WEFT_BIND    host address on which ports are published; 0.0.0.0 means all
+#   WEFT_BIND    host address on which ports are published; 0.0.0.0 means all. With this file alone, add users first
 #   WEFT_HOST    address that browsers use for WebRTC media, whose host and container ports must match
 #   WEFT_IMAGE   image to use instead of the one built here
 #   WEFT_TARGET  `ffmpeg` builds the image with ffmpeg and a shell

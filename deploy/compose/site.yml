@@ -5,6 +5,8 @@ services:
   edge:
     extends: {file: edge.yml, service: edge}
     networks: [default, shop]
+    depends_on:
+      require-login: {condition: service_completed_successfully}
 
 networks:
   shop:

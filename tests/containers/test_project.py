@@ -3,7 +3,7 @@
 import json
 from contextlib import closing
 
-from clients import Viewer, request
+from clients import Viewer, can_publish, request
 from kit.manual import sections
 from project import Project, wait
 from steps import Steps
@@ -87,3 +87,32 @@ def test_containers_bypass_the_clients_proxy(project: Project) -> None:
     project.run("DOCKER_CONFIG=$PWD/client docker compose --profile demo up --wait")
     assert "http_proxy=" in project.run("docker compose exec -T balancer env")
     project.wait_for_standby()
+
+
+def test_open_ports_need_a_login(project: Project) -> None:
+    """Docker's proxy gives these clients the gateway's address, as Docker Desktop does with every client."""
+    urls = ["rtsp://127.0.0.1:7554/cam", "rtmp://127.0.0.1:7935/cam", "rtsp://127.0.0.1:8554/cam"]
+    project.check_out()
+    project.run("docker compose up --wait")
+    assert all(map(can_publish, urls))
+
+    project.append(".env", "WEFT_BIND=0.0.0.0\n")
+    project.run("docker compose --profile demo up --wait")
+    assert not any(map(can_publish, urls))
+    assert request(7888, "/demo/index.m3u8")[0] == request(7996, "/list?path=demo")[0] == 401
+    project.wait_for_standby()
+
+    permissions = "[{action: publish}, {action: read}, {action: playback}]"
+    users = f"authInternalUsers: [{{user: any, ips: [10.0.0.0/8, 100.64.0.0/10], permissions: {permissions}}}]"
+    project.run(f"echo '{users}' | docker compose exec -T a weft config import --merge --yes /dev/stdin")
+    project.run("docker compose up --wait")
+    assert can_publish(urls[0])
+
+
+def test_cluster_forms_with_open_ports(project: Project) -> None:
+    project.check_out()
+    project.run("WEFT_BIND=0.0.0.0 docker compose up --wait")
+    project.wait_for_nodes(*"abc")
+    assert not can_publish("rtsp://127.0.0.1:7554/cam")
+    assert "#setup" in project.run("docker compose exec a weft setup")
+    project.wait_for_problems()
