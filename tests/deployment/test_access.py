@@ -111,6 +111,7 @@ def test_suggested_values_close_the_cluster(servers: Processes, tmp_path: Path) 
     node = form(servers, 50, BALANCER, f"--values={tmp_path}/values.yml")
     assert not admits(node, OWN_ADDRESS) and admits(node, PUBLIC_ADDRESS, "admin:secret")
     run("curl", "--fail", f"http://{node.address}:9998/metrics")
+    run(*node.inside("sh", "-ec", documented("weft cluster backup - > FILE") + "; test -s FILE"))
 
 
 def test_users_from_variables(servers: Processes) -> None:
