@@ -147,7 +147,9 @@ mod tests {
         let environment = vec![("WEFT_COMPATIBILITY".to_owned(), "mediamtx".to_owned())];
         let switched = Config::load(&LoadSource { environment, ..LoadSource::default() }).unwrap().config;
         assert_eq!(switched.compatibility.risks.len(), 3);
-        let stated = config(&format!("{STATED}\n{USERS}: {MEDIAMTX_USERS}"));
+        let mut stated = config(&format!("{STATED}\n{USERS}: {MEDIAMTX_USERS}"));
+        // No key stands for this.
+        stated.auth.incomplete_entries = crate::auth::IncompleteEntries::Unrestricted;
         assert_eq!(Config { compatibility: Compatibility::default(), ..switched }, stated);
     }
 

@@ -27,7 +27,7 @@ fn newer_prefixes_win() {
 fn ignored_credentials_fail_closed() {
     for name in ["MTX_AUTHINTERNALUSERS_0_USERNAME", "MTX_AUTHINTERNALUSERS_5_USER", "RTSP_PATHS_ALL_PUBLISH_PASS"] {
         let error = load("api: yes", &[(name, "ann")]).unwrap_err();
-        assert!(error.contains(name) && error.contains("everybody could publish"), "{error}");
+        assert!(error.contains(name) && error.contains("could publish and read without a login"), "{error}");
         assert_eq!(load("authInternalUsers: []", &[(name, "ann")]).unwrap().warnings.len(), 1, "{name}");
     }
     assert!(load("api: yes", &[("MTX_PATHS_A_READPASS", "p\u{fffd}ss")]).unwrap_err().contains("not valid UTF-8"));

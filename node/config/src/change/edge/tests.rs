@@ -124,6 +124,7 @@ fn servers_are_left_to_core_nodes_unless_local_or_public() {
 hlsCDNSecret: secret-cdn
 authMethod: jwt
 authJWTJWKS: https://id.example/keys?token=secret-jwks
+authJWTAudience: weft
 authJWTIssuers: [{issuer: a, jwks: 'https://a.example/keys'}]
 webhooks:
   - {url: 'https://hooks.example/secret-one', secret: secret-a}

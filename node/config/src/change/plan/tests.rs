@@ -193,7 +193,7 @@ fn file_with(logins: &str) -> Json {
 fn rollback_names_passwords_and_users() {
     let mut node = TestNode::new(&file_with("ann:1 bob:1"));
     let opened = node.apply(&Edit::User(UserEdit::Replace(node.id("ann"), fields(&json!({"user": "ann"})))));
-    assert_eq!(texts(opened.unwrap()), ["the user `ann` is admitted with any password"]);
+    assert_eq!(texts(opened.unwrap()), ["the user `ann` has no password, and cannot log in"]);
     node.apply(&Edit::User(UserEdit::Delete(node.id("bob")))).unwrap();
     assert_eq!(
         texts(node.apply(&node.rollback(0)).unwrap()),

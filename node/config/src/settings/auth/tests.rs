@@ -38,7 +38,7 @@ fn default_is_private_media_and_local_api() {
 fn blanket_permission_needs_explicit_api() {
     for file in [
         "authMethod: http\nauthHTTPAddress: http://localhost/\nauthHTTPExclude: [{action: api}, {action: pprof}]",
-        "authMethod: jwt\nauthJWTJWKS: http://localhost/\nauthJWTExclude: [{action: api}]",
+        "authMethod: jwt\nauthJWTJWKS: http://localhost/\nauthJWTAudience: weft\nauthJWTExclude: [{action: api}]",
         "authInternalUsers: [{user: any, permissions: [{action: api}]}]",
     ] {
         for (more, opens, warning) in [("", false, "only for this machine"), ("api: yes", true, "every host")] {

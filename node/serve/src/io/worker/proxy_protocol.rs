@@ -256,11 +256,15 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn unnamed_and_loopback_clients_are_unknown() {
+    async fn unnamed_and_loopback_clients_are_not_local() {
         let unspecified = b"\r\n\r\n\0\r\nQUIT\n\x21\x00\x00\x00rest";
-        for bytes in [&b"PROXY UNKNOWN\r\nrest"[..], b"PROXY TCP4 127.0.0.1 127.0.0.1 1 1935\r\nrest", unspecified] {
+        for (bytes, expected) in [
+            (&b"PROXY UNKNOWN\r\nrest"[..], "0.0.0.0:"),
+            (unspecified, "0.0.0.0:"),
+            (b"PROXY TCP4 127.0.0.1 127.0.0.1 1 1935\r\nrest", "169.254.0.0:"),
+        ] {
             let (client, rest) = parsed(bytes, LOCALHOST).await;
-            assert!(client.unwrap().starts_with("0.0.0.0:") && rest == b"rest", "{bytes:?}");
+            assert!(client.unwrap().starts_with(expected) && rest == b"rest", "{bytes:?}");
         }
     }
 }
