@@ -152,9 +152,11 @@ fn confirmed(
 
 /// Whether a change removes users, opens access or deletes footage.
 fn is_dangerous(answer: &Value) -> bool {
+    let plan = answer["plan"].as_array().map_or(&[][..], Vec::as_slice);
     let is_dangerous_effect = |effect: &Value| match effect["kind"].as_str().unwrap_or_default() {
         "userRemoved" | "passwordRemoved" | "footageOpened" | "footageExpires" | "footageUnknown" => true,
-        "accessGained" | "renditionOpened" => effect["user"] == "any",
+        "accessGained" => effect["user"] == "any" && !plan.iter().any(|other| narrows(effect, other)),
+        "renditionOpened" => effect["user"] == "any",
         _ => false,
     };
     // A plan covers only the internal users, so the removal of any other restriction counts as opening access.
@@ -162,8 +164,18 @@ fn is_dangerous(answer: &Value) -> bool {
         let key = difference["key"].as_str().and_then(|key| key.rsplit('.').next()).unwrap_or_default();
         RESTRICTIONS.contains(&key) && !is_unset(&difference["from"]) && is_unset(&difference["to"])
     };
-    answer["plan"].as_array().into_iter().flatten().any(is_dangerous_effect)
+    plan.iter().any(is_dangerous_effect)
         || answer["differences"].as_array().into_iter().flatten().any(removes_restriction)
+}
+
+/// Whether a `gained` permission only takes the place of a `lost` one that held for every address.
+fn narrows(gained: &Value, lost: &Value) -> bool {
+    let had_action = |action: &Value| lost["actions"].as_array().is_some_and(|actions| actions.contains(action));
+    lost["kind"] == "accessLost"
+        && lost["user"] == gained["user"]
+        && lost["ips"].is_null()
+        && (lost["path"] == "" || lost["path"] == gained["path"])
+        && gained["actions"].as_array().into_iter().flatten().all(had_action)
 }
 
 fn is_unset(value: &Value) -> bool {
