@@ -77,5 +77,5 @@ fn sockets(config: &Config) -> impl Iterator<Item = (Listener, SocketAddr, IpPro
     })
 }
 
-/// Unauthenticated connections alone can use 6,000 descriptors.
+/// From this limit on, a node keeps its whole reserve of descriptors, and has 12,000 left for clients.
 const DESCRIPTORS_MIN: u64 = 16_384;
