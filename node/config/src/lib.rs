@@ -27,7 +27,7 @@ pub use self::change::edit::{Edit, check_own, split, take_nulls};
 pub use self::change::effective::{EffectiveConfig, LocalConfig};
 pub use self::change::import::{ImportFile, ImportedConfig};
 pub use self::change::items::RevisionNote;
-pub use self::change::overrides::OverriddenKey;
+pub use self::change::overrides::{OverriddenKey, PathOrUser};
 pub use self::change::plan::{ChangeEffect, EffectKind};
 pub use self::change::recording::RecordingChange;
 pub use self::change::supplied::SuppliedSetting;

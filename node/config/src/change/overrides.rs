@@ -1,10 +1,12 @@
 //! Lists what edits through the API override on this node.
 
+use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 
 use super::edit::Edit;
 use super::effective::{EffectiveConfig, LocalConfig};
 use super::user_merge::EditedUsers;
+use super::users::{USERS, name_of};
 use crate::keys::place::KeyPlace;
 use crate::keys::shared::{Difference, KeyValues, SharedConfig};
 
@@ -17,6 +19,29 @@ pub struct OverriddenKey {
     pub in_file: Option<Json>,
     /// The value from the edit.
     pub in_effect: Option<Json>,
+}
+
+/// An entry of `paths`, or the entries of one name in `authInternalUsers`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum PathOrUser {
+    /// The entry's name.
+    Path(String),
+    /// The user's name.
+    User(String),
+}
+
+impl PathOrUser {
+    /// Whether these settings list it.
+    pub fn is_in(&self, shared: &SharedConfig) -> bool {
+        match self {
+            Self::Path(name) => shared.paths.contains_key(name),
+            Self::User(name) => {
+                let users = shared.global.get(USERS).and_then(Json::as_array);
+                users.is_some_and(|users| users.iter().any(|user| name_of(user) == name))
+            }
+        }
+    }
 }
 
 impl LocalConfig {
@@ -50,10 +75,12 @@ impl EffectiveConfig {
         self.document.edits.paths_in(&self.local.shared)
     }
 
-    /// The number of paths and users that have edits.
-    pub fn edited_paths_and_users(&self) -> usize {
-        let edits = &self.document.edits;
-        edits.paths.size() + edits.users.as_ref().map_or(0, EditedUsers::len)
+    /// The users and paths that the API has added, and that the file has come to list too.
+    pub fn added_entries_of_file(&self) -> impl Iterator<Item = PathOrUser> {
+        let users = self.document.edits.users.iter().flat_map(EditedUsers::added);
+        let users = users.map(|name| PathOrUser::User(name.to_owned())).filter(|user| user.is_in(&self.local.shared));
+        let paths = self.edited_paths_of_file().into_iter().filter(|name| self.keys_of_added_path(name).is_some());
+        users.chain(paths.cloned().map(PathOrUser::Path))
     }
 
     /// Whether the latest revision has only ended edits that the file agreed with.

@@ -124,8 +124,9 @@ impl EditedUsers {
         }
     }
 
-    pub(crate) fn len(&self) -> usize {
-        self.0.len()
+    /// The users that the API has added.
+    pub(crate) fn added(&self) -> impl Iterator<Item = &str> {
+        self.0.iter().filter(|(_, origin)| **origin == UserOrigin::Api).map(|(name, _)| name.as_str())
     }
 
     pub(crate) fn is_empty(&self) -> bool {

@@ -16,7 +16,6 @@ use weft_config::users::describe;
 use super::access;
 use super::file_access::AppliedAccess;
 use super::file_edits::SeenOverrides;
-use super::file_history::FileState;
 use crate::app::configuration::lacks_a_file;
 
 /// The most keys or users that a cause names.
@@ -57,7 +56,7 @@ impl OverrideCheck {
         let mut keys = self.seen.update(file, &overridden);
         keys.extend(self.seen.copied_paths.update(config));
         let keys: Vec<_> = keys.iter().map(|key| format!("`{key}`")).collect();
-        let reverted = self.seen.history.update(FileState::of(config), config.follows_settling());
+        let reverted = self.seen.history.update(config);
         if self.seen != before {
             drop(self.file.save_in_background(&self.seen));
         }
@@ -144,7 +143,7 @@ impl SettingsCheck {
 }
 
 fn reverted_file(config: &EffectiveConfig, revision: u64) -> ProblemFinding {
-    let cause = "paths or users from the API were handed over to a file that had them too; the earlier file is back, and \
+    let cause = "paths or users from the API were handed over to a file that had them too; the present file \
                  lacks them";
     let remedy = format!(
         "`weft config rollback {revision}` brings them back; otherwise any change of the file or the settings ends this entry"

@@ -89,7 +89,7 @@ fn trial_of_an_export_is_listed_and_can_be_undone() {
     assert!(!has_door() && site.admits_strangers());
 
     let command = problem["remedy"].as_str().unwrap().split('`').nth(1).unwrap().strip_prefix("weft ").unwrap();
-    run(&site, command);
+    run(&site, &format!("{command} --yes"));
     assert!(has_door() && !site.admits_strangers());
     problems::wait_end(site.api(), "fileReverted");
 }
@@ -98,10 +98,12 @@ fn trial_of_an_export_is_listed_and_can_be_undone() {
 fn camera_that_outlives_its_copy_in_the_file_is_listed() {
     let _limit = Deadline::seconds(120);
     let site = Site::new("");
-    let mut node = site.start();
+    let _node = site.start();
     assert_eq!(site.send("POST", ADD_DOOR, &json!({"title": "Door", "maxReaders": 3})).status, 200);
     write_file(&site, "", "  door: {maxReaders: 3}\n");
-    node.wait_output("the reload", 30, |log| log.contains("configuration reloaded"));
+    wait::until("the node to notice the copy", 30, || {
+        fs::read_to_string(site.path("weft-data/file-settings.json")).ok().filter(|seen| seen.contains("door"))
+    });
     write_file(&site, "", "");
     problems::wait_start(site.api(), "fileOverridden", &["`paths.door`"]);
     assert_eq!(site.send("DELETE", "/v3/config/paths/delete/door", &Value::Null).status, 200);
