@@ -228,11 +228,11 @@ impl AccessRules {
 
     /// Identifies the client. Every route on this port uses this, also those that pass requests on.
     pub(super) fn arrival(&self, request: &Request) -> Arrival {
-        let auth_has_private_rules = |services: &Arc<Services>| services.config.load().auth.has_private_rules();
+        let admits_by_address = |services: &Arc<Services>| services.config.load().auth.admits_by_address();
         let trust = ProxyTrust {
             proxies: &self.trusted_proxies,
             header: self.client_address_header.as_ref(),
-            admits_private: self.services.as_ref().is_some_and(auth_has_private_rules),
+            admits_private: self.services.as_ref().is_some_and(admits_by_address),
         };
         Arrival::at_api_port(trust, socket_peer(request), request)
     }

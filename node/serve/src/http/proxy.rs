@@ -19,14 +19,14 @@ pub struct ProxyTrust<'a> {
     pub proxies: &'a [IpRange],
     /// `clientAddressHeader`.
     pub header: Option<&'a HeaderName>,
-    /// Whether a private address is enough to get in, as it is by default.
+    /// Whether an address is enough to get in, as it is by default.
     pub admits_private: bool,
 }
 
 impl<'a> ProxyTrust<'a> {
     /// For a server with these trusted proxies.
     pub fn new(proxies: &'a [IpRange], config: &'a Config) -> Self {
-        Self { proxies, header: config.client_address_header.as_ref(), admits_private: config.auth.has_private_rules() }
+        Self { proxies, header: config.client_address_header.as_ref(), admits_private: config.auth.admits_by_address() }
     }
 
     /// The client of a media request, and whether a trusted proxy or another port of this node stands before it.

@@ -29,7 +29,9 @@ pub(super) fn refused_networks(networks: &[IpRange]) -> Option<ProblemFinding> {
     let cause =
         format!("only private networks get in without a login, so clients from {} were refused", some_of(&names));
     let mut remedy =
-        "if they are yours, give them a login, or add their network to the `ips` of the user `any`".to_owned();
+        "if they are yours, give them a login, or add their network to the `ips` of the user `any` (beside \
+         `readUser` and the like, to `readIPs` or `publishIPs`; for a source that listens, to `?source=`)"
+            .to_owned();
     if networks.iter().any(has_proxy) {
         remedy += ", and list the proxy in the server's `…TrustedProxies`";
     }
@@ -41,15 +43,17 @@ fn open_access(auth: &AuthConfig) -> Option<ProblemFinding> {
     if !matches!(auth.method, AuthMethod::Internal(_)) {
         return None;
     }
-    let open = [(Action::Publish, "publish to"), (Action::Playback, "play back")];
-    let verbs: Vec<_> =
-        open.iter().filter(|(action, _)| auth.is_open_on_all_paths(*action)).map(|(_, verb)| *verb).collect();
+    let actions = [(Action::Publish, "publish to"), (Action::Playback, "play back")];
+    let (open, verbs): (Vec<_>, Vec<_>) =
+        actions.into_iter().filter(|(action, _)| auth.is_open_on_any_name(*action)).unzip();
     if verbs.is_empty() {
         return None;
     }
-    let cause = format!("anybody who reaches a node may {} all paths without a login", verbs.join(" and "));
-    let remedy =
-        "give the user `any` the `ips` of your networks; if everybody is meant, write `ips: [0.0.0.0/0, '::/0']`";
+    let is_blanket = open.into_iter().all(|action| auth.is_open_on_all_paths(action));
+    let paths = if is_blanket { "all paths" } else { "paths of any name" };
+    let cause = format!("anybody who reaches a node may {} {paths} without a login", verbs.join(" and "));
+    let remedy = "give the user `any` the `ips` of your networks, or beside `readUser` and the like, set `publishIPs` and \
+                  `readIPs`; if everybody is meant, write `[0.0.0.0/0, '::/0']`";
     Some(finding(ProblemCode::AccessOpen, USERS, cause, remedy))
 }
 

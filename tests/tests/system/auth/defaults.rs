@@ -24,7 +24,17 @@ fn open_entry_is_listed_until_it_has_networks() {
     let answer =
         send_json(&server, "PATCH", &format!("/v3/config/internal-users/patch/{id}"), r#"{"ips": ["0.0.0.0/0"]}"#);
     assert_eq!(answer.status, 200, "{}", answer.body);
-    problems::wait_codes(server.api_address(), &[]);
+    problems::wait_end(server.api_address(), "accessOpen");
+}
+
+#[test]
+fn open_catch_all_is_listed() {
+    let _limit = Deadline::seconds(90);
+    let by_pattern = with_users("{user: any, permissions: [{action: publish, path: '~.+'}]}");
+    let paths = "  door: {readUser: ann, readPass: secret}\n";
+    for server in [by_pattern, Server::with_paths("compatibility: mediamtx", paths)] {
+        problems::wait_start(server.api_address(), "accessOpen", &["paths of any name"]);
+    }
 }
 
 #[test]

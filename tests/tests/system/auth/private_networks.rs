@@ -68,12 +68,25 @@ fn without_a_file() {
         let refused = ["203.0.113.5", "2001:db8::/64", "behind a proxy"];
         site.node.inside(|| problems::wait_start(api(), "networkRefused", &refused));
         assert!(site.process.log().contains("add 203.0.113.5 to the `ips` of the user `any`"));
+        site.add_administrator();
+        site.node.inside(|| problems::wait_end(api(), "networkRefused"));
     });
 }
 
 #[test]
 fn with_a_file_of_only_paths() {
     with_node(Some("paths: {all_others: }"), |site| site.assert_admits(true, false));
+}
+
+/// The proxy's own address is on the list, and must not stand in for its clients.
+#[test]
+fn with_fewer_networks() {
+    let file = "authInternalUsers:
+  - {user: any, ips: [127.0.0.1], permissions: [{action: api}, {action: publish}, {action: read}]}";
+    with_node(Some(file), |site| {
+        let proxy = SocketAddr::new(PUBLIC[0].parse().unwrap(), 8888 + PROXY_OFFSET);
+        assert_eq!(site.stranger.inside(|| http::get(proxy, "/cam/")).unwrap().status, 401);
+    });
 }
 
 #[test]

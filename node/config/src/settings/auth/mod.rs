@@ -20,6 +20,8 @@ pub(crate) use self::read::{depends_on_paths, login_revision, read};
 pub(crate) use self::rules::check;
 pub use self::saved_login::{LoginEdit, SavedLogin};
 pub use self::secret::StoredSecret;
+use super::paths::plain_name;
+use crate::syntax::network::UNKNOWN_CLIENT;
 
 /// The `auth…` keys.
 #[derive(Clone, Debug, PartialEq)]
@@ -137,7 +139,7 @@ pub struct AuthServerConfig {
 impl UserConfig {
     /// Whether the user may pass a permission on. A link works from any address, so one with `ips` may not.
     pub fn may_share(&self, action: Action, path: &PathName) -> bool {
-        let access = Access { action, path: Some(path), address: crate::syntax::network::UNKNOWN_CLIENT };
+        let access = Access { action, path: Some(path), address: UNKNOWN_CLIENT };
         self.password.is_some() && self.rule.networks.is_empty() && self.rule.allows(&access)
     }
 }
@@ -219,6 +221,14 @@ impl AuthConfig {
         self.anonymous.iter().any(|rule| rule.networks.is_empty() && rule.is_blanket(action))
     }
 
+    /// Like [`Self::is_open`], but on paths that a client makes up. That includes `all_others`, and patterns like `~.+`.
+    pub fn is_open_on_any_name(&self, action: Action) -> bool {
+        let open = || self.anonymous.iter().filter(|rule| rule.networks.is_empty()).flat_map(|rule| &rule.permissions);
+        // No pattern that is meant to restrict anything matches both of these.
+        let mut made_up = ["q7", "Zx/9_k"].into_iter().filter_map(plain_name);
+        made_up.all(|path| open().any(|permission| permission.action == action && permission.covers(&path)))
+    }
+
     /// Like [`Self::is_open_on_all_paths`], but it is enough that all private networks may.
     pub fn is_open_by_default_or_wider(&self, action: Action) -> bool {
         self.anonymous.iter().any(|rule| rule.is_default_or_wider() && rule.is_blanket(action))
@@ -229,9 +239,14 @@ impl AuthConfig {
         self.anonymous.iter().filter(|rule| rule.has_default_networks())
     }
 
-    /// Whether there are any [`Self::private_rules`].
-    pub fn has_private_rules(&self) -> bool {
-        self.private_rules().next().is_some()
+    /// Whether media rely on a client's address alone, so that a proxy's address must not stand in for a stranger's.
+    pub fn admits_by_address(&self) -> bool {
+        // MediaMTX ignores the headers of a proxy that is not listed.
+        let is_like_mediamtx = self.incomplete_entries == IncompleteEntries::Unrestricted;
+        let is_by_address = |rule: &AccessRule| {
+            !rule.covers(UNKNOWN_CLIENT) && rule.permissions.iter().any(|permission| permission.action.has_path())
+        };
+        self.private_rules().next().is_some() || !is_like_mediamtx && self.anonymous.iter().any(is_by_address)
     }
 
     /// The key that configures anonymous access.
