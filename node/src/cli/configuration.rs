@@ -159,13 +159,21 @@ fn is_dangerous(answer: &Value) -> bool {
         "renditionOpened" => effect["user"] == "any",
         _ => false,
     };
-    // A plan covers only the internal users, so the removal of any other restriction counts as opening access.
-    let removes_restriction = |difference: &Value| {
-        let key = difference["key"].as_str().and_then(|key| key.rsplit('.').next()).unwrap_or_default();
-        RESTRICTIONS.contains(&key) && !is_unset(&difference["from"]) && is_unset(&difference["to"])
-    };
-    plan.iter().any(is_dangerous_effect)
-        || answer["differences"].as_array().into_iter().flatten().any(removes_restriction)
+    plan.iter().any(is_dangerous_effect) || answer["differences"].as_array().into_iter().flatten().any(may_open_access)
+}
+
+/// Judges the keys that decide access besides the internal users, which are all that a plan covers.
+fn may_open_access(difference: &Value) -> bool {
+    let key = difference["key"].as_str().and_then(|key| key.rsplit('.').next()).unwrap_or_default();
+    let (from, to) = (&difference["from"], &difference["to"]);
+    match key {
+        "publishIPs" | "readIPs" => !is_unset(from) || !is_unset(to),
+        "clientAddressHeader" => true,
+        "compatibility" => to == "mediamtx",
+        "playback" => to == true,
+        _ if key.ends_with("TrustedProxies") => !is_unset(to),
+        _ => RESTRICTIONS.contains(&key) && !is_unset(from) && is_unset(to),
+    }
 }
 
 /// Whether a `gained` permission only takes the place of a `lost` one that held for every address.
@@ -183,16 +191,8 @@ fn is_unset(value: &Value) -> bool {
 }
 
 /// The keys outside `authInternalUsers` without which more clients get in.
-const RESTRICTIONS: [&str; 8] = [
-    "authJWTIssuer",
-    "authJWTAudience",
-    "publishPass",
-    "publishIPs",
-    "readPass",
-    "readIPs",
-    "srtPublishPassphrase",
-    "srtReadPassphrase",
-];
+const RESTRICTIONS: [&str; 6] =
+    ["authJWTIssuer", "authJWTAudience", "publishPass", "readPass", "srtPublishPassphrase", "srtReadPassphrase"];
 
 fn report(client: &ApiClient, answer: Result<Option<Value>, ApiClientError>) -> Exit {
     let answer = match answer {

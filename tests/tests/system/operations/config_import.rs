@@ -84,6 +84,7 @@ fn script_must_confirm_what_opens_access() {
         (ann.to_owned(), ann.replace("]}]", "]}, {user: any, permissions: [{action: read, path: door}]}]"), true),
         ("compatibility: mediamtx".to_owned(), cameras.to_owned(), false),
         (String::new(), "compatibility: mediamtx".to_owned(), true),
+        ("pathDefaults: {readIPs: [10.0.0.0/8]}".to_owned(), "pathDefaults: {readIPs: [0.0.0.0/0]}".to_owned(), true),
         (jwt.to_owned(), cameras.to_owned(), true),
         (format!("{jwt}\nauthJWTAudience: weft"), jwt.to_owned(), true),
         ("pathDefaults: {readUser: ann, readPass: secret}".to_owned(), cameras.to_owned(), true),

@@ -31,7 +31,8 @@ struct UserPermission {
 
 pub(super) fn effects(before: &SharedConfig, after: &SharedConfig, edit: Option<&Edit>) -> Vec<ChangeEffect> {
     let entries = [before, after].map(|shared| entries_in_effect(&shared.global));
-    let [old, new] = entries.each_ref().map(|entries| permissions(entries));
+    let [old, new] = [(before, &entries[0]), (after, &entries[1])]
+        .map(|(shared, entries)| permissions(entries, compatibility::is_stated(&shared.global)));
     let is_rollback = matches!(edit, Some(Edit::Rollback(..)));
     let without_password = if compatibility::is_stated(&after.global) {
         "is admitted with any password"
@@ -107,13 +108,17 @@ fn text(value: &Json) -> &str {
     value.as_str().unwrap_or_default()
 }
 
-fn permissions(entries: &[Json]) -> BTreeSet<UserPermission> {
+fn permissions(entries: &[Json], is_like_mediamtx: bool) -> BTreeSet<UserPermission> {
     let mut all = BTreeSet::new();
     for entry in entries {
         for permission in entry["permissions"].as_array().into_iter().flatten() {
             let action = text(&permission["action"]).to_owned();
             let path =
                 Action::from_name(&action).is_some_and(Action::has_path).then(|| text(&permission["path"]).to_owned());
+            // `api` or `metrics` with a path grants nothing.
+            if path.is_none() && !text(&permission["path"]).is_empty() && !is_like_mediamtx {
+                continue;
+            }
             all.insert(UserPermission { user: name_of(entry).to_owned(), path, networks: networks(entry), action });
         }
     }
