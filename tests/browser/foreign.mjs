@@ -26,7 +26,8 @@ try {
     const add = (name, more) => [`/v3/config/paths/add/${name}`, { method: 'POST', body: '{}', ...more }];
     const ways = {
       read: ['/v3/paths/list', {}],
-      backup: ['/cluster/backup', {}],
+      // Without `omit`, the browser would ask for a password and wait.
+      backup: ['/cluster/backup', { credentials: 'omit' }],
       readWithPassword: ['/v3/paths/list', { headers: password }],
       readWithToken: ['/v3/paths/list', { headers: { Authorization: 'Bearer made-up' } }],
       change: add('plain', {}),

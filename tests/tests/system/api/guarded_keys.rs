@@ -27,6 +27,7 @@ fn protected_changes_need_token() {
     for (route, body, key) in [
         (GLOBAL, json!({"runOnDisconnect": "true", "hlsSegmentCount": 9}), "runOnDisconnect"),
         (GLOBAL, json!({"logFile": "other.log"}), "logFile"),
+        (GLOBAL, json!({"apiPatchNull": "remove", "logFile": "third.log"}), "logFile"),
         (GLOBAL, json!({"logFile": null}), "logFile"),
         (GLOBAL, json!({"rtspServerKey": "./server.key"}), "rtspServerKey"),
         (GLOBAL, json!({"authJWTIssuer": "me"}), "authJWTIssuer"),
@@ -107,14 +108,14 @@ fn self_added_users_gain_no_privileges() {
 }
 
 #[test]
-fn anonymous_backups_and_tokens_are_local_only() {
+fn backups_and_tokens_need_credentials() {
     let _limit = Deadline::seconds(120);
     let users = "authInternalUsers: [{user: any, ips: [127.0.0.1, 192.0.2.1], permissions: [{action: api}]}]";
     let server = Server::with(&format!("apiTrustedProxies: [127.0.0.1]\n{users}"));
     let status = |route, headers: &str| send(&server, route, headers, &json!({"validForSeconds": 1})).status;
     // A standalone node cannot issue join tokens.
     for (route, granted) in [("GET /cluster/backup", 200), ("POST /cluster/tokens", 409)] {
-        assert_eq!(status(route, ""), granted);
+        assert_eq!(status(route, ""), 401);
         let remote = "X-Forwarded-For: 192.0.2.1\r\n";
         assert_eq!([status("GET /v3/info", remote), status(route, remote)], [200, 401]);
         assert_eq!(status(route, "X-Forwarded-For: 127.0.0.1\r\n"), 401);

@@ -44,6 +44,7 @@ fn listed_caller_changes_commands_and_renames_a_camera() {
 fn api_cannot_widen_the_list() {
     let _limit = Deadline::seconds(60);
     let server = start();
+    assert_eq!(send(&server, GLOBAL, LISTED, &json!({"apiPatchNull": "remove"})).status, 200);
     for list in [json!(["0.0.0.0/0"]), Value::Null] {
         assert_eq!(send(&server, GLOBAL, LISTED, &json!({"apiPrivilegedIPs": list})).status, 400);
     }

@@ -37,7 +37,7 @@ fn token_has_its_users_rights_until_it_ends() {
     let [id, token] = save(cluster.nodes[0].api_address());
     cluster.wait("the login to spread", |_| first_path(api, &token).is_some());
     assert_eq!(send(&token, "GET", "/v3/paths/list").status, 401);
-    assert_eq!([token.as_str(), "open:x"].map(|login| send(login, "POST", "/v3/logins/add").status), [403, 403]);
+    assert_eq!([token.as_str(), "open:x"].map(|login| send(login, "POST", "/v3/logins/add").status), [403, 401]);
     assert_eq!(send("other:different", "GET", "/v3/logins/list").json()["itemCount"], 0);
     assert_eq!(node.ask("/v3/logins/list")["items"][0]["user"], "guard");
     assert!(!node.ask("/v3/config/global/get").to_string().contains(&token));

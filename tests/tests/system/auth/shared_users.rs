@@ -73,7 +73,7 @@ fn user_removal_is_clusterwide_and_durable() {
 fn legacy_path_credentials_work_via_api() {
     let _limit = Deadline::seconds(60);
     let mut server = Server::start();
-    server.wait_log(&["everybody may publish and read", "`authInternalUsers` restricts that"]);
+    server.wait_log(&["private networks and configured users may publish and read"]);
     let _publisher = Client::Ffmpeg.publish_looping(&server, Transport::Tcp, PATH, MEDIA);
     server.wait_ready(PATH);
     let (hls, api) = (server.hls_address(), server.api_address());

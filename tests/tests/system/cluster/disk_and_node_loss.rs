@@ -1,7 +1,6 @@
 //! Recovery from a full disk and from the permanent loss of a node, a majority or the whole cluster.
 
 use std::fs;
-use std::process::Command;
 
 use weft_tests::cluster::{Cluster, Setup};
 use weft_tests::deadline::Deadline;
@@ -158,11 +157,11 @@ fn backup_restores_into_new_cluster() {
     let first = cluster.wait_owner("cam", Some("b"));
     let file = cluster.nodes[0].data().join("../backup");
     let api = format!("http://{}", cluster.nodes[0].api_address());
-    let said = tools::run(Command::new(tools::weft()).args(["cluster", "backup", "--api", &api]).arg(&file));
+    let said = tools::run(cluster.nodes[0].command().args(["cluster", "backup", "--api", &api]).arg(&file));
     assert!(said.contains("written"), "{said}");
     let piped = file.with_extension("piped");
     let output = fs::File::create(&piped).expect("make a file");
-    tools::run(Command::new(tools::weft()).args(["cluster", "backup", "-", "--api", &api]).stdout(output));
+    tools::run(cluster.nodes[0].command().args(["cluster", "backup", "-", "--api", &api]).stdout(output));
     drop(publisher);
     for node in &mut cluster.nodes {
         node.kill();

@@ -136,13 +136,13 @@ fn edges_exchange_media_and_make_no_changes() {
 
     let changes = [
         ("POST", "/v3/config/paths/add/new", json!({})),
-        ("POST", "/cluster/tokens", json!({"edge": true})),
+        ("POST", "/cluster/tokens", json!({"edge": true, "paths": ["all"]})),
         ("POST", "/cluster/rekey", Value::Null),
         ("DELETE", "/cluster/nodes/a", Value::Null),
         ("POST", "/cluster/paths/move", json!({"path": "lobby", "node": "shop"})),
     ];
     for (method, route, body) in changes {
-        let answer = cluster.nodes[shop].send(method, route, &body);
+        let answer = cluster.nodes[shop].send_as_owner(method, route, &body);
         assert!(answer.status == 409 && answer.body.contains("a core node (a, b, c)"), "{route}: {}", answer.body);
     }
 

@@ -79,8 +79,14 @@ fn standalone_backup_has_the_file() {
         let (code, text) = run_on(&cluster.nodes[at], "cluster restore ../saved");
         assert_eq!((code, text.contains("file lacks")), (0, at != 2), "{text}");
         start_alone(&mut cluster.nodes[at]);
-        for route in ["/v3/config/paths/list", "/v3/config/internal-users/list"] {
-            assert_eq!(cluster.nodes[at].ask(route), cluster.nodes[0].ask(route));
+        let [paths, users] = ["paths", "internal-users"]
+            .map(|list| [at, 0].map(|at| cluster.nodes[at].ask(&format!("/v3/config/{list}/list"))));
+        assert_eq!(paths[0], paths[1]);
+        if at == 3 {
+            // A file with users of its own decides all but those that the API has added.
+            assert_eq!((&users[0]["itemCount"], &users[0]["items"][0]["user"]), (&json!(2), &json!("guard")));
+        } else {
+            assert_eq!(users[0], users[1]);
         }
         assert_eq!(first_path(cluster.nodes[at].api_address(), &token).unwrap(), "door");
         assert!(refuses_strangers(&cluster, at));

@@ -83,12 +83,11 @@ fn serves_every_protocol_and_no_publisher() {
         http::fetch(pool.webrtc_address(), "POST", "/cam/whip", "Content-Type: application/sdp\r\n", 20).unwrap();
     assert!(offer.header("location").is_some_and(|url| url.starts_with("http://127.0.0.9:")), "{}", offer.head);
 
-    for route in ["/cluster/tokens", "/v3/config/paths/add/new"] {
-        let body = if route.ends_with("tokens") { json!({"validForSeconds": 60}) } else { json!({}) };
-        let answer = pool.send("POST", route, &body);
-        assert!(answer.body.contains("is a pool node and makes no changes"), "{route}: {}", answer.body);
-    }
-    cluster.nodes.iter().for_each(|node| problems::wait_codes(node.api_address(), &[]));
+    let answer = pool.send("POST", "/v3/config/paths/add/new", &json!({}));
+    assert!(answer.body.contains("is a pool node and makes no changes"), "{}", answer.body);
+    assert_eq!(pool.send("POST", "/cluster/tokens", &json!({"validForSeconds": 60})).status, 401);
+    // The core node still has its one viewer.
+    cluster.nodes.iter().for_each(|node| problems::wait_codes(node.api_address(), &["nodeFull"]));
     assert!(!pool.log().contains("has the CA key"), "other learners beside a single voter get it");
 }
 

@@ -178,7 +178,7 @@ fn scope_limits_an_edge_and_can_be_changed() {
     assert!(cluster.try_publish(shop, "fake").is_err());
     assert!(cluster.nodes[0].send("GET", "/cluster/why/yard", &Value::Null).body.contains("weft cluster scope"));
     assert_eq!(
-        (cameras.readers("yard"), cluster.nodes[shop].send("GET", "/cluster/backup", &Value::Null).status),
+        (cameras.readers("yard"), cluster.nodes[shop].send_as_owner("GET", "/cluster/backup", &Value::Null).status),
         (0, 409)
     );
 

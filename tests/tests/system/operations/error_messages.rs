@@ -26,11 +26,12 @@ fn mistakes_name_the_way_out() {
         Cluster::with(&["a", "b"].map(|name| Setup::new(name).with_all_protocols().with_path("door", &camera)));
     let (node, existing) = (&cluster.nodes[0], tempfile::NamedTempFile::new().unwrap());
     let _publisher = cluster.publish(0, "stage");
+    let data = format!("--data={}", node.data().display());
     for (api, arguments, expected) in [
         (node.hls_address(), &["cluster", "status"][..], "this is not the API"),
         (node.api_address(), &["cluster", "drain", "c"], "the nodes are a, b"),
         (node.api_address(), &["cluster", "move", "stage", "b"], "a client publishes it to node a"),
-        (node.api_address(), &["cluster", "backup", existing.path().to_str().unwrap()], "choose another name"),
+        (node.api_address(), &["cluster", "backup", existing.path().to_str().unwrap(), &data], "choose another name"),
         (node.api_address(), &["inspect", "door"], "is failing: cannot connect"),
         (cluster.nodes[1].api_address(), &["inspect", "door"], "is failing: cannot connect"),
     ] {

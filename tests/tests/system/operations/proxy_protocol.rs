@@ -25,6 +25,9 @@ fn proxy(to: SocketAddr, header: &'static [u8]) -> SocketAddr {
     address
 }
 
+const USERS: &str = "authInternalUsers: [{user: any, ips: [127.0.0.1, 203.0.113.7], permissions: [{action: api}, \
+                     {action: publish}, {action: read}]}]";
+
 const V1_HEADER: &[u8] = b"PROXY TCP4 203.0.113.7 192.0.2.1 56324 1935\r\n";
 const V2_HEADER: &[u8] = b"\r\n\r\n\0\r\nQUIT\n\x21\x11\x00\x0c\xcb\x00\x71\x07\xc0\x00\x02\x01\xdc\x04\x07\x8f";
 
@@ -37,7 +40,7 @@ fn remote_addresses(server: &Server, list: &str) -> Vec<String> {
 #[test]
 fn trusted_proxy_header_is_used() {
     let _limit = Deadline::seconds(60);
-    let server = Server::with("rtmpTrustedProxies: [127.0.0.1]\nrtspTrustedProxies: [127.0.0.0/8]");
+    let server = Server::with(&format!("{USERS}\nrtmpTrustedProxies: [127.0.0.1]\nrtspTrustedProxies: [127.0.0.0/8]"));
     // A connection without a header keeps its own address, even if that address is trusted.
     let _publisher = ffmpeg::publish(&server, "live/cam", 1);
     server.wait_ready("live/cam");
@@ -57,7 +60,7 @@ fn trusted_proxy_header_is_used() {
 #[test]
 fn required_header_closes_other_connections() {
     let _limit = Deadline::seconds(60);
-    let server = Server::with("rtspTrustedProxies: [127.0.0.1]\nrtspProxyHeader: required");
+    let server = Server::with(&format!("{USERS}\nrtspTrustedProxies: [127.0.0.1]\nrtspProxyHeader: required"));
     assert!(Publisher::start(server.rtsp_address(), "cam").is_err());
     server.wait_log(&["sent no PROXY header", "`rtspProxyHeader` requires"]);
     let _publisher = Publisher::start(proxy(server.rtsp_address(), V1_HEADER), "cam").unwrap();

@@ -40,7 +40,7 @@ fn backlog_of_a_deleted_path_is_listed() {
         assert_eq!(code, 0, "{text}");
     };
     import(&configuration.replace(&format!("  door: {keys}\n"), ""));
-    assert_eq!(run_weft(api, server.folder(), &format!("recordings forget {}", location.display()), None).0, 0);
+    assert_eq!(run_weft(api, server.folder(), &format!("recordings forget {} --yes", location.display()), None).0, 0);
     wait_start(api, "uploadBacklog", &["3 segments", "of door are not uploaded"]);
     assert!(files.iter().all(|file| file.exists()));
 

@@ -59,14 +59,14 @@ fn backlog_of_a_forgotten_storage_is_held() {
     let root = server.folder().join("r");
     let backlog = write_days(&root.join("door"), 2..5);
     wait_round(&root.join("tick"));
-    assert_says(recordings(api, "forget unmounted"), 1, &["in use"]);
+    assert_says(recordings(api, "forget unmounted --yes"), 1, &["in use"]);
     assert_eq!(send_json(&server, "DELETE", "/v3/config/paths/delete/door", "{}").status, 200);
-    assert_says(recordings(api, "forget other"), 1, &["earlier storages: unmounted"]);
-    assert_says(recordings(api, "forget unmounted"), 0, &["Forgot unmounted"]);
+    assert_says(recordings(api, "forget other --yes"), 1, &["earlier storages: unmounted"]);
+    assert_says(recordings(api, "forget unmounted --yes"), 0, &["Forgot unmounted"]);
     assert!(wait_problem(api, "held").contains("were not uploaded"));
     wait_round(&root.join("tick"));
     assert_eq!(count_existing(&backlog), 3);
-    assert_says(recordings(api, "release door"), 0, &["3 segments"]);
+    assert_says(recordings(api, "release door --yes"), 0, &["3 segments"]);
     weft_tests::wait::until("the deletion", 40, || (count_existing(&backlog) == 0).then_some(()));
 }
 

@@ -52,7 +52,7 @@ fn lone_node_holds_footage_until_it_is_released() {
     assert!(cluster.nodes[0].log().contains("the clock has advanced by"));
     assert_eq!([count_existing(&files), stored_files(&storage).len()], [5, 5]);
 
-    assert_says(recordings(api, "release"), 0, &["10 segments"]);
+    assert_says(recordings(api, "release --yes"), 0, &["10 segments"]);
     wait::until("the deletion", 40, || (count_existing(&files) + stored_files(&storage).len() == 0).then_some(()));
 }
 

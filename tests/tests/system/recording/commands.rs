@@ -83,10 +83,11 @@ fn delete_keeps_protected_and_overlapping_segments() {
     assert_eq!(http::post(server.api_address(), protect).unwrap().status, 200);
     assert_says(run(&server, "delete a/cam", None), 2, &["--all"]);
     assert_says(run(&server, "delete a/cam --all --dry-run", None), 0, &["Would delete 4 segments"]);
+    assert_says(run(&server, "delete a/cam --all", None), 1, &["needs --yes", "Nothing was deleted"]);
     assert_says(run(&server, "delete a/cam --all", Some("n\n")), 1, &["Continue?", "Nothing was deleted"]);
     assert_eq!(left(), [true; 5]);
 
-    let deleted = as_json(&server, "delete a/cam --end 2026-01-01T00:01:00.5Z");
+    let deleted = as_json(&server, "delete a/cam --end 2026-01-01T00:01:00.5Z --yes");
     assert_eq!((&deleted["segments"], &deleted["protected"]), (&json!(2), &json!(1)));
     assert_eq!(left(), [false, true, false, true, true]);
     assert_says(

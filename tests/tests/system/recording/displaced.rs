@@ -51,7 +51,7 @@ fn late_mount_reports_hidden_footage() {
         // No segment is open this time.
         tools::mount_disk(&folder, "1g");
         wait_start(api, "footageHidden", &["r/cam was mounted"]);
-        assert_says(recordings(api, "forget r"), 0, &["Forgot"]);
+        assert_says(recordings(api, "forget r --yes"), 0, &["Forgot"]);
         wait_end(api, "footageHidden");
         tools::unmount(&root);
     });

@@ -80,7 +80,7 @@ fn storage_outlives_its_last_path() {
     wait_listed(&cluster, newcomer, "cam", 3);
     let api = cluster.nodes[newcomer].api_address();
     assert_says(recordings(api, "status"), 0, &["ok, earlier"]);
-    assert_says(recordings(api, &format!("forget {}", nas.display())), 0, &["Forgot"]);
+    assert_says(recordings(api, &format!("forget {} --yes", nas.display())), 0, &["Forgot"]);
     wait_listed(&cluster, 0, "cam", 0);
     assert_eq!(super::stored_files(&nas).len(), 3);
 }
@@ -201,7 +201,7 @@ fn missing_disk_is_a_problem() {
     let api = cluster.nodes[0].api_address();
     wait_start(api, "diskMissing", &["r/ is gone from the disk at /dev/shm"]);
     assert_says(recordings(api, "evacuate a"), 1, &["misses the disk"]);
-    assert_says(recordings(api, "forget r"), 0, &["Forgot"]);
+    assert_says(recordings(api, "forget r --yes"), 0, &["Forgot"]);
     wait_end(api, "diskMissing");
 }
 

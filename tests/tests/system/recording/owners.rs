@@ -2,7 +2,6 @@
 
 use std::fs;
 use std::path::Path;
-use std::process::Command;
 
 use serde_json::{Value, json};
 use weft_tests::cluster::{Cluster, Setup};
@@ -40,10 +39,10 @@ fn foreign_storage_is_not_cleaned_until_it_is_adopted() {
     let api = shop.api_address();
     assert!(wait_problem(api, "foreignStorage").contains("weft recordings adopt"));
     wait_start(api, "storageForeign", &["weft recordings adopt"]);
-    assert_says(recordings(api, "delete cam --end 5d"), 1, &["belongs to another installation"]);
+    assert_says(recordings(api, "delete cam --end 5d --yes"), 1, &["belongs to another installation"]);
     assert_eq!(stored_files(storage).len(), 10);
 
-    assert_says(recordings(api, "adopt"), 0, &["Adopted"]);
+    assert_says(recordings(api, "adopt --yes"), 0, &["Adopted"]);
     wait_stored(storage, 3);
     wait_no_problem(api, "foreignStorage");
     wait_end(api, "storageForeign");
@@ -92,7 +91,7 @@ fn empty_mount_point_takes_no_uploads() {
     fs::rename(&mount_point, &share).unwrap();
     fs::create_dir(&mount_point).unwrap();
     wait_problem(api, "storageDown");
-    assert_says(recordings(api, "adopt"), 0, &["Adopted"]);
+    assert_says(recordings(api, "adopt --yes"), 0, &["Adopted"]);
     wait_no_problem(api, "storageDown");
 }
 
@@ -115,7 +114,7 @@ fn marker_survives_recover_and_restore() {
     let marker = wait::until("the marker", 30, || fs::read(&marker_file).ok());
     let backup = cluster.nodes[0].data().with_file_name("backup");
     let api = format!("http://{}", cluster.nodes[0].api_address());
-    tools::run(Command::new(tools::weft()).args(["cluster", "backup", "--api", &api]).arg(&backup));
+    tools::run(cluster.nodes[0].command().args(["cluster", "backup", "--api", &api]).arg(&backup));
     cluster.nodes.iter_mut().for_each(|node| _ = node.kill());
 
     let restored = cluster.add(&setup("r"));

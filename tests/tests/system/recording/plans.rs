@@ -114,7 +114,8 @@ fn node_changes_name_footage_without_a_copy() {
     cluster.nodes[shop].terminate();
     cluster.wait("the edge to be down", |cluster| cluster.sees(0, shop, "down"));
     assert_says(recordings(api, "release --dry-run"), 0, &["shop could not be asked"]);
-    assert_says(weft("remove shop", None), 0, &["shop could not be asked", "may pull `shop/door`", "is removed"]);
+    assert_says(weft("remove shop", None), 1, &["needs --yes", "nothing was changed"]);
+    assert_says(weft("remove shop --yes", None), 0, &["shop could not be asked", "may pull `shop/door`", "is removed"]);
 }
 
 #[test]

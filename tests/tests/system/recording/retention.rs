@@ -54,10 +54,10 @@ fn replaced_or_deleted_path_keeps_its_footage() {
     wait_start(api, "footageHeld", &["38 segments", "door, yard"]);
 
     assert_says(recordings(api, "release door --dry-run"), 0, &["Would delete 19 segments"]);
-    assert_says(recordings(api, "release door"), 0, &["19 segments"]);
+    assert_says(recordings(api, "release door --yes"), 0, &["19 segments"]);
     server.wait_log(&["INF", "deleted 19 segments", "door", "released"]);
     assert_eq!([&door, &yard].map(|files| count_existing(files)), [1, 20]);
-    assert_says(recordings(api, "release"), 0, &["19 segments"]);
+    assert_says(recordings(api, "release --yes"), 0, &["19 segments"]);
     wait_no_problem(api, "held");
     wait_end(api, "footageHeld");
     assert_eq!(count_existing(&yard), 1);

@@ -31,7 +31,7 @@ fn footage_of_an_unknown_path_is_found_and_kept() {
     assert_says(recordings(api, &export), 0, &["3.0 s"]);
     wait_round(&server.folder().join("r/tick"));
     assert_eq!(count_existing(&old), 3);
-    assert_says(recordings(api, "delete renamed --all"), 0, &["Deleted 3 segments"]);
+    assert_says(recordings(api, "delete renamed --all --yes"), 0, &["Deleted 3 segments"]);
     assert_eq!(count_existing(&old), 0);
     wait_end(api, "footageUnconfigured");
 }

@@ -128,8 +128,9 @@ fn check_shared_certificate(challenge: &str, port: u16) {
         let key = stored["key"].as_str().unwrap().lines().nth(2).unwrap();
         let holders = tools::run(Command::new("grep").args(["-rlF", "-e", key]).arg(node.data()));
         assert_eq!(holders.trim(), file.to_str().unwrap());
-        let backup =
-            wait::until("a backup", 30, || node.answer("/cluster/backup").filter(|answer| answer.status == 200));
+        let backup = wait::until("a backup", 30, || {
+            Some(node.send_as_owner("GET", "/cluster/backup", &Value::Null)).filter(|answer| answer.status == 200)
+        });
         assert!(!backup.body.contains(key) && !node.log().contains(key));
     }
 }
