@@ -13,7 +13,10 @@ const [ADMIN, GUARD] = ['admin:sécret pass', 'guard:watch & see'];
 let [sharedLink, moment] = ['', ''];
 
 const api = (login, method, route, body) => fetch(new URL(`../${route}`, link), {
-  method, body: JSON.stringify(body), headers: { Authorization: `Basic ${Buffer.from(login).toString('base64')}` },
+  method, body: JSON.stringify(body), headers: {
+    Authorization: `Basic ${Buffer.from(login).toString('base64')}`,
+    ...(method === 'PATCH' && { 'Content-Type': 'application/merge-patch+json' }),
+  },
 });
 
 async function logIn(login) {
@@ -26,7 +29,7 @@ await run({
   async 'create the administrator'() {
     await page.goto(link);
     await sees('legend', 'Access without a login');
-    await sees('label', 'Watching live, from anywhere');
+    await sees('label', 'Watching live, from private networks');
     await shots('setup');
     await fill({ pass: 'sécret pass', again: 'sécret pass\n' });
     await sees('h2', 'Add your first camera');

@@ -126,7 +126,7 @@ fn edges_return_after_recover_and_with_approval_after_restore() {
     let backup = cluster.nodes[0].data().with_file_name("backup");
     administer(&cluster, &format!("backup {}", backup.display()));
     cluster.nodes[stolen].terminate();
-    administer(&cluster, "remove stolen");
+    administer(&cluster, "remove stolen --yes");
     let late = join_scoped(&mut cluster, &Setup::new("late"));
     let refusal = cluster.nodes[stolen].command().args(["cluster", "recover", "--force"]).output().unwrap();
     assert!(String::from_utf8_lossy(&refusal.stderr).contains("data folder of an edge"), "{refusal:?}");

@@ -80,7 +80,7 @@ fn node_serves_again_if_its_peers_vanish() {
 fn node_serves_until_a_quorum_admits_it() {
     let _limit = Deadline::seconds(150);
     let mut cluster = Cluster::with(&["a", "b", "c"].map(Setup::new));
-    administer(&cluster, "remove c");
+    administer(&cluster, "remove c --yes");
     cluster.nodes[2].kill();
     cluster.nodes[2].wipe();
     start_alone(&mut cluster.nodes[2]);
@@ -170,7 +170,7 @@ fn lone_node_grows_to_five_and_back() {
     for at in (1..5).rev() {
         let name = cluster.nodes[at].name.clone();
         administer(&cluster, &format!("drain {name} --wait --deadline 10s"));
-        administer(&cluster, &format!("remove {name}"));
+        administer(&cluster, &format!("remove {name} --yes"));
         cluster.nodes[at].kill();
         cluster.wait_formed();
         assert_works(&cluster, 0);
