@@ -93,7 +93,7 @@ fn locked_bucket_gets_checksums_and_warns_of_versions() {
     assert!(wait_problem(api, "versioned").contains("lifecycle rule"));
     wait_start(api, "storageVersioned", &["lifecycle rule"]);
     upload_to(service.location("video"));
-    assert_says(recordings(api, "forget s3://locked"), 0, &["Forgot"]);
+    assert_says(recordings(api, "forget s3://locked --yes"), 0, &["Forgot"]);
     wait_end(api, "storageVersioned");
 }
 
