@@ -67,6 +67,7 @@ use weft_serve::hooks::Hooks;
 use weft_serve::io::telemetry::logs::LogLevels;
 use weft_serve::io::telemetry::traces::Traces;
 use weft_serve::io::worker::WorkerPool;
+use weft_serve::io::worker::admission::Admission;
 use weft_serve::io::worker::bind::BindError;
 use weft_serve::server::{RunningServer, ServerError};
 
@@ -187,6 +188,7 @@ struct Node {
     forwarder: Forwarder,
     hooks: Arc<Hooks>,
     audit: Arc<AuditTrail>,
+    admission: Arc<Admission>,
     cluster: Cluster,
     /// Fires when the node stops being a member of its cluster.
     ended: tokio::sync::oneshot::Receiver<MemberExit>,

@@ -191,6 +191,7 @@ impl Node {
 
     /// Switches the servers to their new settings and sockets.
     pub(super) fn commit(&mut self, config: &Config, prepared: PreparedReload) {
+        self.admission.recount();
         self.acme.commit(config, prepared.acme, &self.cluster);
         for (server, prepared) in self.servers.iter_mut().zip(prepared.servers) {
             server.commit(prepared, &self.pool);

@@ -128,6 +128,7 @@ impl Node {
         let recording_problems =
             if cluster.is_pool() { Arc::new(Problems::new(fabric.node())) } else { own_problems.clone() };
         let recording = Recording::start(&services, &cluster, recording_problems, &effective);
+        services.admission.recount();
         let playback = PlaybackHandler::new(services.clone(), recording.archive().clone());
         let playback = PlaybackServer::start(config, playback, playback_sockets);
         cameras::start(&services.cameras, &cluster, recording.archive().clone());
@@ -275,6 +276,7 @@ impl Node {
             forwarder,
             hooks: services.hooks.clone(),
             audit: services.audit.clone(),
+            admission: services.admission.clone(),
             cluster,
             ended,
         })

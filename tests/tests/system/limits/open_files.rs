@@ -18,12 +18,16 @@ use crate::recording::files;
 
 const OPEN_FILES: u32 = 256;
 
-/// Starts a node that records `cam` in segments of a second.
-fn start_recording() -> (Server, Process) {
+/// Starts a node that records in segments of a second.
+fn start_node() -> Server {
     // Each worker has its own listeners. Without a capacity, a slow machine would refuse viewers for another reason.
     let configuration = "workers: 2\ncapacityReaders: 10000\n\
                          pathDefaults: {record: yes, recordPartDuration: 200ms, recordSegmentDuration: 1s}";
-    let server = Server::with_open_files(OPEN_FILES, configuration);
+    Server::with_open_files(OPEN_FILES, configuration)
+}
+
+fn start_recording() -> (Server, Process) {
+    let server = start_node();
     let publisher = ffmpeg::publish(&server, "cam", 1);
     server.wait_ready("cam");
     (server, publisher)
@@ -85,5 +89,16 @@ fn silent_connections_give_up_descriptors() {
     problems::wait_start(server.api_address(), "connectionsRefused", &["HLS port", "256 open files"]);
     Player::start(server.rtsp_address(), &server.rtsp("cam")).video(10);
     assert_eq!(server.api("/ready").status, 200);
+    assert_recording_continues(&server);
+}
+
+/// After a restart, clients arrive before the node has made its first regular count of its own descriptors.
+#[test]
+fn flood_at_the_start_leaves_descriptors() {
+    let _limit = Deadline::seconds(120);
+    let server = start_node();
+    let _floods = [server.hls_address(), server.api_address()].map(|address| flood(address, 500));
+    let _publisher = ffmpeg::publish(&server, "cam", 1);
+    server.wait_ready("cam");
     assert_recording_continues(&server);
 }

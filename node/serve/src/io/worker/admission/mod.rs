@@ -72,6 +72,14 @@ impl Admission {
         admission
     }
 
+    /// Counts the open descriptors now. Call this after binding ports and before accepting on them: a node's listeners
+    /// can take more than the reserve, and clients must not be promised those until the next regular count.
+    pub fn recount(&self) {
+        if descriptors::limit().is_some() {
+            self.count_descriptors();
+        }
+    }
+
     /// Admits a client whose first request has arrived with it, such as a call over UDP. It is never dropped.
     pub fn admit(self: &Arc<Self>, port: ClientPort, address: IpAddr) -> Result<AdmissionGuard, AdmissionLimit> {
         self.admit_at(port, address, LoginStage::Busy)
