@@ -168,7 +168,7 @@ impl RequestHead {
         let is_video_js = self.query.contains("_HLS_skip=YES&_HLS_msn=");
         let reload = if is_video_js { muxer.reload_for_two_parts(requested) } else { requested };
 
-        // A player that blocks has had a playlist with parts, perhaps from an older node, and must keep that kind.
+        // A player that blocks has had a playlist with parts, perhaps from another node, and must keep that kind.
         let blocks = reload.segment.is_some();
         let joined = parameter(&self.query, "joined").and_then(|number| number.parse().ok());
         let mut playlist = made(match joined {
@@ -219,8 +219,7 @@ impl RequestHead {
         let Route::Multivariant(path) = Route::of(&self.path)? else { return Err(HttpError::Method) };
         if let Some((token, _)) = self.token() {
             server.services.signer.ready().await;
-            if let Some(claims) = server.services.signer.check(token, self.peer.ip(), path.as_str(), SystemTime::now())
-            {
+            if let Some(claims) = server.services.signer.check(token, path.as_str(), SystemTime::now()) {
                 server.sessions.leave(&claims.subject.id);
             }
         }

@@ -82,7 +82,7 @@ impl RequestHead {
             user: permit.user.clone(),
             sealed_grant: server.services.signer.seal(id, permit.grant()),
         };
-        server.services.signer.token(&subject, self.peer.ip(), permit.path.as_str(), SystemTime::now())
+        server.services.signer.token(&subject, permit.path.as_str(), SystemTime::now())
     }
 
     /// Whether this request has followed the redirect of [`Self::check_cookies`].
@@ -132,7 +132,7 @@ impl RequestHead {
         Box::pin(server.services.signer.ready()).await;
         let (address, now) = (self.peer.ip(), SystemTime::now());
         let TokenClaims { mut subject, is_expired, needs_renewal } =
-            server.services.signer.check(token, address, path.as_str(), now).ok_or(SESSION_OVER)?;
+            server.services.signer.check(token, path.as_str(), now).ok_or(SESSION_OVER)?;
         // An anonymous viewer has no grant, and is spared the allocation.
         let is_extended = !subject.sealed_grant.is_empty() && Box::pin(self.extend(server, path, &mut subject)).await?;
         let target = self.target(server, path)?;
@@ -154,8 +154,7 @@ impl RequestHead {
             SessionLookup::No => self.attend_again(server, subject.id, self.resume(server, path, &subject)?).await?,
         };
         let renews = (needs_renewal || is_extended) && (by_cookie || renews_uris);
-        let token =
-            if renews { server.services.signer.token(&subject, address, path.as_str(), now) } else { token.to_owned() };
+        let token = if renews { server.services.signer.token(&subject, path.as_str(), now) } else { token.to_owned() };
         let gets_cookie = !by_cookie && renews_uris && self.takes_cookie();
         Ok(HlsViewer::new(self, session, target).with_token(token, by_cookie || gets_cookie, renews || gets_cookie))
     }

@@ -117,7 +117,7 @@ async fn events(handler: &PlaybackHandler, request: &PlaybackRequest) -> Result<
 
 async fn link(handler: &PlaybackHandler, request: &PlaybackRequest) -> Result<Response, PlaybackError> {
     let (permit, interval) = (handler.permit(request).await?, query::download_interval(request.query())?);
-    let session = PlaylistSession::open(&handler.services, permit, interval, request.client().ip()).await;
+    let session = PlaylistSession::open(&handler.services, permit, interval).await;
     Ok(([(CACHE_CONTROL, "no-store")], Json(json!({"query": session.query}))).into_response())
 }
 

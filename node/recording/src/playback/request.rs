@@ -154,7 +154,7 @@ impl PlaybackHandler {
         if format == DownloadFormat::Playlist {
             let interval = query::playlist_interval(request.query())?;
             self.check_known(&permit.path).await?;
-            let session = PlaylistSession::open(&self.services, permit, interval, request.client().ip()).await;
+            let session = PlaylistSession::open(&self.services, permit, interval).await;
             return self.playlist(request, session, PlaylistKind::Multivariant).await;
         }
         let interval = query::download_interval(request.query())?;

@@ -47,11 +47,11 @@ pub(super) struct PlaylistSession<'a> {
 
 impl<'a> PlaylistSession<'a> {
     /// Opens a session for a client that has been admitted.
-    pub(super) async fn open(services: &'a Services, permit: Permit, interval: Range<i64>, address: IpAddr) -> Self {
+    pub(super) async fn open(services: &'a Services, permit: Permit, interval: Range<i64>) -> Self {
         let (signer, id) = (&services.signer, Uuid::new_v4());
         signer.ready().await;
         let subject = TokenSubject { id, user: permit.user.clone(), sealed_grant: signer.seal(id, permit.grant()) };
-        let token = signer.token(&subject, address, &scope(&permit.path, &interval), SystemTime::now());
+        let token = signer.token(&subject, &scope(&permit.path, &interval), SystemTime::now());
         Self::new(services, id, permit, interval, &token)
     }
 
@@ -70,7 +70,7 @@ impl<'a> PlaylistSession<'a> {
         let interval = number("from")?.ok_or(SESSION_OVER)?..number("to")?.unwrap_or(i64::MAX);
         let (signer, token) = (&services.signer, parameter(query, "session").ok_or(SESSION_OVER)?);
         signer.ready().await;
-        let claims = signer.check(token, address, &scope(&path, &interval), SystemTime::now());
+        let claims = signer.check(token, &scope(&path, &interval), SystemTime::now());
         let subject = claims.filter(|claims| !claims.is_expired).ok_or(SESSION_OVER)?.subject;
         let grant = signer.unseal(&subject).ok_or(SESSION_OVER)?;
         let is_rechecked = matches!(grant, Grant::Endpoint(Some(_)));

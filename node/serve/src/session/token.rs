@@ -1,14 +1,11 @@
 //! Stateless session tokens, which viewers send with every request. A token holds a session id and a MAC that proves
 //! that this node, or one with the same key, issued it for the path.
 //!
-//! A roaming token has an expiry time and is valid from any address, because phones switch between Wi-Fi and mobile
-//! networks. Nodes of the first release only accept address-bound tokens, so those are issued while such nodes may
-//! exist.
+//! A token has an expiry time and is valid from any address, because phones switch between Wi-Fi and mobile networks.
 //!
 //! If the viewer needed credentials, its [`Grant`] follows after a dot, encrypted to prevent offline password guessing.
 
 use std::borrow::Cow;
-use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -44,8 +41,6 @@ pub struct TokenSigner {
     changed: Notify,
     /// A wait for the shared key has already timed out.
     is_late: AtomicBool,
-    /// All nodes accept roaming tokens.
-    roams: AtomicBool,
 }
 
 /// The viewer that a token was issued to.
@@ -93,7 +88,6 @@ impl TokenSigner {
             shared: ArcSwapOption::empty(),
             changed: Notify::new(),
             is_late: AtomicBool::new(false),
-            roams: AtomicBool::new(false),
         }
     }
 
@@ -101,11 +95,6 @@ impl TokenSigner {
     pub(super) fn share(&self, key: &[u8; 32]) {
         self.shared.store(Some(Arc::new(Key::new(HMAC_SHA256, key))));
         self.changed.notify_waiters();
-    }
-
-    /// Switches to roaming tokens. Call it once all nodes accept them.
-    pub(super) fn roam(&self) {
-        self.roams.store(true, Ordering::Relaxed);
     }
 
     /// Waits for the shared key. If that times out, new tokens are only valid on this node.
@@ -119,18 +108,16 @@ impl TokenSigner {
         }
     }
 
-    /// Issues a token for a client at `address`.
-    pub fn token(&self, subject: &TokenSubject, address: IpAddr, path: &str, now: SystemTime) -> String {
+    /// Issues a token for a path.
+    pub fn token(&self, subject: &TokenSubject, path: &str, now: SystemTime) -> String {
         let shared = self.shared.load();
         let (key, path) = (shared.as_deref().unwrap_or(&self.own), &*scope(path, &subject.sealed_grant));
-        let signed = match self.roams.load(Ordering::Relaxed) {
-            true => roaming(key, subject, seconds(now).saturating_add(TOKEN_LIFETIME.as_secs() as u32), path),
-            false => bound(key, subject.id, address, path),
-        };
+        let expiry = seconds(now).saturating_add(TOKEN_LIFETIME.as_secs() as u32);
+        let signed = signed_token(key, subject, expiry, path);
         if subject.sealed_grant.is_empty() { signed } else { format!("{signed}.{}", subject.sealed_grant) }
     }
 
-    /// Encrypts a grant for one session. Anonymous viewers get an empty string, so older nodes accept their tokens.
+    /// Encrypts a grant for one session. Anonymous viewers get an empty string.
     pub fn seal(&self, id: Uuid, grant: &Grant) -> String {
         let sealed = || {
             let (key, mut bytes) =
@@ -167,36 +154,23 @@ impl TokenSigner {
         shared.as_deref().is_some_and(is_by) || is_by(&self.own)
     }
 
-    /// Verifies a token for this path, and for this address if it is address-bound, and returns its claims.
-    pub fn check(&self, token: &str, address: IpAddr, path: &str, now: SystemTime) -> Option<TokenClaims> {
+    /// Verifies a token for this path, and returns its claims.
+    pub fn check(&self, token: &str, path: &str, now: SystemTime) -> Option<TokenClaims> {
         let (token, sealed) = token.split_once('.').unwrap_or((token, ""));
         let (bytes, sealed_grant, path) = (from_hex(token)?, sealed.to_owned(), &*scope(path, sealed));
         let id = Uuid::from_bytes(*bytes.first_chunk()?);
-        let shared = self.shared.load();
-        let is_valid = |made: &dyn Fn(&Key) -> String| {
-            let is_by = |key| constant_time_eq(made(key).as_bytes(), token.as_bytes());
-            shared.as_deref().is_some_and(is_by) || is_by(&self.own)
-        };
-        if bytes.len() == ID_BYTES + MAC_BYTES {
-            let subject = TokenSubject { id, user: String::new(), sealed_grant };
-            let needs_renewal = self.roams.load(Ordering::Relaxed);
-            return is_valid(&|key| bound(key, id, address, path)).then_some(TokenClaims {
-                subject,
-                is_expired: false,
-                needs_renewal,
-            });
-        }
         let payload = bytes.get(ID_BYTES..bytes.len().checked_sub(MAC_BYTES)?)?;
         let (expiry, user) = payload.split_first_chunk::<EXPIRY_BYTES>()?;
         let expiry = u32::from_be_bytes(*expiry);
         let subject = TokenSubject { id, user: String::from_utf8(user.to_vec()).ok()?, sealed_grant };
+
+        let is_by = |key| constant_time_eq(signed_token(key, &subject, expiry, path).as_bytes(), token.as_bytes());
+        let shared = self.shared.load();
+        let is_valid = shared.as_deref().is_some_and(is_by) || is_by(&self.own);
+
         let left = expiry.saturating_sub(seconds(now));
         let needs_renewal = u64::from(left) < TOKEN_LIFETIME.as_secs() / 2;
-        is_valid(&|key| roaming(key, &subject, expiry, path)).then_some(TokenClaims {
-            is_expired: left == 0,
-            needs_renewal,
-            subject,
-        })
+        is_valid.then_some(TokenClaims { is_expired: left == 0, needs_renewal, subject })
     }
 }
 
@@ -205,17 +179,9 @@ fn scope<'a>(path: &'a str, sealed_grant: &str) -> Cow<'a, str> {
     if sealed_grant.is_empty() { path.into() } else { format!("{path} {sealed_grant}").into() }
 }
 
-/// Builds an address-bound token from the id and the MAC.
-fn bound(key: &Key, id: Uuid, address: IpAddr, path: &str) -> String {
-    let address = address.to_canonical().to_string();
-    // This is unambiguous: the id has a fixed length, and an address contains no space.
-    let proof = proof(key, &[id.as_bytes(), address.as_bytes(), b" ", path.as_bytes()]);
-    hex(&[id.as_bytes(), &proof])
-}
-
-/// Builds a roaming token from the id, the expiry time, the user and the MAC.
-fn roaming(key: &Key, subject: &TokenSubject, expiry: u32, path: &str) -> String {
-    /// Domain separator. No address starts with it, so the signed message never matches one from [`bound`].
+/// Builds a token from the id, the expiry time, the user and the MAC.
+fn signed_token(key: &Key, subject: &TokenSubject, expiry: u32, path: &str) -> String {
+    /// The domain separator keeps it apart from signatures and from the sealing key.
     const MARK: &[u8] = b"\0roaming\0";
     let (id, expiry, user) = (subject.id.as_bytes(), expiry.to_be_bytes(), subject.user.as_bytes());
     let length = (user.len() as u32).to_be_bytes();
@@ -266,44 +232,33 @@ mod tests {
         TokenSubject { id: Uuid::from_u128(1), user: user.into(), sealed_grant: String::new() }
     }
 
-    fn address(text: &str) -> IpAddr {
-        text.parse().unwrap()
-    }
-
     #[test]
-    fn token_is_bound_to_address_and_path() {
+    fn token_is_bound_to_key_and_path() {
         let signer = TokenSigner::new(&[7; 32]);
-        let (here, there) = (address("10.0.0.1"), address("10.0.0.2"));
-        let id = |token: &str, address, path| signer.check(token, address, path, NOW).map(|claims| claims.subject.id);
-        let token = signer.token(&subject(""), here, "cam", NOW);
-        let own = Some(Uuid::from_u128(1));
-        assert_eq!(id(&token, here, "cam"), own);
-        assert_eq!(id(&token, address("::ffff:10.0.0.1"), "cam"), own);
-        assert_eq!(id(&token, there, "cam"), None);
-        assert_eq!(id(&token, here, "cam/b"), None);
-        assert_eq!(TokenSigner::new(&[8; 32]).check(&token, here, "cam", NOW), None);
-        for bad in ["", "x", &token[..63], &format!("{token}0"), &token.to_uppercase(), &"ä".repeat(32)] {
-            assert_eq!(id(bad, here, "cam"), None, "{bad}");
+        let id = |token: &str, path| signer.check(token, path, NOW).map(|claims| claims.subject.id);
+        let token = signer.token(&subject(""), "cam", NOW);
+        assert_eq!(id(&token, "cam"), Some(Uuid::from_u128(1)));
+        assert_eq!(id(&token, "cam/b"), None);
+        assert_eq!(TokenSigner::new(&[8; 32]).check(&token, "cam", NOW), None);
+        for bad in ["", "x", &token[..63], &token[..64], &format!("{token}0"), &token.to_uppercase(), &"ä".repeat(32)]
+        {
+            assert_eq!(id(bad, "cam"), None, "{bad}");
         }
     }
 
+    /// During an upgrade, nodes of both releases check each other's tokens.
     #[test]
-    fn first_release_token_is_unchanged() {
-        let token = TokenSigner::new(&[7; 32]).token(&subject(""), address("10.0.0.1"), "cam", NOW);
-        assert_eq!(token, "0000000000000000000000000000000140d5de5cb84fdb370e2123c54470c239");
+    fn token_format_is_stable() {
+        let token = TokenSigner::new(&[7; 32]).token(&subject("anna"), "cam", NOW);
+        assert_eq!(token, "0000000000000000000000000000000100015180616e6e610c7dc720503655861536c92ff77a95fe");
     }
 
     #[test]
-    fn roaming_token_lasts_one_day() {
+    fn token_lasts_one_day() {
         let signer = TokenSigner::new(&[7; 32]);
-        let (here, there) = (address("10.0.0.1"), address("2001:db8::1"));
-        let before = signer.token(&subject(""), here, "cam", NOW);
-        signer.roam();
-        assert!(signer.check(&before, here, "cam", NOW).unwrap().needs_renewal, "a bound token is due for renewal");
         for user in ["", "anna", "Jürgen"] {
-            let token = signer.token(&subject(user), here, "cam", NOW);
-            let claims =
-                |hours: u64| signer.check(&token, there, "cam", NOW + Duration::from_secs(hours * 3600)).unwrap();
+            let token = signer.token(&subject(user), "cam", NOW);
+            let claims = |hours: u64| signer.check(&token, "cam", NOW + Duration::from_secs(hours * 3600)).unwrap();
             assert_eq!(claims(1), TokenClaims { subject: subject(user), is_expired: false, needs_renewal: false });
             assert_eq!(
                 (claims(13).is_expired, claims(13).needs_renewal),
@@ -311,39 +266,39 @@ mod tests {
                 "due for renewal at half-life"
             );
             assert!(claims(24).is_expired);
-            assert_eq!(signer.check(&token, here, "other", NOW), None);
+            assert_eq!(signer.check(&token, "other", NOW), None);
             for at in 0..token.len() {
                 let mut other = token.clone();
                 other.replace_range(at..=at, if &token[at..=at] == "0" { "1" } else { "0" });
-                assert_eq!(signer.check(&other, here, "cam", NOW), None, "{at}");
+                assert_eq!(signer.check(&other, "cam", NOW), None, "{at}");
             }
         }
     }
 
     #[test]
     fn grant_is_bound_to_session() {
-        let (signer, here) = (TokenSigner::new(&[7; 32]), address("10.0.0.1"));
+        let signer = TokenSigner::new(&[7; 32]);
         let sealed_grant = signer.seal(subject("").id, &Grant::User(5));
-        let token = signer.token(&TokenSubject { sealed_grant, ..subject("") }, here, "cam", NOW);
-        let shown = signer.check(&token, here, "cam", NOW).unwrap().subject;
+        let token = signer.token(&TokenSubject { sealed_grant, ..subject("") }, "cam", NOW);
+        let shown = signer.check(&token, "cam", NOW).unwrap().subject;
         assert!(matches!(signer.unseal(&shown), Some(Grant::User(5))));
         assert!(TokenSigner::new(&[8; 32]).unseal(&shown).is_none());
         assert!(signer.unseal(&TokenSubject { id: Uuid::from_u128(2), ..shown }).is_none());
         for other in [format!("{token}A"), token.split('.').next().unwrap().to_owned()] {
-            assert_eq!(signer.check(&other, here, "cam", NOW), None);
+            assert_eq!(signer.check(&other, "cam", NOW), None);
         }
     }
 
     #[test]
     fn shared_key_works_across_nodes() {
         let (a, b) = (TokenSigner::new(&[1; 32]), TokenSigner::new(&[2; 32]));
-        let (subject, address) = (subject(""), address("10.0.0.1"));
-        let before = a.token(&subject, address, "cam", NOW);
-        assert_eq!(b.check(&before, address, "cam", NOW), None);
+        let subject = subject("");
+        let before = a.token(&subject, "cam", NOW);
+        assert_eq!(b.check(&before, "cam", NOW), None);
         a.share(&[3; 32]);
         b.share(&[3; 32]);
-        assert!(b.check(&a.token(&subject, address, "cam", NOW), address, "cam", NOW).is_some());
-        assert!(a.check(&before, address, "cam", NOW).is_some(), "earlier tokens stay valid");
-        assert_eq!(b.check(&before, address, "cam", NOW), None);
+        assert!(b.check(&a.token(&subject, "cam", NOW), "cam", NOW).is_some());
+        assert!(a.check(&before, "cam", NOW).is_some(), "earlier tokens stay valid");
+        assert_eq!(b.check(&before, "cam", NOW), None);
     }
 }

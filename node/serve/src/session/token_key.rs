@@ -6,7 +6,6 @@ use std::time::Duration;
 use tracing::debug;
 use weft_cluster::membership::Cluster;
 use weft_cluster::ownership::{Entry, TokenSigningKey};
-use weft_proto::wire::ROAMING_LEVEL;
 
 use super::Services;
 
@@ -16,24 +15,16 @@ const SIGNING_KEY_WAIT: Duration = Duration::from_secs(2);
 /// Delay before checking for the key again.
 const SIGNING_KEY_RETRY: Duration = Duration::from_millis(20);
 
-/// Poll interval for the key and the cluster's level.
+/// Poll interval for the key.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Keeps the cluster's key installed, and enables roaming tokens once all nodes support them. An edge has a key of its
-/// own instead.
+/// Keeps the cluster's key installed. An edge has a key of its own instead.
 pub async fn share(services: Arc<Services>, cluster: Cluster) {
     let mut installed = None;
     loop {
         let key = agree(&cluster).await;
         if installed.replace(key) != Some(key) {
             services.signer.share(&key.0);
-        }
-        let may_have_old_nodes = {
-            let state = cluster.state().read();
-            state.members().iter().len() > 1 && state.level() < ROAMING_LEVEL
-        };
-        if !may_have_old_nodes {
-            services.signer.roam();
         }
         if cluster.identity().is_none() {
             return;
