@@ -7,15 +7,14 @@ use std::time::Duration;
 use async_trait::async_trait;
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
-use tokio::time::Instant;
 use weft_cluster::Fabric;
 use weft_cluster::ownership::NodeId;
 use weft_proto::id::PathName;
 use weft_proto::recording::SegmentSummary;
 use weft_proto::wire::WireFrame;
 use weft_proto::wire::recording::{
-    CopyLease, EventCommand, EventStatus, ListedSegment, ListedStart, RecordingRequest as Request,
-    RecordingResponse as Response, RepairTarget, SegmentFile, StartsCursor, StoredFragment, VerifyProgress,
+    CopyLease, EventCommand, EventStatus, ListedSegment, RecordingRequest as Request, RecordingResponse as Response,
+    RepairTarget, SegmentFile, StartsCursor, StoredFragment, VerifyProgress,
 };
 use weft_proto::wire::storage::{StorageRequest, StorageResponse};
 
@@ -117,19 +116,6 @@ impl RemoteNode {
             response => Ok(response),
         }
     }
-
-    /// Asks for a page. A node that does not know pages is asked for the whole list instead of the first one.
-    async fn ask_page(&self, request: Request, is_first: bool) -> HolderResult<Response> {
-        let deadline = Instant::now() + RESPONSE_TIMEOUT;
-        let older = request.without_pages().filter(|_| is_first);
-        match (self.ask(request).await, older) {
-            // An older node refuses at once, so the rest of the timeout is enough for it.
-            (Err(ArchiveError::NoAnswer), Some(older)) if Instant::now() < deadline => {
-                self.ask_within(older, deadline - Instant::now()).await
-            }
-            (page, _) => page,
-        }
-    }
 }
 
 #[async_trait]
@@ -139,14 +125,7 @@ impl Holder for RemoteNode {
     }
 
     async fn starts(&self, cursor: StartsCursor, last: PathName) -> HolderResult<Paged<PathStarts, StartsCursor>> {
-        let is_first = cursor.from_micros == i64::MIN;
-        let originals = |starts: Vec<i64>| starts.into_iter().map(|micros| ListedStart { micros, is_copy: false });
-        match self.ask_page(Request::PagedStarts((cursor, last)), is_first).await? {
-            Response::Starts(paths) => {
-                Ok((paths.into_iter().map(|(path, starts)| (path, originals(starts).collect())).collect(), None))
-            }
-            page => expect!(page, PagedStarts),
-        }
+        expect!(self.ask(Request::PagedStarts((cursor, last))).await?, PagedStarts)
     }
 
     async fn segments(&self, path: PathName, starts: Range<i64>, limit: u32) -> HolderResult<Paged<ListedSegment>> {
@@ -155,10 +134,7 @@ impl Holder for RemoteNode {
 
     async fn summaries(&self, query: OverlapQuery) -> HolderResult<Paged<SegmentSummary>> {
         let OverlapQuery { path, interval, cursor, .. } = query;
-        match self.ask_page(Request::PagedSummaries((path, interval, cursor)), cursor.is_none()).await? {
-            Response::Summaries(summaries) => Ok((summaries, None)),
-            page => expect!(page, PagedSummaries),
-        }
+        expect!(self.ask(Request::PagedSummaries((path, interval, cursor))).await?, PagedSummaries)
     }
 
     async fn protect(&self, query: OverlapQuery, is_protected: bool) -> HolderResult<Paged<i64>> {
@@ -197,18 +173,10 @@ impl Holder for RemoteNode {
 
 #[cfg(test)]
 mod tests {
+    use tokio::time::Instant;
     use weft_media::testing::cam;
 
     use super::*;
-
-    #[tokio::test(start_paused = true)]
-    async fn older_node_gets_the_older_request() {
-        let older = RemoteNode::over(|request, _| {
-            let is_known = request == Request::Summaries((cam(), 0..10));
-            std::future::ready(is_known.then(|| Response::Summaries(Vec::new()))).boxed()
-        });
-        assert_eq!(older.summaries(OverlapQuery::new(&cam(), 0..10)).await.unwrap(), (Vec::new(), None));
-    }
 
     #[tokio::test(start_paused = true)]
     async fn silent_node_costs_one_timeout() {

@@ -87,7 +87,7 @@ async fn take_snapshot(
     // The owner can be asked only for its first video track.
     if track == 0 && !is_on_demand {
         match services.snapshots.of_live_path(&services.fabric, path, request).await {
-            // A relay also works with an older owner, over a detour, and for any size.
+            // A relay also works over a detour, and for any size.
             Err(SnapshotError::OwnerUnavailable) => {}
             result => return Ok(result),
         }
@@ -112,10 +112,8 @@ pub fn success(snapshot: Snapshot, format: SnapshotFormat, if_none_match: Option
         respond(StatusCode::OK, format.media_type(), snapshot.body.into())
     };
     response.headers_mut().extend(HeaderValue::from_str(&snapshot.etag).map(|etag| (ETAG, etag)));
-    if let Some(arrived) = snapshot.arrived {
-        let date = httpdate::fmt_http_date(from_unix_micros(arrived.unix_micros().min(DATE_MICROS_MAX)));
-        response.headers_mut().extend(HeaderValue::from_str(&date).map(|date| (LAST_MODIFIED, date)));
-    }
+    let date = httpdate::fmt_http_date(from_unix_micros(snapshot.arrived.unix_micros().min(DATE_MICROS_MAX)));
+    response.headers_mut().extend(HeaderValue::from_str(&date).map(|date| (LAST_MODIFIED, date)));
     response
 }
 

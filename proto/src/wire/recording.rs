@@ -1,7 +1,7 @@
 //! Requests between nodes about the recordings on their disks.
 //!
 //! They share relay connections with the requests of [`super::window`], so the two must use different kind numbers.
-//! Times are in microseconds since 1970.
+//! The kinds 33, 35, 50 and 52 are retired, and must not be reused. Times are in microseconds since 1970.
 
 use std::ops::Range;
 
@@ -20,21 +20,17 @@ messages! {
     RecordingRequest {
         /// Lists the paths that have segments.
         32 => Paths(()),
-        /// Lists the segment start times of all paths in an inclusive range of names.
-        33 => Starts((PathName, PathName)),
         /// Deletes the segment of a path that starts at this time.
         34 => Delete((PathName, i64)),
-        /// Lists the segments of a path that may overlap an interval.
-        35 => Summaries((PathName, Range<i64>)),
         /// Reads the content of a segment's `moov` box.
         36 => Header(SegmentFile),
         /// Lists some complete fragments from this offset on; empty at the end of the file.
         37 => Fragments((SegmentFile, u64)),
         /// Reads exactly this byte range of a segment.
         38 => Bytes((SegmentFile, Range<u64>)),
-        /// Like `Starts`, one page from the cursor on.
+        /// Lists one page of segment start times, from the cursor up to and including this path.
         64 => PagedStarts((StartsCursor, PathName)),
-        /// Like `Summaries`, one page from the cursor on. The first request has none.
+        /// Lists one page of the segments of a path that may overlap an interval. The first request has no cursor.
         65 => PagedSummaries((PathName, Range<i64>, Option<i64>)),
         /// Lists about this many of the segments that start in an interval.
         66 => Segments((PathName, Range<i64>, u32)),
@@ -68,12 +64,8 @@ messages! {
         48 => Failed(String),
         /// Response to `Paths`.
         49 => Paths(Vec<PathName>),
-        /// Response to `Starts`.
-        50 => Starts(Vec<(PathName, Vec<i64>)>),
         /// Response to `Delete`: whether the segment existed.
         51 => Deleted(bool),
-        /// Response to `Summaries`.
-        52 => Summaries(Vec<SegmentSummary>),
         /// Response to `Fragments`.
         53 => Fragments(Vec<StoredFragment>),
         /// Response to `Header` and `Bytes`.
@@ -115,7 +107,6 @@ impl RecordingRequest {
     pub const fn path(&self) -> Option<&PathName> {
         match self {
             Self::Delete((path, _))
-            | Self::Summaries((path, _))
             | Self::PagedSummaries((path, ..))
             | Self::Segments((path, ..))
             | Self::Event((path, _))
@@ -126,15 +117,6 @@ impl RecordingRequest {
             Self::Header(file) | Self::Fragments((file, _)) | Self::Bytes((file, _)) | Self::Block((file, _)) => {
                 Some(&file.path)
             }
-            _ => None,
-        }
-    }
-
-    /// Returns the request that asks an older node for all pages of this one at once.
-    pub fn without_pages(&self) -> Option<Self> {
-        match self {
-            Self::PagedStarts((first, last)) => Some(Self::Starts((first.path.clone(), last.clone()))),
-            Self::PagedSummaries((path, interval, _)) => Some(Self::Summaries((path.clone(), interval.clone()))),
             _ => None,
         }
     }
@@ -159,7 +141,7 @@ impl StartsCursor {
 /// The start of a segment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct ListedStart {
-    /// As in the response to `Starts`.
+    /// The time in the file's name.
     pub micros: i64,
     /// Whether the segment is a copy.
     pub is_copy: bool,
@@ -181,7 +163,7 @@ pub struct CopyLease {
 /// A segment as the API lists it.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct ListedSegment {
-    /// As in the response to `Starts`.
+    /// As in [`ListedStart::micros`].
     pub start_micros: i64,
     /// `None` if the file cannot be played.
     pub duration_micros: Option<i64>,
@@ -277,6 +259,7 @@ pub struct StoredFragment {
 
 #[cfg(test)]
 mod tests {
+    use super::super::WireFrame;
     use super::super::tests::{assert_golden, frame};
     use super::super::window::HlsRequest;
     use super::*;
@@ -286,27 +269,29 @@ mod tests {
     fn recording_messages_match_golden_bytes() {
         let path = PathName::new("cam").unwrap();
         let file = SegmentFile { path: path.clone(), name: "r/cam/1.mp4".into() };
-        let requests = [
-            RecordingRequest::Paths(()),
-            RecordingRequest::Starts((path.clone(), path.clone())),
-            RecordingRequest::Delete((path.clone(), 1)),
-            RecordingRequest::Summaries((path.clone(), 1..2)),
-            RecordingRequest::Header(file.clone()),
-            RecordingRequest::Fragments((file.clone(), 3)),
-            RecordingRequest::Bytes((file.clone(), 3..4)),
-        ];
         let link = Some(SegmentLink { stream: [7; 16], number: 1, dts_micros: 2, wall_micros: 3 });
-        let summary = SegmentSummary { file: file.name, start_micros: 3, duration_micros: 4, link, tracks_checksum: 5 };
-        let responses = [
-            RecordingResponse::Failed("why".into()),
-            RecordingResponse::Paths(vec![path.clone()]),
-            RecordingResponse::Starts(vec![(path, vec![1])]),
-            RecordingResponse::Deleted(true),
-            RecordingResponse::Summaries(vec![summary]),
-            RecordingResponse::Fragments(vec![StoredFragment { offset: 1, moof: vec![2], data: 3..4 }]),
-            RecordingResponse::Bytes(vec![1, 2]),
+        let summary =
+            SegmentSummary { file: file.name.clone(), start_micros: 3, duration_micros: 4, link, tracks_checksum: 5 };
+        let fragment = StoredFragment { offset: 1, moof: vec![2], data: 3..4 };
+        let request = |request| round_trip([request], []);
+        let response = |response| round_trip([], [response]);
+        let frames = [
+            request(RecordingRequest::Paths(())),
+            retired(WireFrame::write(33, &(path.clone(), path.clone()))),
+            request(RecordingRequest::Delete((path.clone(), 1))),
+            retired(WireFrame::write(35, &(path.clone(), 1_i64..2))),
+            request(RecordingRequest::Header(file.clone())),
+            request(RecordingRequest::Fragments((file.clone(), 3))),
+            request(RecordingRequest::Bytes((file, 3..4))),
+            response(RecordingResponse::Failed("why".into())),
+            response(RecordingResponse::Paths(vec![path.clone()])),
+            retired(WireFrame::write(50, &vec![(path, vec![1_i64])])),
+            response(RecordingResponse::Deleted(true)),
+            retired(WireFrame::write(52, &vec![summary])),
+            response(RecordingResponse::Fragments(vec![fragment])),
+            response(RecordingResponse::Bytes(vec![1, 2])),
         ];
-        assert_golden("recordings.bin", &round_trip(requests, responses));
+        assert_golden("recordings.bin", &frames.concat());
     }
 
     #[test]
@@ -383,6 +368,13 @@ mod tests {
         assert_golden("recording-upkeep.bin", &round_trip(requests, responses));
     }
 
+    /// Checks that no message has taken the kind of a retired one.
+    fn retired(bytes: Vec<u8>) -> Vec<u8> {
+        assert_eq!(RecordingRequest::decode(&frame(&bytes)), Ok(None));
+        assert_eq!(RecordingResponse::decode(&frame(&bytes)), Ok(None));
+        bytes
+    }
+
     fn round_trip<const N: usize, const M: usize>(
         requests: [RecordingRequest; N],
         responses: [RecordingResponse; M],
@@ -390,7 +382,7 @@ mod tests {
         let mut written = Vec::new();
         for request in requests {
             let bytes = request.encode();
-            assert_eq!(HlsRequest::decode(&frame(&bytes)), Ok(None), "an older node skips it");
+            assert_eq!(HlsRequest::decode(&frame(&bytes)), Ok(None), "the kinds of HLS requests are distinct");
             assert_eq!(RecordingRequest::decode(&frame(&bytes)), Ok(Some(request)));
             written.extend(bytes);
         }

@@ -63,11 +63,11 @@ pub(super) struct CertificateReport {
     pub(super) issued: Option<IssuedCertificate>,
     /// `None` if it does not want this certificate.
     pub(super) phase: Option<RenewalPhase>,
-    /// Its account at this certificate's authority. This field and the following are absent in version 0.1.0.
+    /// Its account at this certificate's authority.
     account: Option<StoredAccount>,
     /// Its `acmeEABKeyID`.
     binding: Option<String>,
-    pub(super) history: Option<OrderHistory>,
+    pub(super) history: OrderHistory,
 }
 
 impl CertificateReport {
@@ -98,7 +98,7 @@ impl AcmeState {
             phase: wanted.and_then(|(config, phase)| (CertificateSpec::of(config) == *spec).then_some(*phase)),
             account: wanted.and_then(|_| self.account_at(&spec.directory)),
             binding: wanted.and_then(|(config, _)| binding_id(config)),
-            history: Some(self.history_of(spec)),
+            history: self.history_of(spec),
         }
     }
 

@@ -108,10 +108,9 @@ async fn learn_from_peers(
     state.adopt_account(config, reports.iter().filter_map(|(_, report)| report.account_for(config)).collect()).await;
     let merge = |history: &mut OrderHistory| {
         history.prune(unix_millis());
-        reports
-            .iter()
-            .filter_map(|(_, report)| report.history.as_ref())
-            .for_each(|other| history.merge(other, unix_millis()));
+        for (_, report) in reports {
+            history.merge(&report.history, unix_millis());
+        }
     };
     state.update_history(config, merge).await
 }

@@ -45,7 +45,7 @@ pub enum SnapshotError {
     /// The queue is full, or the request waited too long.
     #[error("too many snapshots are waiting: try again later")]
     Busy,
-    /// The owner is unreachable or runs an older release, or the snapshot does not fit into its response.
+    /// The owner is unreachable, or the snapshot does not fit into its response.
     #[error("the node that owns the path sent no snapshot")]
     OwnerUnavailable,
 }
@@ -62,7 +62,7 @@ impl SnapshotError {
         }
     }
 
-    /// Slices of the keyframe are missing. This is no variant of its own, because older nodes must understand it.
+    /// Slices of the keyframe are missing. This is no variant of its own, because nodes of 0.5.0 send and expect this text.
     pub(super) fn incomplete() -> Self {
         Self::undecodable("it has no complete frame")
     }

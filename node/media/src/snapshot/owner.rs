@@ -21,11 +21,10 @@ use crate::limits::SNAPSHOT_SIDE_MAX;
 /// Longer than the owner waits for a keyframe, and shorter than a request may wait.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(13);
 
-/// The first byte of a response. The file follows, or the error as JSON.
-const FILE: u8 = 0;
+/// The first byte of a response that has an error as JSON. The value 0 is retired.
 const ERROR: u8 = 1;
 
-/// The response to a query with options: the arrival time in Unix microseconds, as 8 big-endian bytes, then the file.
+/// The first byte of a response that has the arrival time in Unix microseconds, as 8 big-endian bytes, then the file.
 const DATED_FILE: u8 = 2;
 
 /// The height of a request that does not limit it.
@@ -36,9 +35,7 @@ const ANY_HEIGHT: u16 = SNAPSHOT_SIDE_MAX as u16;
 struct SnapshotQuery {
     path: String,
     format: QueryFormat,
-    /// An older node neither sends nor reads these.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    options: Option<QueryOptions>,
+    options: QueryOptions,
 }
 
 impl PeerQuery for SnapshotQuery {
@@ -64,7 +61,7 @@ impl QueryResponse for SnapshotResponse {
     }
 }
 
-/// The kind of snapshot, as all releases know it.
+/// The kind of snapshot.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 enum QueryFormat {
@@ -75,7 +72,7 @@ enum QueryFormat {
 }
 
 /// The rest of a request.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct QueryOptions {
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -95,12 +92,12 @@ impl Snapshots {
     /// A query is never passed on, so nodes that disagree about the owner cannot form a loop.
     async fn answer(self: Arc<Self>, fabric: Fabric, query: SnapshotQuery) -> Option<SnapshotResponse> {
         let SnapshotQuery { path, format, options } = query;
-        let SnapshotRequest { format, max_age } = join(format, options.unwrap_or_default());
+        let SnapshotRequest { format, max_age } = join(format, options);
         let result = match fabric.available_stream(&PathName::new(&path).ok()?) {
             Some(stream) => self.of_search(KeyframeSearch::new(&stream, fabric.clock(), max_age), format).await,
             None => Err(SnapshotError::NoStream),
         };
-        encode(result, options.is_some()).map(|bytes| SnapshotResponse(bytes.into()))
+        encode(result).map(|bytes| SnapshotResponse(bytes.into()))
     }
 
     pub(super) async fn ask_owner(&self, path: &PathName, request: SnapshotRequest) -> Result<Snapshot, SnapshotError> {
@@ -110,9 +107,9 @@ impl Snapshots {
         let ask = async |slots: &Semaphore| {
             let _slot = slots.acquire().await.map_err(|_| SnapshotError::Busy)?;
             let (format, options) = split(request);
-            let query = SnapshotQuery { path: path.to_string(), format, options: Some(options) };
+            let query = SnapshotQuery { path: path.to_string(), format, options };
             let response = query::ask_slowly(cluster, owner, &query, QUERY_TIMEOUT).await;
-            decode(&response.map_err(|_| SnapshotError::OwnerUnavailable)?.0, options)
+            decode(&response.map_err(|_| SnapshotError::OwnerUnavailable)?.0)
         };
         let remember = |result: &_| {
             self.cache.lock().insert_snapshot(path, request.format, ItemOrigin::Owner(Instant::now()), result);
@@ -150,15 +147,12 @@ fn join(format: QueryFormat, options: QueryOptions) -> SnapshotRequest {
     SnapshotRequest { format, max_age: options.max_age_millis.map(Duration::from_millis) }
 }
 
-fn encode(result: Result<Snapshot, SnapshotError>, has_options: bool) -> Option<Vec<u8>> {
+fn encode(result: Result<Snapshot, SnapshotError>) -> Option<Vec<u8>> {
     /// Space for the envelope of the response.
     const MARGIN_BYTES: usize = 1024;
     let error = match result {
         Ok(Snapshot { body, arrived, .. }) if body.len() + MARGIN_BYTES <= QUERY_RESPONSE_BYTES_MAX => {
-            return Some(match arrived.filter(|_| has_options) {
-                Some(arrived) => [&[DATED_FILE][..], &arrived.unix_micros().to_be_bytes(), &body].concat(),
-                None => [&[FILE][..], &body].concat(),
-            });
+            return Some([&[DATED_FILE][..], &arrived.unix_micros().to_be_bytes(), &body].concat());
         }
         Ok(_) => SnapshotError::OwnerUnavailable,
         Err(error) => error,
@@ -166,14 +160,12 @@ fn encode(result: Result<Snapshot, SnapshotError>, has_options: bool) -> Option<
     Some([vec![ERROR], serde_json::to_vec(&error).ok()?].concat())
 }
 
-fn decode(response: &Bytes, options: QueryOptions) -> Result<Snapshot, SnapshotError> {
+fn decode(response: &Bytes) -> Result<Snapshot, SnapshotError> {
     /// The cache does not count the size of an error.
     const ERROR_BYTES_MAX: usize = 1024;
     match response.split_first() {
-        // An owner that sends no date has ignored the options.
-        Some((&FILE, _)) if options == QueryOptions::default() => Ok(Snapshot::new(response.slice(1..), None)),
         Some((&DATED_FILE, rest)) if let Some(micros) = rest.first_chunk() => {
-            Ok(Snapshot::new(response.slice(9..), Some(WallClock::from_unix_micros(i64::from_be_bytes(*micros)))))
+            Ok(Snapshot::new(response.slice(9..), WallClock::from_unix_micros(i64::from_be_bytes(*micros))))
         }
         Some((&ERROR, json)) if json.len() <= ERROR_BYTES_MAX => {
             Err(serde_json::from_slice(json).unwrap_or(SnapshotError::OwnerUnavailable))
@@ -186,11 +178,11 @@ fn decode(response: &Bytes, options: QueryOptions) -> Result<Snapshot, SnapshotE
 mod tests {
     use super::*;
 
-    const ARRIVED: Option<WallClock> = Some(WallClock::from_unix_micros(7));
+    const ARRIVED: WallClock = WallClock::from_unix_micros(7);
 
     fn transmit(result: Result<Vec<u8>, SnapshotError>) -> Result<Vec<u8>, SnapshotError> {
-        let response = encode(result.map(|body| Snapshot::new(body.into(), ARRIVED)), true).unwrap();
-        let snapshot = decode(&response.into(), QueryOptions::default())?;
+        let response = encode(result.map(|body| Snapshot::new(body.into(), ARRIVED))).unwrap();
+        let snapshot = decode(&response.into())?;
         assert_eq!(snapshot.arrived, ARRIVED);
         Ok(snapshot.body.into())
     }
@@ -206,33 +198,22 @@ mod tests {
     #[test]
     fn unknown_response_means_unavailable() {
         for response in [&b""[..], b"\x07", b"\x02short", b"\x01\"newer\""] {
-            assert_eq!(decode(&response.into(), QueryOptions::default()).unwrap_err(), SnapshotError::OwnerUnavailable);
+            assert_eq!(decode(&response.into()).unwrap_err(), SnapshotError::OwnerUnavailable);
         }
     }
 
     #[test]
     fn query_format_is_stable() {
-        let older = r#"{"path":"cam","format":{"jpeg":320}}"#;
-        let SnapshotQuery { format, options: None, .. } = serde_json::from_str(older).unwrap() else {
-            panic!("an older node sends no options");
-        };
-        assert_eq!(join(format, QueryOptions::default()).format, SnapshotFormat::Jpeg { width: 320, height: 8192 });
+        let plain = r#"{"path":"cam","format":{"jpeg":320},"options":{}}"#;
+        let SnapshotQuery { format, options, .. } = serde_json::from_str(plain).unwrap();
+        assert_eq!(join(format, options).format, SnapshotFormat::Jpeg { width: 320, height: 8192 });
 
         let format = SnapshotFormat::Jpeg { width: 320, height: 90 };
         let request = SnapshotRequest { format, max_age: Some(Duration::ZERO) };
         let (format, options) = split(request);
         assert_eq!(join(format, options), request);
-        let query = SnapshotQuery { path: "cam".into(), format, options: Some(options) };
-        let newer = r#"{"snapshot":{"path":"cam","format":{"jpeg":320},"options":{"height":90,"maxAgeMillis":0}}}"#;
-        assert_eq!(query::encode(&query), newer.as_bytes());
-    }
-
-    #[test]
-    fn older_node_gets_and_sends_no_date() {
-        let response = Bytes::from(encode(Ok(Snapshot::new(vec![9].into(), ARRIVED)), false).unwrap());
-        assert_eq!(response, [FILE, 9][..]);
-        assert_eq!(decode(&response, QueryOptions::default()).unwrap().arrived, None);
-        let fresh = QueryOptions { height: None, max_age_millis: Some(0) };
-        assert_eq!(decode(&response, fresh).unwrap_err(), SnapshotError::OwnerUnavailable);
+        let query = SnapshotQuery { path: "cam".into(), format, options };
+        let limited = r#"{"snapshot":{"path":"cam","format":{"jpeg":320},"options":{"height":90,"maxAgeMillis":0}}}"#;
+        assert_eq!(query::encode(&query), limited.as_bytes());
     }
 }

@@ -7,14 +7,12 @@ use futures_util::FutureExt as _;
 use futures_util::future::LocalBoxFuture;
 use weft_cluster::relay::{CallingEdge, RequestHandler};
 use weft_config::auth::JoinPrecaution;
-use weft_proto::id::PathName;
-use weft_proto::recording::is_copy;
 use weft_proto::wire::WireFrame;
 use weft_proto::wire::recording::{RecordingRequest as Request, RecordingResponse as Response};
 use weft_proto::wire::storage::CHUNK_BYTES_MAX;
 
 use super::{Recording, edge_requests};
-use crate::holder::{ArchiveError, Deletion, Holder, HolderResult, OverlapQuery, PathStarts};
+use crate::holder::{ArchiveError, Deletion, Holder, HolderResult, OverlapQuery};
 
 /// The size limit of a request, which holds a path and a file name, a batch of leases, or a chunk of an upload.
 const REQUEST_BYTES_MAX: usize = CHUNK_BYTES_MAX + (16 << 10);
@@ -59,7 +57,6 @@ pub(super) async fn respond(recording: &Recording, request: Request) -> HolderRe
         | Request::Block(_)
         | Request::Header(_)
         | Request::Fragments(_)
-        | Request::Summaries(_)
         | Request::PagedSummaries(_)
             if is_hidden =>
         {
@@ -103,20 +100,5 @@ pub(super) async fn respond(recording: &Recording, request: Request) -> HolderRe
             Response::Confirmed(true)
         }
         Request::Storage(_) => Response::Failed("only an edge uses the storage through another node".into()),
-        // Older nodes ask in these two forms, and would take copies for further footage.
-        Request::Starts((first, last)) => Response::Starts(original_starts(&local.all_starts(&first, &last).await?)),
-        Request::Summaries((path, interval)) => {
-            let summaries = local.all_summaries(&OverlapQuery::new(&path, interval)).await?;
-            Response::Summaries(summaries.into_iter().filter(|summary| !is_copy(&summary.file)).collect())
-        }
     })
-}
-
-/// Leaves out copies, and joins the pages of each path.
-fn original_starts(pages: &[PathStarts]) -> Vec<(PathName, Vec<i64>)> {
-    let join = |pages: &[PathStarts]| {
-        let starts = pages.iter().flat_map(|(_, starts)| starts).filter(|start| !start.is_copy);
-        (pages[0].0.clone(), starts.map(|start| start.micros).collect())
-    };
-    pages.chunk_by(|one, next| one.0 == next.0).map(join).collect()
 }

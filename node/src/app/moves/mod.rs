@@ -55,8 +55,7 @@ const PIN_GRACE: Duration = Duration::from_secs(20);
 struct MovableGroup {
     targets: Vec<u64>,
     paths: Vec<String>,
-    /// The first path of each device that has several. An older leader would not count the others, and ignores these.
-    #[serde(default)]
+    /// The first path of each device that has several. They move together.
     devices: Vec<String>,
 }
 

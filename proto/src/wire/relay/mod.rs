@@ -84,13 +84,13 @@ pub struct Subscribe {
 }
 
 impl Subscribe {
-    /// Encodes [`ToParent::Subscribe`] and appends the key of the child's span, which older nodes ignore.
+    /// Encodes [`ToParent::Subscribe`] and appends the key of the child's span.
     pub fn encode_traced(self, span_key: Option<u64>) -> Vec<u8> {
         let message = ToParent::Subscribe(self.clone());
         span_key.map_or_else(|| message.encode(), |key| WireFrame::write(message.kind(), &(self, key)))
     }
 
-    /// Like [`Self::encode_traced`], and appends the video tracks that the child needs. An older node sends all.
+    /// Like [`Self::encode_traced`], and appends the video tracks that the child needs.
     pub fn encode_for(self, span_key: Option<u64>, videos: VideoSet) -> Vec<u8> {
         match videos {
             VideoSet::ALL => self.encode_traced(span_key),
@@ -178,7 +178,3 @@ pub struct PathProgress {
     /// Segments, parts and discontinuities so far.
     pub numbers: Numbers,
 }
-
-/// The released name of [`PathProgress`].
-#[deprecated(note = "renamed to `PathProgress`")]
-pub type Reached = PathProgress;

@@ -8,7 +8,6 @@ use serde::{Deserialize, Serialize};
 use weft_base::query::{self, Callers, PeerQuery, QueryRouter};
 use weft_cluster::task::spawn_blocking;
 use weft_config::EffectiveConfig;
-use weft_proto::id::PathName;
 
 use super::disks::{DiskEffects, DiskTrial};
 use super::{PLAN_TIMEOUT, Plan};
@@ -16,7 +15,6 @@ use crate::amount::Amount;
 use crate::archive::LabelledHolder;
 use crate::local::{LocalFiles, Reach};
 use crate::retention::Retention;
-use crate::retention::memory::RetentionMemory;
 
 /// The identity of a storage for each path, and the date before which files count.
 pub(super) type PathStorages = BTreeMap<String, (String, i64)>;
@@ -29,16 +27,6 @@ impl PeerQuery for TryRecordingChange {
     const NAME: &str = "tryRecordingChange";
     const CALLERS: Callers = Callers::Core;
     type Response = DiskEffects;
-}
-
-/// Only release 0.4.0 asks this.
-#[derive(Serialize, Deserialize)]
-struct RetentionMemoryOf(String);
-
-impl PeerQuery for RetentionMemoryOf {
-    const NAME: &str = "retentionMemoryOf";
-    const CALLERS: Callers = Callers::Core;
-    type Response = Option<RetentionMemory>;
 }
 
 /// Asks for the footage of each path that its storage has not confirmed.
@@ -91,15 +79,7 @@ impl Retention {
             let job = move || retention.try_on_disks(&trial, &Arc::new(trial.change.applied_to(&present)));
             spawn_blocking(job).await.ok()
         });
-        router.add(self, async |retention, _, RetentionMemoryOf(path)| {
-            Some(retention.newest_memory(&PathName::new(&path).ok()?))
-        });
         router.add(&self.files, async |files, _, UploadBacklogOf(storages)| backlog(files, storages).await);
-    }
-
-    /// A change applies to the place that the path was last recorded to.
-    fn newest_memory(&self, path: &PathName) -> Option<RetentionMemory> {
-        self.remembered(path).into_iter().map(|rules| rules.retention).max_by_key(|memory| memory.revision)
     }
 }
 
