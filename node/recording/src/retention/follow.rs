@@ -53,9 +53,6 @@ impl Follower<'_> {
             self.follow_renamed(footage);
         }
         self.take_settings(rules, name, is_current);
-        for footage in &rules.renamed {
-            rules.retention.mirror(&footage.rules.retention, footage.before_micros);
-        }
     }
 
     /// Lets the defaults decide about space too for footage without a path. This is not stored.
@@ -74,7 +71,7 @@ impl Follower<'_> {
 
     fn lose_entry(&self, rules: &mut SeriesRules, name: &PathName, renamed_to: Option<&PathName>, before_micros: i64) {
         let is_new = rules.retention.follows_entry(name);
-        // Releases before 0.5.0 took a rename for a deletion.
+        // Notes that were stored before 0.5.0 record a rename as a deletion.
         let was_missed = rules.retention.is_vacated() && rules.renamed.is_empty();
         if renamed_to.is_some() && (is_new || was_missed) {
             // The node may have been stopped, so the footage of a named entry counts as in step wherever it is.

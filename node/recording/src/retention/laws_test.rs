@@ -21,7 +21,6 @@ use super::clock::{ClockLog, ClockView, Opinion};
 use super::eviction::take_evictions;
 use super::rules::EvictionRank;
 use super::scan::{Candidate, DiskScan, ScanGoal};
-use crate::local::Reach;
 use crate::testing::Disk;
 use crate::write::SpaceNeed;
 
@@ -235,23 +234,6 @@ async fn undone_change_leaves_footage_as_it_was() {
                 assert_eq!(now.difference(before).find(|file| !is_taken_over(file)), None, "{}", recorder.history);
             }
         }
-    }
-}
-
-#[actix::test]
-async fn downgrade_keeps_renamed_footage() {
-    for mut recorder in recorders() {
-        for _ in 0..STEPS {
-            recorder.step(&[""]).await;
-        }
-        recorder.clean().await;
-        let files = &recorder.retention.files;
-        files.visit(&files.places(&files.config.load()), Reach::Known, |series, segment| {
-            let rules = recorder.retention.rules_of(series, Clone::clone).unwrap();
-            let date = segment.start.unix_micros();
-            let [older_release, this_release] = [&rules, rules.at(date)].map(|it| it.retention.kept_micros(date));
-            assert!(older_release >= this_release, "{}: {}", segment.file, recorder.history);
-        });
     }
 }
 

@@ -195,19 +195,10 @@ impl RetentionMemory {
         }
         let was_vacated = std::mem::take(&mut self.is_vacated);
         let Some(mark) = paths.added_in(path) else { return was_vacated };
-        // An older release drops the mark, but keeps the revision.
+        // Notes that were stored before 0.4.0 have no mark, only the revision.
         let is_newer = was_vacated || mark > self.revision;
         let is_other = self.added_in.replace(mark).map_or(is_newer, |known| known != mark);
         is_other && (was_vacated || self.setting.entry == path.as_str())
-    }
-
-    /// Repeats the longer retention of renamed footage as a promise, for releases that know no renames.
-    pub(super) fn mirror(&mut self, renamed: &Self, before_micros: i64) {
-        let after_micros = renamed.kept_micros(i64::MIN);
-        if after_micros > self.kept_micros(before_micros.saturating_sub(1)) {
-            let setting = RetentionSetting { after_micros, ..renamed.setting.clone() };
-            self.promises.insert(0, Promise { before_micros, setting, is_firm: true });
-        }
     }
 
     /// Ends the promises that cover no footage, and limits new ones to the footage before `horizon`.

@@ -12,7 +12,7 @@ use weft_proto::id::PathName;
 use super::clock::ClockView;
 use super::memory::{FOREVER, RetentionMemory};
 
-/// The keys that allow a deletion which earlier releases did not make.
+/// The keys that allow further deletions. They are off by default, so that an upgrade deletes no footage.
 pub(super) const WHEN_OFF: &str = "recordDeleteWhenOff";
 pub(super) const THROUGH_LINKS: &str = "recordDeleteThroughLinks";
 
@@ -26,7 +26,7 @@ pub(super) struct SeriesRules {
     pub(super) upload: Option<UploadRules>,
     #[serde(flatten)]
     pub(super) options: DeletionOptions,
-    /// The path records elsewhere, and these rules have kept up with it. Releases before 0.5.0 did not update them.
+    /// The path records elsewhere, and these rules have kept up with it. Unset in notes from before 0.5.0.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) is_in_step: bool,
     /// The footage that follows another path, oldest first. The fields above apply to the rest.
