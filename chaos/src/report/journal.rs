@@ -85,7 +85,7 @@ pub(crate) struct Findings {
     /// Results of the experiment's own probes.
     pub(crate) probes: Vec<ProbeResult>,
     pub(crate) protocols: BTreeMap<Protocol, ProtocolFigures>,
-    /// Missing if the method never began, and in the journals of 0.3.0 and older.
+    /// Missing if the method never began, and in journals that were stored before 0.4.0.
     pub(crate) readers: Option<ReaderSummary>,
     pub(super) timeline: Timeline,
     /// CPU steal time on the tool's virtual machine during the run, summed over all cores.

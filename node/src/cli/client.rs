@@ -345,20 +345,9 @@ fn body_of(response: &Response<Bytes>, advice: &str) -> Result<Vec<u8>, CodedErr
     Err(CodedError { code: code_of(&body), error })
 }
 
-/// Returns the code of an error body. Releases before 0.5.0 send none, so it is derived from their messages.
+/// Returns the code of an error body, if this release knows it.
 fn code_of(body: &Value) -> Option<ErrorCode> {
-    if let Some(code) = body.get("code") {
-        return serde_json::from_value(code.clone()).ok();
-    }
-    match body["error"].as_str()? {
-        "not found" => Some(ErrorCode::NoRoute),
-        // A release without pool nodes takes the request for a pool token for another kind, which lasts at most a day.
-        message if message.contains("between 1 and 86400") => Some(ErrorCode::NoRoute),
-        "there is no such segment" => Some(ErrorCode::NoSegment),
-        message if message.ends_with("is not configured") => Some(ErrorCode::PathNotConfigured),
-        message if message.starts_with("segment deleted") => Some(ErrorCode::PartlyDeleted),
-        _ => None,
-    }
+    serde_json::from_value(body["code"].clone()).ok()
 }
 
 #[cfg(test)]
@@ -368,16 +357,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn messages_count_only_without_a_code() {
+    fn only_known_codes_count() {
         for (body, code) in [
             (json!({"error": "reworded", "code": "noSegment"}), Some(ErrorCode::NoSegment)),
             (json!({"error": "not found", "code": "notFound"}), Some(ErrorCode::NotFound)),
             (json!({"error": "not found", "code": "fromLaterRelease"}), None),
-            (json!({"error": "not found"}), Some(ErrorCode::NoRoute)),
-            (json!({"error": "there is no such segment"}), Some(ErrorCode::NoSegment)),
-            (json!({"error": "path 'cam' is not configured"}), Some(ErrorCode::PathNotConfigured)),
-            (json!({"error": "segment deleted where possible, but"}), Some(ErrorCode::PartlyDeleted)),
-            (json!({"error": "segment not deleted, but"}), None),
+            (json!({"error": "there is no such segment"}), None),
             (Value::Null, None),
         ] {
             assert_eq!(code_of(&body), code, "{body}");

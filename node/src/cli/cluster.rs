@@ -132,7 +132,6 @@ fn status(status: &Value, problems: &[String]) -> String {
         format!("term: {}, log index {}, applied {}", status["term"], status["log"][0], status["log"][1]),
         format!("level: {}", status["level"]),
     ];
-    // An older node does not send the figure.
     if let Some(spare) = status["spareVoters"].as_i64().filter(|_| status["quorum"] == true) {
         lines.insert(2, format!("voters: the cluster {}", describe_spare(spare as i32)));
     }

@@ -24,11 +24,7 @@ pub(super) fn import(client: &ApiClient, file: &Path, merge: bool, args: ChangeA
             return Exit::Configuration;
         }
     };
-    let mut request = json!({"name": file.display().to_string(), "text": contents});
-    // Earlier releases refuse the field.
-    if merge {
-        request["merge"] = true.into();
-    }
+    let request = json!({"name": file.display().to_string(), "text": contents, "merge": merge});
     let answer =
         confirmed(args, |is_dry_run, revision| post(client, "/cluster/config/import", &request, is_dry_run, revision));
     report(client, answer)

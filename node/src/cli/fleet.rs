@@ -7,12 +7,10 @@ use serde_json::{Value, json};
 use weft_base::clock::from_unix_micros;
 use weft_base::exit::Exit;
 use weft_proto::time::parse_iso8601;
-use weft_proto::wire::join::JoinRefusal;
-use weft_serve::http::ErrorCode;
 
 use super::args::TokenArgs;
-use super::client::{ApiClient, ApiClientError};
-use super::cluster::{change, finish};
+use super::client::ApiClient;
+use super::cluster::change;
 use super::table::{table, text};
 
 const TOKEN_SECONDS_DEFAULT: u64 = 3600;
@@ -27,11 +25,14 @@ pub(super) fn end_of_day(date: &str) -> Result<SystemTime, &'static str> {
 pub(super) fn token(client: &ApiClient, args: &TokenArgs) -> Exit {
     let left = args.until.map(|until| until.duration_since(SystemTime::now()).unwrap_or_default().as_secs());
     let seconds = left.or(args.valid_for);
-    if args.pool {
-        return finish(pool_token(client, seconds));
-    }
+    let request =
+        if args.pool { json!({"pool": true, "validForSeconds": seconds}) } else { member_request(args, seconds) };
+    change(client, Method::POST, "/cluster/tokens", Some(request), |token| text(&token["token"]))
+}
+
+/// Builds the request for the token of a core node or an edge.
+fn member_request(args: &TokenArgs, seconds: Option<u64>) -> Value {
     let mut request = json!({"validForSeconds": seconds.unwrap_or(TOKEN_SECONDS_DEFAULT)});
-    // Older nodes do not know these fields.
     if args.edge {
         request["edge"] = true.into();
     }
@@ -41,33 +42,7 @@ pub(super) fn token(client: &ApiClient, args: &TokenArgs) -> Exit {
     if let Some(uses) = args.uses {
         request["uses"] = uses.into();
     }
-    // Such a node would ignore the limit, and create a token for all paths.
-    if !args.paths.is_empty() || args.uses.is_some() {
-        match client.get::<Value>("/cluster/tokens") {
-            Ok(_) => {}
-            Err(ApiClientError::Refused(why)) => {
-                return finish(Err(format!("{why}; --paths and --uses need a core node of this release")));
-            }
-            Err(error) => return finish(Err(error.to_string())),
-        }
-    }
-    change(client, Method::POST, "/cluster/tokens", Some(request), |token| text(&token["token"]))
-}
-
-fn pool_token(client: &ApiClient, seconds: Option<u64>) -> Result<String, String> {
-    let request = json!({"pool": true, "validForSeconds": seconds});
-    let too_old = || JoinRefusal::PoolLevel.to_string();
-    let response =
-        client.ask_with_code(Method::POST, "/cluster/tokens", Some(request)).map_err(|failure| match failure.code {
-            Some(ErrorCode::NoRoute) => too_old(),
-            _ => failure.error.to_string(),
-        })?;
-    let token: Value = serde_json::from_slice(&response).map_err(|error| error.to_string())?;
-    // An older node ignores `pool`, and creates a token for a core node. Nobody can use that unless it is printed.
-    if token["pool"] != true {
-        return Err(too_old());
-    }
-    Ok(if client.json { token.to_string() } else { text(&token["token"]) })
+    request
 }
 
 pub(super) fn tokens(tokens: &Value) -> String {

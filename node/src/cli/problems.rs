@@ -1,14 +1,11 @@
 //! `weft problems`, and the list of problems as other commands show it.
 
-use axum::http::Method;
-use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use weft_admin::problems::{ProblemEntry, ProblemList, ProblemSeverity};
 use weft_base::exit::Exit;
 use weft_base::text::{count, sanitize};
-use weft_serve::http::ErrorCode;
 
-use super::client::{ApiClient, ApiClientError, CodedError};
+use super::client::{ApiClient, ApiClientError};
 use super::table::{age, wrapped};
 use super::{finish, say};
 
@@ -17,7 +14,7 @@ const ROUTE: &str = "/cluster/problems";
 /// Prints the list. The exit code tells its worst severity.
 pub(super) fn run(api: &ApiClient) -> Exit {
     // The JSON is passed on unchanged, because a newer node may add fields.
-    let fetched = get::<Value>(api).and_then(|json| {
+    let fetched = api.get::<Value>(ROUTE).and_then(|json| {
         let list =
             serde_json::from_value(json.clone()).map_err(|error| ApiClientError::BadAnswer(error.to_string()))?;
         Ok((json, list))
@@ -41,21 +38,7 @@ pub(super) fn run(api: &ApiClient) -> Exit {
 }
 
 pub(super) fn fetch(api: &ApiClient) -> Result<Vec<ProblemEntry>, ApiClientError> {
-    get::<ProblemList>(api).map(|list| list.items)
-}
-
-fn get<T: DeserializeOwned>(api: &ApiClient) -> Result<T, ApiClientError> {
-    let body = api.ask_with_code(Method::GET, ROUTE, None).map_err(explain)?;
-    serde_json::from_slice(&body).map_err(|error| ApiClientError::BadAnswer(error.to_string()))
-}
-
-fn explain(failure: CodedError) -> ApiClientError {
-    match failure.code {
-        Some(ErrorCode::NoRoute) => {
-            ApiClientError::Refused("the node runs a release before 0.4.0, which has no list of problems".into())
-        }
-        _ => failure.error,
-    }
+    api.get::<ProblemList>(ROUTE).map(|list| list.items)
 }
 
 /// Formats a line for each problem, or one that says why they are unknown.

@@ -1,12 +1,12 @@
-//! Describes which nodes reach each other, and the detours between the others. Older nodes report neither.
+//! Describes which nodes reach each other, and the detours between the others.
 
 use serde_json::Value;
 
 use super::table::{table, text};
 
-/// Formats a table of whom each node reaches. Returns `None` for a single node, or if the nodes do not report it.
+/// Formats a table of whom each node reaches. Returns `None` for a single node.
 pub(super) fn links(nodes: &Value) -> Option<String> {
-    let nodes = nodes.as_array().filter(|nodes| nodes.len() > 1 && nodes[0]["reaches"].is_array())?;
+    let nodes = nodes.as_array().filter(|nodes| nodes.len() > 1)?;
     let yes_or_no = |value: &Value| value.as_bool().map_or("-", |is| if is { "yes" } else { "no" }).to_owned();
     let row = |node: &Value| {
         let names: Vec<String> = node["reaches"].as_array().into_iter().flatten().map(text).collect();
@@ -36,13 +36,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn links_are_listed_if_reported() {
+    fn links_are_listed_for_several_nodes() {
         let shown = links(&json!([
             {"name": "a", "reaches": ["b", "c"], "acceptsConnections": true, "via": null, "lagging": false},
             {"name": "d", "reaches": [], "acceptsConnections": null, "via": "b", "lagging": true},
         ]));
         let words: Vec<&str> = shown.as_deref().unwrap().split_whitespace().skip(5).collect();
         assert_eq!(words.join(" "), "a yes no - b, c d - yes b -");
-        assert_eq!(links(&json!([{"name": "a"}, {"name": "b"}])), None);
+        assert_eq!(links(&json!([{"name": "a", "reaches": []}])), None);
     }
 }

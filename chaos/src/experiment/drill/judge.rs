@@ -242,9 +242,9 @@ impl DrillSite<'_> {
         })
     }
 
-    /// The warnings and errors, if all nodes can report them.
+    /// The warnings and errors, once all nodes run the release whose promises the model describes.
     fn problems(&self) -> Result<Option<Vec<Value>>> {
-        if self.is_legacy || !self.model.old_nodes.is_empty() {
+        if !self.model.old_nodes.is_empty() {
             return Ok(None);
         }
         let list = self.machines.get(&self.contact(), "/cluster/problems")?;

@@ -19,10 +19,7 @@ impl DrillSite<'_> {
         self.machines.write(&format!("{SHARE}/{}/README", STORAGES[2]), "Recordings of the shop")?;
         self.machines.create_folder(CORES[0])?;
         self.write_file(&model, CORES[0])?;
-        self.start(&model, CORES[0], None)?;
-        self.is_legacy = self.machines.run(&self.options.weft, CORES[0], "help problems").is_err();
-        self.machines.transcript.lines.pop();
-        Ok(())
+        self.start(&model, CORES[0], None)
     }
 
     /// `next` is the model after the step.
@@ -137,20 +134,16 @@ impl DrillSite<'_> {
     fn remove(&mut self, node: &str) -> Result<()> {
         let contact = self.contact_besides(node);
         self.drain(node)?;
-        if self.is_legacy {
-            self.write_off(node);
-        } else {
-            for path in PATHS {
-                if node == EDGE
-                    && !self.model.edge_has(path)
-                    && self.machines.folder.join(EDGE).join("recordings").join(path).exists()
-                {
-                    // The files may expire meanwhile. The next command fails if any is left.
-                    let _ = self.cli(&contact, &format!("recordings evacuate {node} {path}"));
-                }
+        for path in PATHS {
+            if node == EDGE
+                && !self.model.edge_has(path)
+                && self.machines.folder.join(EDGE).join("recordings").join(path).exists()
+            {
+                // The files may expire meanwhile. The next command fails if any is left.
+                let _ = self.cli(&contact, &format!("recordings evacuate {node} {path}"));
             }
-            self.cli(&contact, &format!("recordings evacuate {node}"))?;
         }
+        self.cli(&contact, &format!("recordings evacuate {node}"))?;
         self.cli(&contact, &format!("cluster remove {node} --yes"))?;
         self.machines.stop(node, Signal::Terminate);
         self.machines.remove_folder(node)

@@ -51,8 +51,6 @@ pub(super) struct DrillSite<'a> {
     pub(super) ended: Vec<(Credential, Right, String)>,
     /// The machines whose file has a `bootstrap` section.
     pub(super) founders: BTreeSet<&'static str>,
-    /// The program is a release without a list of problems and without evacuation.
-    pub(super) is_legacy: bool,
 }
 
 impl<'a> DrillSite<'a> {
@@ -69,7 +67,6 @@ impl<'a> DrillSite<'a> {
             links: BTreeMap::new(),
             ended: Vec::new(),
             founders: BTreeSet::new(),
-            is_legacy: false,
         })
     }
 

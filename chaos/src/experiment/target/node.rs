@@ -56,8 +56,7 @@ impl Node {
             (Protocol::Rtmp, base("rtmp", "rtmp")),
             (Protocol::Hls, base("hls", "http").filter(|_| config["hlsVariant"] == "lowLatency")),
             (Protocol::Webrtc, base("webrtc", "whep")),
-            // An older release has the key but not the server.
-            (Protocol::Srt, base("srt", "srt").filter(|_| api.text("/v3/srtconns/list").is_ok())),
+            (Protocol::Srt, base("srt", "srt")),
         ];
         let url = |(protocol, base): (_, Option<String>)| Some((protocol, format!("{}/-", base?).parse().ok()?));
         let mut urls: BTreeMap<Protocol, Url> = bases.into_iter().filter_map(url).collect();

@@ -133,12 +133,6 @@ impl Aggregator {
         if kind == PATHS && item.is_object() {
             let readers = item["readers"].as_array().map_or(0, Vec::len) as u64;
             item["readerCount"] = (readers + item["readersOmitted"].as_u64().unwrap_or(0)).into();
-            // An owner that runs an earlier release lacks these.
-            if item["recording"].is_null() {
-                let name = item["name"].as_str().and_then(|name| PathName::new(name).ok());
-                item["forwardDestCount"] = name.map_or(0, |name| self.source.idle_forwards(&name).len()).into();
-                item["recording"] = (item["recordState"]["state"] == "recording").into();
-            }
         }
         Some(item)
     }

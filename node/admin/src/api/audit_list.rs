@@ -27,7 +27,7 @@ impl PeerQuery for AuditSearch {
     type Response = Vec<Vec<AuditEntry>>;
 }
 
-/// Like [`AuditSearch`], with the filters that older releases lack.
+/// Like [`AuditSearch`], with all filters. Nodes of 0.5.0 send both queries.
 #[derive(Serialize, Deserialize)]
 struct AuditSelection(AuditFilter);
 

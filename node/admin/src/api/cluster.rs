@@ -189,7 +189,7 @@ pub struct NodeView {
     pub lagging: bool,
     /// Whether the other members would have no quorum if it stopped now.
     pub needed_for_quorum: bool,
-    /// Its load; null if it is silent, has no link with the responding node, or runs an older release.
+    /// Its load; null if it is silent, or has no link with the responding node.
     pub load: Option<LoadView>,
 }
 

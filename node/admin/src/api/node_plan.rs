@@ -1,6 +1,4 @@
 //! `/cluster/nodes/{node}/plan`: the consequences of a removal, a retirement, a drain or a scope.
-//!
-//! It is a route of its own, because an older node would ignore `dryRun` and make the change.
 
 use std::sync::Arc;
 

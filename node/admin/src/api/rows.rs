@@ -64,7 +64,7 @@ impl PeerQuery for KickSession {
     type Response = bool;
 }
 
-/// How the queries of sessions are shown. Older nodes neither send nor read this, and always redact.
+/// How the queries of sessions are shown.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) enum Queries {

@@ -195,13 +195,8 @@ impl ProblemBoard {
 
     async fn fetch(&self, is_due: impl Fn(&PeerProblems) -> bool) {
         let _turn = self.fetching.lock().await;
-        let due: BTreeSet<NodeId> = self
-            .peers
-            .lock()
-            .iter()
-            .filter(|(_, peer)| peer.has_list() && is_due(peer))
-            .map(|(node, _)| *node)
-            .collect();
+        let due: BTreeSet<NodeId> =
+            self.peers.lock().iter().filter(|(_, peer)| is_due(peer)).map(|(node, _)| *node).collect();
         if due.is_empty() {
             return;
         }
@@ -235,7 +230,7 @@ const SILENT_REMEDY: &str = "check its load and its log, and run `weft problems`
 
 impl PeerProblems {
     fn new(facts: &MemberInfo) -> Self {
-        let mut peer = Self {
+        Self {
             name: facts.name.clone(),
             version: facts.version.clone(),
             is_metered: false,
@@ -243,14 +238,7 @@ impl PeerProblems {
             problems: Vec::new(),
             failing_since: None,
             silent_since: None,
-        };
-        peer.silent_since = (!peer.has_list()).then(SystemTime::now);
-        peer
-    }
-
-    /// Whether its release has a list of problems.
-    fn has_list(&self) -> bool {
-        !["0.1.", "0.2.", "0.3."].iter().any(|release| self.version.starts_with(release))
+        }
     }
 
     fn is_older_than(&self, lifetime: Duration) -> bool {
@@ -259,11 +247,7 @@ impl PeerProblems {
     }
 
     fn silence(&self) -> ProblemFinding {
-        let (cause, remedy) = if self.has_list() {
-            ("it counts as running, but did not send its problems when asked".to_owned(), SILENT_REMEDY)
-        } else {
-            (format!("it runs Weft {}, which does not report problems", self.version), "upgrade it")
-        };
-        ProblemFinding::new(ProblemCode::NodeSilent, SubjectKind::Node, &self.name, cause, remedy)
+        let cause = "it counts as running, but did not send its problems when asked";
+        ProblemFinding::new(ProblemCode::NodeSilent, SubjectKind::Node, &self.name, cause, SILENT_REMEDY)
     }
 }

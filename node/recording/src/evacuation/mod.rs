@@ -98,7 +98,7 @@ impl Evacuations {
 fn cause(error: &ArchiveError) -> String {
     match error {
         ArchiveError::Failed(why) => why.clone(),
-        _ => "a node does not respond, or is older than 0.4.0".to_owned(),
+        _ => "a node does not respond".to_owned(),
     }
 }
 

@@ -49,7 +49,7 @@ async fn one(
     let kind = aggregator.source.source_kind(&path).ok_or_else(|| ApiError::not_found(SOURCES_BY_PATH))?;
     let (row, is_running) = match row {
         Some(row) => (row, true),
-        // Nodes of earlier releases have no row. Their path has the error and the node under the same names.
+        // Only a source that is being pulled has a row. The path keeps its last error and its node under the same names.
         None => aggregator.get(PATHS, &name, false).await.map(|(path, _)| (path.clone(), path["online"] == true))?,
     };
     let text = |field: &str| row[field].as_str().map(str::to_owned);

@@ -52,27 +52,14 @@ export const CAUSES = {
  * @property {string[]} codecs the stream's codecs, if none of them can be sent
  */
 
-/** The codes of the messages of releases before 0.5.0, which send none. @type {[RegExp, string][]} */
-const OLDER_MESSAGES = [
-  [/^path name/, 'invalidPath'], [/^this protocol is off$/, 'protocolOff'], [/not configured/, 'pathNotConfigured'],
-  [/maximum number of readers/, 'tooManyReaders'], [/being drained/, 'draining'], [/not there yet/, 'starting'],
-  [/token|link/, 'invalidToken'], [/permission/, 'forbidden'],
-];
-
-/** Finds the list of codecs in such a message. */
-const OLDER_CODECS = /(?:no codec that the stream has: |can carry, only |none of the codecs \()([^;)]*)/;
-
 /**
- * Completes the fields of an error from any release. Nothing else may look at the words of a message.
+ * Completes the fields of an error. One from a proxy has no code.
  * @param {{ status: number, message: string, code?: string | null, codecs?: string[] }} fields
  * @returns {ServerError}
  */
 export function serverError({ status, message: text, code, codecs = [] }) {
   const message = text.trim().replace(/\.$/, '');
-  if (code) return { status, code, message, codecs };
-  const listed = message.match(OLDER_CODECS)?.[1];
-  if (listed) return { status, code: 'noCodec', message, codecs: listed.split(', ') };
-  return { status, code: OLDER_MESSAGES.find(([pattern]) => pattern.test(message))?.[1] ?? '', message, codecs };
+  return { status, code: code ?? '', message, codecs };
 }
 
 /** Reads an error response, whose body is JSON or plain text. */

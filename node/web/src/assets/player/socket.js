@@ -164,7 +164,7 @@ export async function playSocket(/** @type {LiveHost} */ host) {
     connection.abort();
     if (fault === 'lagging') continue;
     if (!wantsAudio) throw Trouble.of('still');
-    // An owner of an earlier release does not fill absent audio, and a browser plays only while all tracks have frames.
+    // The owner cannot fill absent audio of every codec, and a browser plays only while all tracks have frames.
     wantsAudio = false;
     leaveOut = () => {};
   }

@@ -278,7 +278,7 @@ export class Timeline {
   async #refresh() {
     const { recordings, scale } = this;
     const isWhole = this.#due.view <= performance.now();
-    // A node of an earlier release, behind the same load balancer, has no events.
+    // Events only annotate the footage, so a failure to load them must not hide it.
     const load = (/** @type {Interval} */ interval) => Promise.all([recordings.load(interval), recordings.loadEvents(interval).catch(() => {})]);
     this.#isLoading = true;
     this.#due = { newest: performance.now() + REFRESH_NEWEST, view: isWhole ? performance.now() + REFRESH_VIEW : this.#due.view };

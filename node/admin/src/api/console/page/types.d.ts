@@ -49,7 +49,7 @@ export interface RecordingStatus {
 export interface Frame {
   time: string; user: string | null; revision: number; problems: Problem[]; omitted: number;
   unrecorded: number; recordingProblems: RecordingProblem[];
-  status: { node: string; leader: string | null; quorum: boolean; spareVoters?: number; term: number; nodes: Member[]; detours?: Detour[] };
+  status: { node: string; leader: string | null; quorum: boolean; spareVoters: number; term: number; nodes: Member[]; detours?: Detour[] };
   consoles?: Record<string, { isEncrypted: boolean; publicHost: string; listenerHost: string; port: number }>;
   players: { name: string; scheme: string; port: number }[];
   loads: Record<string, Load>; history: Load[]; links: Link[];
@@ -59,7 +59,6 @@ export interface Frame {
 /** A path as its viewer may know it. */
 export interface Camera {
   name: string; title: string; actions: string[]; linkActions: string[]; ready: boolean; tracks: string[]; recording: string; smallRendition: string | null;
-  /** A node of an earlier release, behind the same load balancer, leaves these out. */
   kind?: 'camera' | 'rendition' | 'footage'; original?: string | null; formerNames?: string[]; retentionSeconds?: number; offlineSince?: string | null;
   problems?: { code: string; title: string; since: string; cause: string | null }[];
 }

@@ -40,7 +40,7 @@ function detourPanel(/** @type {Detour[]} */ detours) {
 
 function summary(/** @type {Frame} */ frame) {
   const { nodes, leader, term, spareVoters } = frame.status;
-  const spare = spareVoters === undefined ? '' : ` · can lose ${spareVoters > 0 ? count(spareVoters, 'more voter') : 'no more voters'}`;
+  const spare = ` · can lose ${spareVoters > 0 ? count(spareVoters, 'more voter') : 'no more voters'}`;
   const up = nodes.filter(({ state }) => state === 'up').length;
   const problems = urgent(frame).length;
   const [title, detail] = isCluster()

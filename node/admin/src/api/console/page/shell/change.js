@@ -9,9 +9,6 @@ import { ApiError, getTagged, send } from './api.js';
 import { h } from './dom.js';
 import { consequences } from './review.js';
 
-/** A node of an earlier release ignores `dryRun`. This condition keeps it from making the change. */
-const NEVER = { 'If-Match': '"18446744073709551615"' };
-
 /** How often a change is repeated while others change something else. */
 const ATTEMPTS = 5;
 
@@ -102,7 +99,7 @@ export function openChange({ title, verb, fields, pages = fields ? [{ fields }] 
 }
 
 /** @type {(step: Step) => Promise<DryRun>} */
-export const dryRun = ({ method, path, body }) => send(method, `${path}?dryRun=true`, body, NEVER);
+export const dryRun = ({ method, path, body }) => send(method, `${path}?dryRun=true`, body);
 
 /** Returns the present revision's tag. */
 async function assertUnchanged(/** @type {Original | null} */ edits) {

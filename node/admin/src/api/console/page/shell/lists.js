@@ -129,7 +129,7 @@ function listView(section, placeholder, list) {
 function gaps(/** @type {Frame} */ { status, loads, omitted }) {
   const silent = status.nodes.filter(({ name, state }) => state !== 'down' && !loads[name]).map(({ name }) => name);
   return [
-    silent.length > 0 && `Sessions and statistics from ${silent.join(', ')} are missing: unreachable, busy, or an older release.`,
+    silent.length > 0 && `Sessions and statistics from ${silent.join(', ')} are missing: unreachable or busy.`,
     omitted > 0 && `Details of ${number(omitted)} paths and sessions are omitted. Use the search to find them.`,
   ];
 }

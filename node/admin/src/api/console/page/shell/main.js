@@ -36,7 +36,7 @@ let subject = '';
 let isCurrent = { viewer: false, frame: false };
 /** Why there are no new responses. */
 let failure = '';
-/** A refused token is kept until the next login, because a node of an earlier release refuses a valid one too. */
+/** A refused token is kept until the next login, because a node that lags or throttles logins refuses a valid one too. */
 let isSavedLoginRefused = false;
 let connection = new AbortController();
 
