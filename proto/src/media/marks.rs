@@ -76,11 +76,11 @@ pub struct PublisherTag(pub Option<NonZeroU64>);
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct SpreadsAudio(pub bool);
 
-/// The wall clock at path time zero, as the owner measured it at the start of a segment. Empty if an older node
-/// stamped the mark; the path's creation time is used then.
+/// The wall clock at path time zero, as the owner measured it at the start of a segment. If it is empty, the
+/// path's creation time is used.
 ///
 /// The wire format of marks predates this field, so it encodes to nothing. It is appended to the enclosing message
-/// instead, where older nodes ignore it.
+/// instead.
 ///
 /// Every log entry has room for one, so it takes only eight bytes: the microseconds with their sign bit flipped.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]

@@ -265,7 +265,7 @@ impl RecordingSegmenter {
             let is_leading = self.leading() == Some(index);
             if self.is_segment_over(micros, zero, is_leading && can_begin) {
                 self.end_part(Some(&frame), out);
-                // A gap in the numbers ends the span, also for MediaMTX and for older nodes.
+                // A gap in the numbers ends the span, also for MediaMTX.
                 self.next_number += u64::from(self.date_error(zero) > DATE_JUMP_MICROS);
                 self.next = Some(self.new_segment(micros, zero));
             } else if self.is_part_over(index, micros, is_leading) {

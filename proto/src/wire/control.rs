@@ -36,7 +36,7 @@ messages! {
         19 => Certificate(Vec<u8>),
         /// One step of a key rotation.
         20 => Rekey(Rekey),
-        /// Asks whether an unknown Raft peer is a member in the receiver's log. Older releases reply `Unsupported`.
+        /// Asks whether an unknown Raft peer is a member in the receiver's log.
         21 => IsMember(NodeId),
         /// A new owner's request for the receiver's progress on this path.
         24 => Reached(PathName),

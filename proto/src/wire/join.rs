@@ -13,7 +13,7 @@ messages! {
         1 => Join(JoinRequest),
         /// Requests a new certificate for a member whose certificate has expired.
         2 => Renew(RenewalRequest),
-        /// Requests membership as a pool node. An older release closes the connection, instead of admitting a core node.
+        /// Requests membership as a pool node.
         3 => JoinPool(JoinRequest),
     }
 }
@@ -98,9 +98,7 @@ pub enum JoinRefusal {
     #[error("another member has this node's name: give it a unique `cluster.node`, or remove the other member")]
     NameUsed,
     /// A member does not support pool nodes. The node should retry.
-    #[error(
-        "pool nodes need protocol level 6: upgrade all members to Weft 0.4.0, and remove those that will not return"
-    )]
+    #[error("pool nodes need protocol level 6: upgrade all members, and remove those that will not return")]
     PoolLevel,
     /// The remaining places are kept for core nodes. The node should retry.
     #[error("the pool is full: it grows until there are 60 core and pool nodes")]

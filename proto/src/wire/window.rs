@@ -200,8 +200,7 @@ pub fn encode_window(renditions: &[Rendition], snapshot: &WindowSnapshot) -> Vec
     bytes
 }
 
-/// Encodes each segment's date reference; empty if none is known. This is appended as an extension, which older nodes
-/// ignore.
+/// Encodes each segment's date reference; empty if none is known. This is appended as an extension.
 fn encode_dates(segments: &[Segment]) -> Vec<u8> {
     let zeros: Vec<Option<i64>> =
         segments.iter().map(|segment| segment.mark.zero.wall().map(WallClock::unix_micros)).collect();

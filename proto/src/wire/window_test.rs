@@ -76,7 +76,7 @@ fn segment_dates_are_backward_compatible() {
     assert_golden("window-dated.bin", &encoded);
     assert_eq!(decode_window(&encoded).unwrap().1.segments[5].mark, dated.segments[5].mark);
     let bare = encode_window(&RENDITIONS, &snapshot());
-    assert_eq!(encoded[..bare.len()], bare, "older nodes read the same prefix as before");
+    assert_eq!(encoded[..bare.len()], bare, "dates only extend the message");
     let response = encode_segment(&dated.segments[2]).unwrap().concat();
     assert_eq!(decode_segment(response.into(), RENDITIONS.len()).unwrap(), dated.segments[2]);
 }

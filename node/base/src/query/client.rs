@@ -12,7 +12,7 @@ use super::{PeerQuery, decode_responses, encode, encode_each};
 /// The reason that a node gave no response. It is displayed as what that node does.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum QueryError {
-    /// It is unreachable, late, or unable. Releases before 0.5.0 also report a refusal like this.
+    /// It is unreachable, late, or unable.
     NoResponse,
     /// It does not know the query, or does not take it from this node.
     Refused,

@@ -39,7 +39,7 @@ pub struct Document {
     /// The ids of the latest writes, ending with this one. Used to deduplicate retries, unless stored as items.
     #[serde(skip_serializing_if = "VecDeque::is_empty")]
     pub recent: VecDeque<String>,
-    /// The [`super::edit::Edit::fingerprint`] of those writes by id, where known. Older releases do not record it.
+    /// The [`super::edit::Edit::fingerprint`] of those writes by id, where known. Stored documents may lack it.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub fingerprints: BTreeMap<String, String>,
 }
@@ -78,7 +78,7 @@ pub enum Formation {
 }
 
 impl Formation {
-    /// The end of the revision's summary. Releases before 0.5.0 have nothing else to go by, so it must not change.
+    /// The end of the revision's summary. Revisions stored before 0.5.0 are recognized by it, so it must not change.
     pub const fn remark(self) -> &'static str {
         match self {
             Self::Complete => " at formation",

@@ -1,6 +1,6 @@
 //! Merges the users of a standalone node's file with those that were edited through the API, name by name.
 //!
-//! A document stores the whole merged list, because that is what earlier releases read. [`EditedUsers`] says which names
+//! A document stores the whole merged list, as 0.5.0 expects after a downgrade. [`EditedUsers`] says which names
 //! the API has edited. The file decides all others, and whatever the API has left alone in those.
 
 use std::collections::BTreeMap;

@@ -1,6 +1,6 @@
 //! Edits single entries of `authInternalUsers`, which the API addresses by id.
 //!
-//! The entries have no field for an id, and earlier releases would refuse one. So an id is derived from the entry's
+//! The entries have no field for an id, and 0.5.0 would refuse one. So an id is derived from the entry's
 //! contents, except the password. When an edit changes that, a record maps the new derived id to the original.
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -142,7 +142,7 @@ fn with_secrets_of_destination(records: &[Json], index: usize, before: &[Json]) 
     let [old, new, earlier]: [Vec<Json>; 3] = [before, records, &records[..index]].map(similar);
     let mut record = old.get(earlier.len()).filter(|_| old.len() == new.len())?.as_object()?.clone();
     for name in ["audioTrack", "rendition", "disabled"] {
-        // Defaults are left out, because earlier releases do not know these fields.
+        // Defaults are left out, so that equal entries have one stored form.
         match &records[index][name] {
             value if field(name, value) == field(name, &Json::Null) => record.remove(name),
             value => record.insert(name.to_owned(), value.clone()),
@@ -195,7 +195,7 @@ pub(crate) fn of_node(node: &YamlNode) -> Json {
         YamlValue::Map(entries) => {
             let field = |entry: &YamlEntry| (entry.key.clone(), typed(&entry.key, of_node(&entry.value)));
             let mut fields: Vec<_> = entries.iter().filter(|entry| !entry.value.is_empty()).map(field).collect();
-            // The API shows these defaults, and clients write them back. Earlier releases refuse some of them.
+            // The API shows these defaults, and clients write them back. Storing them would count as a change.
             fields.retain(|(name, value)| match name.as_str() {
                 "disabled" => *value != false,
                 "audioTrack" | "rendition" | "name" => *value != "",

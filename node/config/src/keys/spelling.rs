@@ -1,4 +1,4 @@
-//! Rewrites values as people type them into the spelling that is stored, which earlier releases read too.
+//! Rewrites values as people type them into the one spelling that is stored.
 
 use std::sync::Arc;
 

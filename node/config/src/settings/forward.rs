@@ -1,6 +1,6 @@
 //! The `forward` key: its types and its rules.
 //!
-//! Mistakes are only warnings, because 0.1.0 accepted any entry. The API shows such an entry as failed.
+//! Mistakes are only warnings, because a stored configuration may have any entry. The API shows such an entry as failed.
 
 use std::fmt;
 

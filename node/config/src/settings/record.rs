@@ -160,7 +160,7 @@ impl RecordConfig {
         self.template.is_ok() && (self.enabled || has_event || !self.pre_roll.is_zero())
     }
 
-    /// MediaMTX refuses the first two settings, which only get a warning here. The first release accepted them.
+    /// MediaMTX refuses the first two settings, which only get a warning here, because a stored configuration may have them.
     fn violations(&self) -> impl Iterator<Item = Violation> {
         let unusable = self.template.as_ref().err().map(|error| {
             let message = format!("`recordPath` cannot be used, so nothing is recorded there: {error}");

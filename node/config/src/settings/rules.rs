@@ -129,7 +129,7 @@ fn titles(layers: &mut Layers, config: &Config) {
     }
 }
 
-/// A passphrase of the wrong length locks all clients out. It is only a warning, because 0.1.0 accepted any.
+/// A passphrase of the wrong length locks all clients out. It is only a warning, because stored configurations may have one.
 fn passphrases(layers: &mut Layers, config: &Config) {
     for (name, path) in config.paths.iter() {
         for key in ["srtPublishPassphrase", "srtReadPassphrase"] {

@@ -70,8 +70,8 @@ pub enum ArchiveScope {
 pub struct Gathered<T> {
     /// The merged responses.
     pub found: T,
-    /// The labels of the nodes that are down, run an older release, or cannot read their disk, and `storage` if
-    /// the second storage does not answer.
+    /// The labels of the nodes that are down or cannot read their disk, and `storage` if the second storage does
+    /// not answer.
     pub missing: BTreeSet<String>,
 }
 

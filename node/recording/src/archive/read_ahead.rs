@@ -70,7 +70,7 @@ struct ReadWindow {
     /// Grows with each block that arrived in time.
     credit: usize,
     opened_segments: usize,
-    /// Set when a block fails, as it does on an older node.
+    /// Set when a block fails. The reader then requests exact ranges, which report the error.
     is_off: bool,
 }
 
@@ -325,8 +325,8 @@ mod tests {
     async fn missing_bytes_are_left_to_the_caller() {
         assert_eq!(node(1, 1000, ROUND_TRIP).0.read(0, &(900..1001)).await, None);
         let files = vec![SegmentFile { path: cam(), name: String::new() }];
-        let older = ReadAhead::new(shared(RemoteNode::over(|_, _| async { None }.boxed())), files);
-        assert_eq!(older.read(0, &(0..1)).await, None);
-        assert!(older.window.lock().is_off);
+        let silent = ReadAhead::new(shared(RemoteNode::over(|_, _| async { None }.boxed())), files);
+        assert_eq!(silent.read(0, &(0..1)).await, None);
+        assert!(silent.window.lock().is_off);
     }
 }

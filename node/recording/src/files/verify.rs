@@ -17,7 +17,7 @@ use crate::limits::RECORDING_READ_BYTES_MAX;
 const OTHER_BOXES: [&[u8; 4]; 11] =
     [b"ftyp", b"moov", b"styp", b"sidx", b"mfra", b"prft", b"emsg", b"meta", b"uuid", b"free", b"skip"];
 
-/// Nodes send a plain MP4 file as damaged with this fixed text, because older releases cannot decode a new state.
+/// Nodes send a plain MP4 file as damaged with this fixed text, because 0.5.0 cannot decode a new state.
 const REMUXED: &str = "it was remuxed to plain MP4, which Weft does not play";
 
 const PACKET_BYTES: u64 = 188;

@@ -29,7 +29,7 @@ pub struct SavedStream {
     pub port: u16,
     /// The path and query of the stream's URL. Empty if that is secret.
     pub target: String,
-    /// A target that may hold a password. It is shared, but never stored, not even by an older node, which stores `target`.
+    /// A target that may hold a password. It is shared, but never stored.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub secret_target: Option<String>,
 }

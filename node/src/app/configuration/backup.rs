@@ -1,7 +1,7 @@
 //! Adds to a backup what the replicated state lacks: whether the secret has ended, the earlier storages, and the file of a
 //! standalone node.
 //!
-//! They follow the state, where older releases ignore them. Those look only at the last two sections.
+//! They follow the state, each as an optional section, in an order that stored backups fix.
 
 use std::io;
 use std::sync::Arc;

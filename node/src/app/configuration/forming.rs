@@ -24,7 +24,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 
-/// How long a cluster with a quorum waits for a node that has died during the formation, or runs an older release.
+/// How long a cluster with a quorum waits for a node that has died during the formation.
 const ABSENCE_MAX: Duration = Duration::from_secs(15);
 
 #[derive(Serialize, Deserialize)]

@@ -27,7 +27,7 @@ impl PeerQuery for DescribeFile {
     type Response = FormationOffer;
 }
 
-/// For an import. Releases before 0.5.0 do not answer it.
+/// For an import.
 #[derive(Clone, Serialize, Deserialize)]
 pub(super) struct SuppliedSettings;
 
@@ -37,7 +37,7 @@ impl PeerQuery for SuppliedSettings {
     type Response = Vec<SuppliedSetting>;
 }
 
-/// For a backup. Releases before 0.5.0 do not answer it.
+/// For a backup.
 #[derive(Clone, Serialize, Deserialize)]
 pub(super) struct HasRotatedKeys;
 

@@ -222,7 +222,7 @@ impl Rebalancer {
         result.is_ok()
     }
 
-    /// A node without a load report is silent or runs an older release.
+    /// A node without a load report is silent, and receives nothing.
     fn may_receive(&self, node: NodeId, purpose: PlanPurpose) -> bool {
         let has_room = self.moves.cluster.load_of(node).is_some_and(|load| !is_busy(&load) && !load.is_draining);
         let up_for = match purpose {

@@ -102,7 +102,7 @@ impl SourceOffers {
         let heard = query::ask_slowly(&self.cluster, node, &ListenForSources { paths }, OFFER_TIMEOUT).await;
         let heard: Vec<PathName> = heard.iter().flatten().filter_map(|path| PathName::new(path).ok()).collect();
         if heard.is_empty() {
-            // An older node, or one that cannot open the ports, responds at once.
+            // A node that cannot open the ports responds at once.
             sleep(LISTEN_DURATION.saturating_sub(begun.elapsed())).await;
         }
         let mut search = self.search.lock();

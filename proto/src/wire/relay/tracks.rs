@@ -18,7 +18,7 @@ struct WireTrack {
     codec: WireCodec,
 }
 
-/// Follows the list with an item for each track, if any has tags. Older nodes ignore it.
+/// Follows the list with an item for each track, if any has tags.
 #[derive(Encode, Decode)]
 struct WireTags {
     language: Option<[u8; 3]>,

@@ -149,7 +149,7 @@ fn run_steps(is_whole: bool, steps: &[(usize, usize, [Json; 2])]) {
 
         let mut stored = node.config.document.clone();
         reader.assert_matches(&node.restarted(&file, &stored));
-        // Earlier releases ignore these fields.
+        // Documents that were stored before 0.4.0 lack these fields.
         stored.edits.users = None;
         stored.edits.linked_paths.clear();
         reader.assert_matches(&node.restarted(&file, &stored));

@@ -99,7 +99,7 @@ impl Action {
         matches!(self, Self::Publish | Self::Read | Self::Playback)
     }
 
-    /// Whether it acts on a camera. Releases before 0.3.0 do not know these actions.
+    /// Whether it acts on a camera.
     pub const fn controls_camera(self) -> bool {
         matches!(self, Self::Ptz | Self::Talk)
     }
