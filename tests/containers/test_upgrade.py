@@ -23,10 +23,9 @@ def start_release(project: Project, compose: str) -> None:
     project.run(f"git -C {ROOT} archive {release} deploy | tar -x; docker tag weft:{release} weft")
     project.folder = project.top / "deploy/compose"
     project.append("weft.yml", SETTINGS)
-    commands = Steps(project, (project.folder / "README.md").read_text()).take("sh")
-    # The last command asks for the status, which fails until the cluster has formed.
-    project.run(commands.rpartition("docker-compose exec")[0].replace("docker-compose", compose))
-    project.run("chown -R 1000 secrets")
+    # A secret in a file, which only another user may read, takes the place of the generated one.
+    project.run("mkdir -m 700 secrets; head -c 32 /dev/urandom | base64 >secrets/cluster.key; chown -R 1000 secrets")
+    project.run(f"{compose} up --detach")
     project.wait_for_nodes(*"abc")
 
 
@@ -38,12 +37,14 @@ def test_release_keeps_its_cluster(project: Project, compose: str) -> None:
     wait_for_login(9997)
     api(9997, "/v3/config/paths/add/door", LOGIN, {"maxReaders": 7})
     before = project.nodes()
+    images = node_images(project)
     ports = project.ports()
     secret = (project.folder / "secrets/cluster.key").read_text()
 
     def assert_kept(api_port: int) -> None:
         project.wait_for_nodes(*"abc")
-        wait("the new version", lambda: all(node["version"] != before[0]["version"] for node in project.nodes()))
+        # The version changes only with the next release, so it cannot tell the programs apart.
+        wait("the new image", lambda: node_images(project).isdisjoint(images))
         wait_for_login(api_port)
         assert {node["id"] for node in project.nodes()} == {node["id"] for node in before}
         assert project.secret() == secret and ports <= project.ports()
@@ -67,6 +68,11 @@ def test_release_keeps_its_cluster(project: Project, compose: str) -> None:
     # The old secret still admits nodes.
     project.run("docker compose up --wait d")
     project.wait_for_nodes(*"abcd")
+
+
+def node_images(project: Project) -> set[str]:
+    nodes = [one for one in project.containers() if one["Config"]["Hostname"] in {"a", "b", "c"}]
+    return {node["Image"] for node in nodes}
 
 
 def wait_for_login(port: int) -> None:

@@ -19,8 +19,8 @@ from kit.waiting import wait
 
 DEPLOY = ROOT / "deploy"
 CHART = DEPLOY / "helm/weft"
-# `helm package` of the chart as released.
-RELEASED_CHART = "weft-0.1.0.tgz"
+# `helm package` of the chart of the last release, commit 86859979.
+RELEASED_CHART = "weft-0.5.0.tgz"
 IMAGE = "--set=image.repository=weft"
 # Within the Terraform example's network.
 OWN_ADDRESS = "10.87.255.1"

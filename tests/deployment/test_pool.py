@@ -78,6 +78,8 @@ def test_canary_pauses_the_pool() -> None:
     ("values", "advice"),
     [
         ("pool.existingSecret=", "weft cluster token --pool"),
+        # As after `--reuse-values` since a chart without a pool.
+        ("pool.replicas=null", "--reset-then-reuse-values"),
         ("pool.replicas=57", "at most 56 pods"),
         ("pool.replicas=0,pool.ingress=true", "without pods"),
         ("pool.autoscaling.enabled=true,pool.autoscaling.maxReplicas=57", "at most 56 pods"),
@@ -92,7 +94,6 @@ def test_impossible_pool_is_refused(values: str, advice: str) -> None:
 @pytest.mark.usefixtures("kubernetes")
 def test_upgrade_keeps_the_autoscaled_size() -> None:
     run("helm", "install", "p-weft", RELEASED_CHART, IMAGE)
-    assert "--reset-then-reuse-values" in attempt("helm", "upgrade", "p-weft", CHART, "--reuse-values", POOL).stderr
     upgrade: list[str | Path] = ["helm", "upgrade", "p-weft", CHART, "--reset-then-reuse-values"]
     run(*upgrade, *documented(r"--set pool.enabled\S*").split())
     assert get("deployment/p-weft-pool")["spec"]["replicas"] == 3

@@ -130,10 +130,13 @@ pub fn unmount(folder: &Path) {
     run(Command::new("umount").arg("--lazy").arg(folder));
 }
 
-/// The program of an earlier release, which is built from the repository's history at first use.
-pub fn release(commit: &str) -> PathBuf {
+/// The commit of release 0.5.0. `tests/run` and `tests/containers/run` name it too.
+const LAST_RELEASE: &str = "86859979";
+
+/// The program of the last release, which is built from the repository's history at first use.
+pub fn last_release() -> PathBuf {
     let output = Command::new(crate::rust_files::root().join("tests/runner/build-release"))
-        .arg(commit)
+        .arg(LAST_RELEASE)
         .output()
         .expect("run the script");
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));

@@ -54,7 +54,7 @@ fn long_drill_upgrades_from_the_last_release() {
            {"step": "upgrade", "node": "shop"}
            {"step": "kill-leader"}
            {"step": "export", "path": "lobby"}"#,
-        &format!(" --upgrade-from {}", tools::release("66dc123e").display()),
+        &format!(" --upgrade-from {}", tools::last_release().display()),
     );
 }
 

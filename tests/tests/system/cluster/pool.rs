@@ -173,34 +173,6 @@ fn waits_for_its_cluster_and_follows_a_rekey() {
 }
 
 #[test]
-fn long_pool_waits_for_the_last_upgrade() {
-    let old = tools::release("f2b4f03");
-    let _limit = Deadline::seconds(240);
-    let mut cluster = Cluster::configure(Timers::Patient, &Setup::named(&["a", "b", "c"]));
-    for node in &mut cluster.nodes {
-        node.set_program(Some(old.clone()));
-        node.start();
-    }
-    cluster.wait_formed();
-    let at = cluster.add_pool_node(Setup::new("p"));
-    for core in 0..3 {
-        cluster.nodes[at].start();
-        wait_unready(&cluster, at, "upgrade all members");
-        for options in [&[][..], &["--valid-for", "60"]] {
-            let mut command = cluster.nodes[at].command();
-            command.args(["cluster", "token", "--pool"]).args(options);
-            let output = command.arg(format!("--api=http://{}", cluster.nodes[0].api_address())).output().unwrap();
-            assert!(String::from_utf8_lossy(&output.stderr).contains("upgrade all members"), "{output:?}");
-            assert!(output.stdout.is_empty() && !output.status.success());
-        }
-        cluster.nodes[core].terminate();
-        cluster.nodes[core].set_program(None);
-        start_ready(&mut cluster, core, &[]);
-    }
-    wait_ready(&cluster, at);
-}
-
-#[test]
 fn long_first_viewer_is_served_within_two_seconds() {
     let _limit = Deadline::seconds(180);
     let mut cluster = Cluster::form_with_real_timers(&["a", "b", "c"]);

@@ -5,7 +5,7 @@ use std::process::Command;
 use serde_json::Value;
 use weft_tests::browser::{Browser, number, screenshot};
 use weft_tests::clients::{Client, Transport, contents};
-use weft_tests::cluster::{Cluster, Setup, Timers};
+use weft_tests::cluster::{Cluster, Setup};
 use weft_tests::compare::{Tolerance, compare};
 use weft_tests::deadline::Deadline;
 use weft_tests::ffmpeg::publish_tiny;
@@ -136,14 +136,4 @@ fn different_encoders_are_joined_at_a_keyframe() {
 fn looped_clip_out_of_step_decodes() {
     let _limit = Deadline::seconds(120);
     take_over_with_clip(Cluster::form_with_real_timers(&["a", "b", "c"]), 0);
-}
-
-#[test]
-fn beside_0_4_0_a_standby_starts_at_a_keyframe() {
-    let _limit = Deadline::seconds(120);
-    let mut cluster = Cluster::configure(Timers::Real, &Setup::named(&["a", "b", "c"]));
-    cluster.nodes[BYSTANDER].set_program(Some(tools::release("66dc123e")));
-    cluster.nodes.iter_mut().for_each(|node| node.start());
-    cluster.wait_formed();
-    assert!(!take_over_with_clip(cluster, 0));
 }

@@ -20,8 +20,14 @@ use crate::cluster::edges::{contents, holds};
 use crate::recording::{decode, download, files, playback_address};
 
 /// Each released commit, and whether its archive also has a user and recordings.
-const RELEASES: [(&str, bool); 5] =
-    [("266df0e", false), ("4a50ae0", true), ("c9943f0", true), ("f2b4f03", true), ("66dc123e", true)];
+const RELEASES: [(&str, bool); 6] = [
+    ("266df0e", false),
+    ("4a50ae0", true),
+    ("c9943f0", true),
+    ("f2b4f03", true),
+    ("66dc123e", true),
+    ("86859979", true),
+];
 
 fn unpack(commit: &str) -> TempDir {
     let folder = TempDir::new().expect("create a temporary folder");
@@ -68,7 +74,7 @@ fn assert_link(api: SocketAddr, folder: &Path) {
 }
 
 /// Checks the logins, titles, former name and note of an archive that has a saved login.
-fn assert_records(api: SocketAddr, folder: &Path) {
+fn assert_records(api: SocketAddr, folder: &Path, commit: &str) {
     let Ok(token) = std::fs::read_to_string(folder.join("login")) else { return };
     let ended = std::fs::read_to_string(folder.join("ended-login")).expect("read the revoked login");
     // The lone node also admits anonymous callers.
@@ -78,12 +84,34 @@ fn assert_records(api: SocketAddr, folder: &Path) {
     assert_eq!(get(api, "/v3/config/paths/get/new/name")["title"], "仓库");
     assert_ne!(get(api, "/v3/config/paths/get/file/a")["title"], "");
     let global = get(api, "/v3/config/global/get");
-    assert_eq!(global["renamedPaths"], json!([{"from": "old/name", "to": "new/name"}]));
+    let mut renames = vec![json!({"from": "old/name", "to": "new/name"})];
+    if commit == "86859979" {
+        renames.push(json!({"from": "first/name", "to": "second/name"}));
+    }
+    assert_eq!(global["renamedPaths"], json!(renames));
     wait::until("the protected footage", 30, || {
         (get(api, "/v3/recordings/protected/old/name")["items"][0]["notes"][0]["note"] == "incident").then_some(())
     });
     let newest = get(api, "/cluster/config/history").as_array().and_then(|all| all.last().cloned());
     assert_eq!(get(api, "/cluster/config")["revision"], newest.expect("a history")["revision"]);
+}
+
+/// Checks the keys of level 7, the audit trail, and the footage and the event of a renamed path.
+fn assert_additions_of_0_5_0(api: SocketAddr, playback: SocketAddr, folder: &Path) {
+    let renamed = get(api, "/v3/config/paths/get/second/name");
+    assert!(renamed["readerAudio"] == "none" && renamed["recordDeleteAfter"] == "3650d", "{renamed}");
+    let standby = get(api, "/v3/config/paths/get/api/e");
+    assert!(standby["sourceStandby"] == true && standby["disabled"] == true, "{standby}");
+    let trail = get(api, "/cluster/audit?search=second/name");
+    assert_eq!(trail["items"][0]["object"], "first/name to second/name", "{trail}");
+
+    let spans = get(playback, "/list?path=first/name");
+    let clip = folder.join("renamed.mp4");
+    download(spans[0]["url"].as_str().expect("a URL"), &clip);
+    assert_eq!(decode(&clip), 60, "{spans}");
+    let day = "start=2027-01-05T00:00:00Z&end=2027-01-06T00:00:00Z";
+    let events = get(api, &format!("/console/playback/events?path=first/name&{day}"));
+    assert_eq!(events.as_array().map(Vec::len), Some(1), "{events}");
 }
 
 /// Checks that the API lists all segments below `folder`, and that playback serves every frame of the MP4 ones.
@@ -166,7 +194,10 @@ fn standalone_data_opens() {
         if has_recordings {
             assert_recordings(api, playback, &folder);
             assert_link(api, &folder);
-            assert_records(api, &folder);
+            assert_records(api, &folder, commit);
+        }
+        if commit == "86859979" {
+            assert_additions_of_0_5_0(api, playback, &folder);
         }
     }
 }
@@ -193,7 +224,10 @@ fn cluster_data_opens() {
             // The files are on the second node.
             assert_recordings(address(1, 9997), address(1, 9996), &trio.join("n2"));
             assert_link(address(1, 9997), &trio);
-            assert_records(address(1, 9997), &trio);
+            assert_records(address(1, 9997), &trio, commit);
+        }
+        if commit == "86859979" {
+            assert_additions_of_0_5_0(address(1, 9997), address(1, 9996), &trio);
         }
         if folders[3].exists() {
             // The edge had the whole log, with this hash of a user's password.

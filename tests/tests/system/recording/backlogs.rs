@@ -2,10 +2,11 @@
 
 use std::fs;
 
-use serde_json::json;
+use serde_json::{Value, json};
 use weft_tests::cluster::{Cluster, Setup};
 use weft_tests::deadline::Deadline;
 use weft_tests::server::Server;
+use weft_tests::wait;
 
 use super::support::{TICK, assert_says, count_existing, recordings, wait_problem, wait_round, write_days};
 use crate::auth::setup::send_json;
@@ -67,45 +68,44 @@ fn backlog_of_a_forgotten_storage_is_held() {
     wait_round(&root.join("tick"));
     assert_eq!(count_existing(&backlog), 3);
     assert_says(recordings(api, "release door --yes"), 0, &["3 segments"]);
-    weft_tests::wait::until("the deletion", 40, || (count_existing(&backlog) == 0).then_some(()));
+    wait::until("the deletion", 40, || (count_existing(&backlog) == 0).then_some(()));
 }
 
+/// The rules that release 0.3.0 stored for a path with the storage `nas`.
+fn rules_of_0_3_0(path: &str) -> Value {
+    let retention = |micros: i64| json!({"afterMicros": micros, "isEnforced": true, "entry": path, "source": "builtIn", "revision": 1});
+    json!({"%path/%s.mp4": {
+        "retention": retention(86_400_000_000),
+        "upload": {"storage": "nas", "retention": retention(i64::MAX)},
+        "deletesOldest": false,
+        "deletesBeforeUpload": false,
+        "deletesThroughLinks": false,
+        "usesCaptureTime": false,
+    }})
+}
+
+/// Release 0.3.0 stopped uploading the backlog of a path that was renamed or deleted, and remembered no storages.
 #[test]
 fn upgrade_uploads_stranded_files() {
-    let old = weft_tests::tools::release("f2b4f03");
     let _limit = Deadline::seconds(180);
+    // With `all_others`, that release would have deleted the files.
+    let entries = format!("  tick: {{{TICK}}}\n  till: {{recordUploadPath: nas}}\n");
+    let mut server = Server::configured(|ports| ports.configuration(DEFAULTS).replace("  all_others:\n", &entries));
+    server.terminate();
+    let [data, root, storage] = ["data", "r", "nas"].map(|name| server.folder().join(name));
+    fs::remove_dir_all(data).unwrap();
+
     let paths = ["renamed", "deleted"];
-    let setup =
-        paths.iter().fold(Setup::new("a").with(DEFAULTS), |setup, path| setup.with_path(path, "recordUploadPath: nas"));
-    let mut cluster = Cluster::with(&[setup.with_path("tick", TICK)]);
-    let node = &mut cluster.nodes[0];
-    let [root, storage] = ["r", "nas"].map(|name| node.data().with_file_name(name));
-    node.kill();
-    node.wipe();
-    let _ = fs::remove_dir_all(&root);
     let backlog = paths.map(|path| write_days(&root.join(path), 2..5)).concat();
-    node.set_program(Some(old));
-    node.start();
-    cluster.wait_formed();
-    wait_round(&root.join("tick"));
-
-    let node = &mut cluster.nodes[0];
-    // With `all_others`, that release would delete the files.
-    for (method, route) in [("DELETE", "delete/all_others"), ("POST", "rename/renamed"), ("DELETE", "delete/deleted")] {
-        assert_eq!(
-            node.send_as_owner(method, &format!("/v3/config/paths/{route}"), &json!({"name": "till"})).status,
-            200
-        );
-    }
-    wait_round(&root.join("tick"));
+    let notes = json!({
+        "id": "4fe67d6ae1bc4777a6bb2e2d28ae60d6",
+        "paths": {"renamed": rules_of_0_3_0("renamed"), "deleted": rules_of_0_3_0("deleted")},
+    });
+    fs::write(root.join(".weft-retention.json"), notes.to_string()).unwrap();
     fs::create_dir(&storage).unwrap();
-    node.start();
-    wait_round(&root.join("tick"));
-    let stored_days = || paths.iter().flat_map(|path| fs::read_dir(storage.join(path))).flatten().count();
-    assert_eq!((count_existing(&backlog), stored_days()), (6, 0));
 
-    node.set_program(None);
-    node.start();
-    cluster.wait("the uploads", |_| stored_days() == 6);
-    cluster.wait("the local files to expire", |_| count_existing(&backlog) == 0);
+    server.start_again();
+    let stored_days = || paths.iter().flat_map(|path| fs::read_dir(storage.join(path))).flatten().count();
+    wait::until("the uploads", 30, || (stored_days() == 6).then_some(()));
+    wait::until("the local files to expire", 30, || (count_existing(&backlog) == 0).then_some(()));
 }
