@@ -74,7 +74,3 @@ pub use storage::{
 };
 pub use subscription::{ReaderHandle, Subscription};
 pub use track_watch::{TrackTolerance, map_tracks};
-
-/// The released name of [`ReaderHandle`].
-#[deprecated(note = "renamed to `ReaderHandle`")]
-pub type Attendance = ReaderHandle;

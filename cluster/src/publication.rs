@@ -3,13 +3,11 @@
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::task::{Context, Poll};
-use std::time::Duration;
 
 use tokio::sync::mpsc;
 use weft_proto::id::{Epoch, PathName};
 use weft_proto::media::{Codec, Kind, TrackId, Tracks, Unit};
 use weft_proto::time::Now;
-use weft_proto::wire::{AUDIO_LEVEL, FLEET_LEVEL};
 
 use crate::path::{
     AcceptedPublisher, PathShared, PublishError, PublishRequest, PublisherEvent, PublisherSlot, RegistryHandle,
@@ -17,9 +15,6 @@ use crate::path::{
 };
 use crate::stream::{ArrivalEstimator, RelayedUnit, Replaced, Stream};
 use crate::trace::{FirstFrame, Trace, Waiter, failover, publisher_arrived};
-
-/// How often a publisher checks whether nodes of an earlier release remain.
-const LEVEL_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The handle through which a publisher pushes units.
 #[derive(Debug)]
@@ -30,7 +25,6 @@ pub struct Publication {
     tracks: Tracks,
     staged: Vec<Unit>,
     video_may_pause: bool,
-    level_check_at: Now,
     arrival_window: Option<RangeInclusive<Now>>,
     arrivals: ArrivalEstimator,
     first_frame: Option<FirstFrame>,
@@ -54,7 +48,6 @@ impl Publication {
             tracks,
             staged: Vec::new(),
             video_may_pause: false,
-            level_check_at: Now::default(),
             first_frame: key.map(FirstFrame::after),
             events,
         };
@@ -128,10 +121,6 @@ impl Publication {
         if self.keeps_video_alive() {
             self.slot.video_detector.note_activity(now);
         }
-        if now >= self.level_check_at {
-            self.level_check_at = now.after(LEVEL_CHECK_INTERVAL);
-            self.stream().set_older_peers(!self.registry.all_support(AUDIO_LEVEL));
-        }
         // Hold the lock so that a promotion or demotion waits until the batch is appended.
         let target = self.slot.target.lock();
         target.stream.sync_clocks(now, wall);
@@ -179,12 +168,6 @@ impl Publication {
     /// Updates a track's codec parameters mid-stream. Staged units are first flushed with the old parameters.
     pub fn set_codec(&mut self, track: TrackId, codec: Codec) -> Result<(), Replaced> {
         self.set_tracks(self.tracks.with_codec(track, codec))
-    }
-
-    /// Whether [`Self::set_tracks`] may do more than change parameters. Readers on nodes of earlier releases would not
-    /// notice, so the publisher must otherwise publish again.
-    pub fn can_change_tracks(&self) -> bool {
-        self.registry.all_support(FLEET_LEVEL)
     }
 
     /// Adds, removes or replaces tracks mid-stream. The others continue with their timestamps, even if their ids change.

@@ -60,11 +60,6 @@ impl Fabric {
         self.relays()?.owner(path)
     }
 
-    /// Whether every member of the cluster supports a protocol level.
-    pub fn all_support(&self, level: u32) -> bool {
-        self.relays().is_none_or(|relays| relays.all_support(level))
-    }
-
     /// Sends a request to another node's [`RequestHandler`]. Returns `None` if it has no response, the response exceeds
     /// `bytes_max`, or the timeout `within` expires.
     pub async fn ask(&self, node: NodeId, question: Vec<u8>, within: Duration, bytes_max: usize) -> Option<Bytes> {

@@ -37,7 +37,3 @@ pub enum IdentityError {
     #[error("cannot sign: {0}")]
     Signing(String),
 }
-
-/// The released name of [`TlsIdentity`].
-#[deprecated(note = "renamed to `TlsIdentity`")]
-pub type Current = TlsIdentity;

@@ -17,7 +17,7 @@ use weft_proto::wire::control::{HealthReport, Signal};
 
 use super::apply_notifier::ApplyNotifier;
 use super::config::{Incarnations, MemberConfig, MemberTimings};
-use super::edge::{EdgeRole, SavedView, can_resume_log};
+use super::edge::{EdgeRole, SavedView};
 use super::fleet::{SettingsProjector, ViewFeed};
 use super::health::elections::Elections;
 use super::health::gossip::Gossip;
@@ -187,9 +187,10 @@ impl<T: Transport> Member<T> {
     pub async fn start(mut config: MemberConfig<T>, image: &DiskImage) -> Result<Self, StartError> {
         let is_edge = config.transport.edge_line().is_some();
         let saved = is_edge.then(|| SavedView::read(&config.disk.load_view()?, config.id)).flatten();
-        let (has_log, empty) = (*image != DiskImage::default(), DiskImage::default());
-        let is_unusable = is_edge && (saved.is_some() || !can_resume_log(image));
-        let image = if is_unusable { &empty } else { image };
+        let empty = DiskImage::default();
+        let has_log = *image != empty;
+        // An edge's log was only ever a cache of the core nodes' state.
+        let image = if is_edge { &empty } else { image };
         if is_edge {
             config.timings.liveness = config.timings.liveness.for_edge_tick();
         }
@@ -264,8 +265,8 @@ impl<T: Transport> Member<T> {
             contact_lost: Notify::new(),
         };
         let member = Self { shared: Arc::new(shared) };
-        if let Some((saved, edge)) = saved.zip(member.as_edge()) {
-            edge.resume_view(saved, has_log).await;
+        if let Some(edge) = member.as_edge() {
+            edge.start_view(saved, has_log).await;
         }
         Ok(member)
     }

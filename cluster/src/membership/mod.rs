@@ -19,6 +19,7 @@ mod edge;
 mod fleet;
 mod health;
 mod leader;
+mod level;
 mod member;
 mod paths;
 mod peer_check;
@@ -46,6 +47,7 @@ pub use health::loads::{LOAD_INTERVAL, RouteScope, ViewerRoute};
 pub use health::rtt_scaler::RttScaler;
 pub use leader::tasks::{LeaderAction, LeaderTasks};
 pub use leader::voters::{MembershipChange, VOTERS_MAX, VoterPlanner};
+pub use level::LevelError;
 pub use member::{Member, MemberExit};
 pub use paths::history::{OwnerChangeReason, OwnershipHistory, PathHistory};
 pub use paths::owned::OwnershipEvents;
@@ -54,7 +56,3 @@ pub use status::{Detour, MemberStatus, NodeStatus};
 pub use thread::{Cluster, ClusterConfig, EdgeOptions, JoinMode};
 pub use transport::NodeTransport;
 pub use weft_proto::wire::levels;
-
-// The released name. `#[deprecated]` has no effect on a re-export.
-#[doc(hidden)]
-pub use self::OwnershipEvents as Host;

@@ -91,7 +91,7 @@ impl<T: Transport> Member<T> {
             ),
             Some(PeerVerdict::Unverifiable) => warn!(
                 %peer,
-                "unknown peer accepted on its certificate alone: the known members are unreachable or run an older release"
+                "unknown peer accepted on its certificate alone: the known members are unreachable"
             ),
             Some(PeerVerdict::Undecided(_)) | None => {}
         }

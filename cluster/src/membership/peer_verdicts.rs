@@ -5,7 +5,6 @@
 //! asks the known members, and their replies decide:
 //!
 //! - Any member knows the peer: it is accepted.
-//! - Any member runs a release without this request: the peer is accepted, as that member would accept it.
 //! - A majority of the voters does not know it: it is refused. Any voter change involves one of that majority.
 //! - Too few reply: it is refused for [`UNDECIDED_MAX`], then accepted. Every member this node knew may have been
 //!   replaced, and the new ones may need its vote. The certificate is then the only evidence available.
@@ -41,13 +40,10 @@ pub(super) enum PeerVerdict {
 impl PeerVerdict {
     /// Evaluates one round of `IsMember` replies, including this node's own "no".
     pub(super) fn of(replies: &BTreeMap<NodeId, ControlResponse>, voters: &BTreeSet<NodeId>, now: Now) -> Self {
-        let anybody_says = |response: ControlResponse| replies.values().any(|reply| *reply == response);
         let denials =
             voters.iter().filter(|voter| replies.get(voter) == Some(&ControlResponse::IsMember(false))).count();
-        if anybody_says(ControlResponse::IsMember(true)) {
+        if replies.values().any(|reply| *reply == ControlResponse::IsMember(true)) {
             Self::Confirmed
-        } else if anybody_says(ControlResponse::Unsupported(())) {
-            Self::Unverifiable
         } else if denials > voters.len() / 2 {
             Self::Rejected
         } else {
@@ -91,7 +87,7 @@ impl PeerVerdicts {
 
 #[cfg(test)]
 mod tests {
-    use super::PeerVerdict::{Confirmed, Rejected, Undecided, Unverifiable};
+    use super::PeerVerdict::{Confirmed, Rejected, Undecided};
     use super::*;
 
     const PEER: NodeId = NodeId(9);
@@ -116,11 +112,6 @@ mod tests {
         assert_eq!(verdict([(1, NO), (2, NO), (4, YES)]), Confirmed);
         assert_eq!(verdict([(1, NO), (2, NO)]), Rejected);
         assert_eq!(verdict([(1, NO), (2, ControlResponse::Busy(())), (4, NO)]), Undecided(at(0)));
-    }
-
-    #[test]
-    fn certificate_suffices_with_older_release() {
-        assert_eq!(verdict([(1, NO), (2, NO), (3, ControlResponse::Unsupported(()))]), Unverifiable);
     }
 
     #[test]

@@ -1,6 +1,6 @@
 //! Keeps the transport's peers equal to the members.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use super::member::Member;
 use crate::mesh::{PeerAddress, Transport};
@@ -40,15 +40,13 @@ impl<T: Transport> Member<T> {
     pub(crate) fn review_members(&self) {
         let raft_status = self.shared.consensus.raft_status();
         let state = self.shared.consensus.state().read();
-        let view_edges: BTreeSet<NodeId> =
-            state.edges().iter().copied().filter(|edge| state.follows_view(*edge)).collect();
         {
             let mut inner = self.shared.inner.lock();
             inner.heartbeats.set_roles(state.edges(), &raft_status.voters);
             inner
                 .heartbeats
                 .set_metered(state.edges().iter().copied().filter(|edge| state.is_metered(*edge)).collect());
-            inner.gossip.set_view_edges(view_edges.clone());
+            inner.gossip.set_edges(state.edges().clone());
             inner.voters.clone_from(&raft_status.voters);
         }
         self.shared
@@ -56,7 +54,6 @@ impl<T: Transport> Member<T> {
             .write()
             .set_members(state.edges(), |node| node == self.id() || state.members().get(node).is_some());
         self.shared.transport.set_edges(state.edges().clone());
-        self.shared.transport.set_view_edges(view_edges);
         let members = peers(self.shared.id, &state);
         let peers = match self.as_edge() {
             Some(edge) => edge.choose_peers(members, &state, &raft_status),

@@ -25,6 +25,7 @@ use super::config::MemberConfig;
 use super::fleet::SettingsProjector;
 use super::health::loads::LoadBoard;
 use super::leader::voters::VoterPlanner;
+use super::level::LevelError;
 use super::member::{Member, MemberExit};
 use super::paths::source_rules::SourceRules;
 use super::status::MemberStatus;
@@ -235,6 +236,12 @@ impl Cluster {
     pub async fn catch_up(&self, within: Duration) -> Result<(), ProposeError> {
         let asked = self.ask(move |member| async move { member.consensus().catch_up(within).await });
         asked.await.unwrap_or(Err(ProposeError::Stopped))
+    }
+
+    /// Waits until the cluster takes changes of its configuration, its edges and its pool.
+    pub async fn wait_for_level(&self, within: Duration) -> Result<(), LevelError> {
+        let asked = self.ask(move |member| async move { member.wait_for_level(within).await });
+        asked.await.unwrap_or(Err(ProposeError::Stopped.into()))
     }
 
     /// Returns this node's view of the cluster.

@@ -96,12 +96,6 @@ impl Transport for NodeTransport {
         }
     }
 
-    fn set_view_edges(&self, edges: BTreeSet<NodeId>) {
-        if let Self::Mesh(mesh) = self {
-            mesh.set_view_edges(edges);
-        }
-    }
-
     fn edge_line(&self) -> Option<EdgeLine> {
         self.mesh()?.edge_line()
     }

@@ -63,10 +63,8 @@ impl<T: Transport> Member<T> {
     /// Checks whether the node must announce itself or exit.
     pub(super) fn check_up(&self) {
         if let Some(edge) = self.as_edge() {
-            edge.review_check_in();
-            if !edge.announces_itself() {
-                return;
-            }
+            // A core node proposes an edge's `NodeUp` at its check-in.
+            return edge.review_check_in();
         }
         match self.record() {
             OwnRecord::Up => {}
@@ -138,9 +136,8 @@ impl<T: Transport> Member<T> {
             return;
         }
         let begun = self.shared.clock.now();
-        let timings = self.shared.timings.liveness;
-        let timings = if self.is_edge() { timings.for_edge() } else { timings };
-        let grace_period = timings.suspect_after * DUPLICATE_AFTER + self.shared.consensus.allowance();
+        let suspect_after = self.shared.timings.liveness.suspect_after;
+        let grace_period = suspect_after * DUPLICATE_AFTER + self.shared.consensus.allowance();
         while matches!(self.record(), OwnRecord::Older) {
             let incarnation = self.incarnation();
             let up = Entry::NodeUp { node: self.shared.id, incarnation, facts: self.shared.facts.clone() };
@@ -151,17 +148,10 @@ impl<T: Transport> Member<T> {
                     }
                     sleep(RETRY_DELAY).await;
                 }
-                // The edge is about to learn that it has to follow a view.
-                Ok((_, EntryResponse::Refused(EntryRefusal::NotFromEdge))) => return,
                 // The pool node is about to learn that it is forgotten.
                 Ok((_, EntryResponse::Refused(EntryRefusal::NotFromPool))) => return,
                 Ok((_, EntryResponse::Refused(EntryRefusal::TooOld))) => return self.end(MemberExit::TooOld),
-                Ok((_, EntryResponse::Done)) => {
-                    if let Some(edge) = self.as_edge() {
-                        edge.warn_if_renamed();
-                    }
-                    return info!(incarnation, "the node is up");
-                }
+                Ok((_, EntryResponse::Done)) => return info!(incarnation, "the node is up"),
                 Ok((_, answer)) => return info!(incarnation, %answer, "the node is up"),
                 // No quorum. Retry on the next tick.
                 Err(_) => return,

@@ -6,7 +6,6 @@ use std::time::Duration;
 use quinn::{Connection, RecvStream, SendStream};
 use tokio::sync::oneshot;
 use tokio::time::timeout;
-use weft_proto::wire::FLEET_LEVEL;
 use weft_proto::wire::check_in::{CheckIn, CheckInMessage, CheckInResponse};
 use weft_proto::wire::entry::NodeId;
 use weft_proto::wire::hello::ConnectionPurpose;
@@ -42,13 +41,12 @@ async fn exchange(
     connection: &Connection,
     request: CheckIn,
 ) -> Result<CheckInResponse, ConnectionRefusal> {
-    let (hello, mut send, mut receive) = greet(connection, &shared.hello(ConnectionPurpose::Acquaintance)).await?;
+    let own = shared.hello(ConnectionPurpose::Acquaintance);
+    let (hello, mut send, mut receive) = greet(connection, &own).await?;
     if tls::peer_of(connection) != Some(hello.node) {
         return Err(ConnectionRefusal::Certificate);
     }
-    if hello.level_max < FLEET_LEVEL {
-        return Ok(CheckInResponse::UseLog);
-    }
+    own.common_level(&hello).ok_or(ConnectionRefusal::Level)?;
     send.write_all(&CheckInMessage::Request(request).encode()).await.map_err(|_| ConnectionRefusal::Handshake)?;
     let Some(CheckInMessage::Response(response)) = read(&mut receive, SMALL_CALL_BYTES_MAX).await else {
         return Err(ConnectionRefusal::Handshake);

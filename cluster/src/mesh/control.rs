@@ -156,7 +156,9 @@ async fn accept_peer(
     let (mut answer, mut first) = connection.accept_bi().await.map_err(|_| ConnectionRefusal::BadHello)?;
     let hello = read_hello(&mut first).await?;
     if hello.purpose == ConnectionPurpose::Acquaintance {
-        send_hello(&mut answer, &shared.hello(ConnectionPurpose::Acquaintance)).await?;
+        let own = shared.hello(ConnectionPurpose::Acquaintance);
+        own.common_level(&hello).ok_or(ConnectionRefusal::Level)?;
+        send_hello(&mut answer, &own).await?;
         check_in::serve(shared, (certified, from), &mut answer, &mut first).await;
         connection.closed().await;
         return Ok(None);

@@ -415,10 +415,6 @@ impl Transport for Mesh {
         self.redial();
     }
 
-    fn set_view_edges(&self, edges: BTreeSet<NodeId>) {
-        self.0.table.lock().set_view_edges(edges);
-    }
-
     fn edge_line(&self) -> Option<EdgeLine> {
         self.0.is_edge.then(|| if self.0.is_metered() { EdgeLine::Metered } else { EdgeLine::Flat })
     }

@@ -50,7 +50,10 @@ pub enum ConnectionRefusal {
     #[error("is a second process of a node that is already connected")]
     SecondProcess = 10,
     /// The two nodes have no protocol level in common.
-    #[error("runs an incompatible version (no common protocol level)")]
+    #[error(
+        "runs an incompatible version (no common protocol level): upgrade the older of the two nodes, and to 0.5.0 \
+         first if it is older than that"
+    )]
     Level = 11,
     /// Both nodes dialed at the same time, and the other connection is kept.
     #[error("is already being dialed")]

@@ -17,7 +17,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use tokio::sync::Notify;
-use weft_proto::wire::FLEET_LEVEL;
 use weft_proto::wire::entry::NodeId;
 use weft_proto::wire::hello::Hello;
 
@@ -34,8 +33,6 @@ pub(crate) struct PeerTable<C> {
     removed: BTreeSet<NodeId>,
     /// Members that are never dialed, and may not forward calls.
     edges: BTreeSet<NodeId>,
-    /// The edges that no longer get the log.
-    view_edges: BTreeSet<NodeId>,
     /// The last serial number given to an attempt, link or lifeline.
     serial: u64,
     /// Whether this node is shutting down and no longer admits guests.
@@ -109,7 +106,6 @@ impl<C: Clone> PeerTable<C> {
             slots: BTreeMap::new(),
             removed: BTreeSet::new(),
             edges: BTreeSet::new(),
-            view_edges: BTreeSet::new(),
             serial: 0,
             is_leaving: false,
         }
@@ -128,11 +124,6 @@ impl<C: Clone> PeerTable<C> {
     /// Sets the members that are edges.
     pub(crate) fn set_edges(&mut self, edges: BTreeSet<NodeId>) {
         self.edges = edges;
-    }
-
-    /// Sets the edges that follow a view.
-    pub(crate) fn set_view_edges(&mut self, edges: BTreeSet<NodeId>) {
-        self.view_edges = edges;
     }
 
     /// Whether a node is a known member, and neither an edge nor a pool node.
@@ -300,10 +291,6 @@ impl<C: Clone> PeerTable<C> {
             return Err(ConnectionRefusal::Removed);
         }
         let level = self.me.common_level(hello).ok_or(ConnectionRefusal::Level)?;
-        // An older release counts its own incarnations, with which a copy could displace the holder.
-        if self.view_edges.contains(&certified) && hello.level_max < FLEET_LEVEL {
-            return Err(ConnectionRefusal::Level);
-        }
         let Some(slot) = self.slots.get(&certified) else { return Ok(level) };
         let is_rival = |link: &PeerLink<C>| link.incarnation >= hello.incarnation && link.process != hello.process;
         if slot.link.as_ref().is_some_and(is_rival) {

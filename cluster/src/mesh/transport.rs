@@ -59,9 +59,6 @@ pub trait Transport: Clone + Send + Sync + 'static {
     /// Sets the incarnation that this node announces from now on.
     fn set_incarnation(&self, _: u64) {}
 
-    /// Sets the edges that follow a view. They are refused if they return with a release that needs the log.
-    fn set_view_edges(&self, _: BTreeSet<NodeId>) {}
-
     /// Returns the kind of this node's uplink if it is an edge, which checks in before it connects.
     fn edge_line(&self) -> Option<EdgeLine> {
         None

@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 
 use bincode::{Decode, Encode};
 use weft_proto::id::PathName;
-use weft_proto::wire::FLEET_LEVEL;
 use weft_proto::wire::entry::{
     EntryRefusal, EntryResponse, FleetChange, MemberInfo, NodeId, PresentedToken, TokenHash,
 };
 
+use super::levels::FLEET_LEVEL;
 use super::scope::PathScope;
 use super::state::{State, done};
 use crate::limits::SHARED_TOKENS_MAX;
@@ -102,17 +102,6 @@ impl State {
     /// Whether an edge's line is metered.
     pub fn is_metered(&self, node: NodeId) -> bool {
         self.fleet.edges.get(&node).is_some_and(|edge| edge.is_metered)
-    }
-
-    /// Whether a node is an edge that follows a view instead of the Raft log.
-    pub fn follows_view(&self, node: NodeId) -> bool {
-        let is_able = || self.members.get(node).is_some_and(|member| member.facts.level >= FLEET_LEVEL);
-        self.is_edge(node) && (self.level >= FLEET_LEVEL || is_able() && self.serves_views())
-    }
-
-    /// Whether all core nodes support views.
-    pub(crate) fn serves_views(&self) -> bool {
-        self.members.iter().all(|(node, member)| member.facts.level >= FLEET_LEVEL || self.is_edge(node))
     }
 
     /// Returns the edge whose place the last join with a token took.

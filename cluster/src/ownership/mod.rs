@@ -15,6 +15,7 @@ mod client;
 mod config_items;
 mod fleet;
 mod index;
+pub(crate) mod levels;
 mod members;
 mod minor;
 mod paths;
@@ -51,23 +52,3 @@ pub use weft_proto::wire::entry::{
 };
 
 pub(crate) use crate::epochs::LOCAL_EPOCH;
-
-// The released name. `#[deprecated]` has no effect on a re-export.
-#[doc(hidden)]
-pub use self::OwnershipClient as Claimant;
-
-/// The released name of [`PathOwnership`].
-#[deprecated(note = "renamed to `PathOwnership`")]
-pub type Standing = PathOwnership;
-
-/// The released name of [`ClaimFuture`].
-#[deprecated(note = "renamed to `ClaimFuture`")]
-pub type Claiming = ClaimFuture;
-
-/// The released name of [`StandbyFuture`].
-#[deprecated(note = "renamed to `StandbyFuture`")]
-pub type Registering = StandbyFuture;
-
-/// The released name of [`ProgressFuture`].
-#[deprecated(note = "renamed to `ProgressFuture`")]
-pub type Reaching = ProgressFuture;

@@ -5,9 +5,9 @@
 use std::collections::BTreeMap;
 
 use bincode::{Decode, Encode};
-use weft_proto::wire::POOL_LEVEL;
 use weft_proto::wire::entry::{EntryRefusal, EntryResponse, MemberInfo, NodeId, PoolChange, TokenHash};
 
+use super::levels::POOL_LEVEL;
 use super::state::{State, done};
 use crate::limits::{PLACES_KEPT_FOR_CORE, POOL_TOKENS_MAX};
 
@@ -51,7 +51,7 @@ impl State {
         &self.pool.tokens
     }
 
-    /// Older releases reserve no ids, and all members must apply an entry alike.
+    /// Logs from below this level may have such ids for core nodes.
     pub(super) const fn is_reserved_for_pool(&self, node: NodeId) -> bool {
         node.is_pool() && self.level >= POOL_LEVEL
     }

@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use bincode::{Decode, Encode};
 use weft_proto::id::PathName;
 use weft_proto::wire::entry::{NodeId, TokenHash};
-use weft_proto::wire::{FLEET_LEVEL, SCALE_LEVEL};
 
+use super::levels::{FLEET_LEVEL, SCALE_LEVEL};
 use crate::limits::{
     CLAIMS_REMEMBERED, CORE_NODES_MAX, EDGE_CLAIMS_REMEMBERED, FLEET_CLAIMS_REMEMBERED, LOG_FOLLOWERS_MAX, MEMBERS_MAX,
     SOURCE_FAILURE_BYTES_MAX, SOURCE_FAILURES_MAX, SOURCE_FINDS_MAX,

@@ -7,16 +7,16 @@ use bincode::enc::Encoder;
 use bincode::error::{DecodeError, EncodeError};
 use bincode::{Decode, Encode};
 use weft_proto::id::{Epoch, PathName};
-use weft_proto::wire::SEAM_LEVEL;
+use weft_proto::wire::OLDEST_LEVEL;
 use weft_proto::wire::entry::{
     Amendment, ClaimId, Entry, EntryRefusal, EntryResponse, MemberInfo, NodeId, PathMove, PresentedToken,
     PublisherKind, TokenSigningKey,
 };
-use weft_proto::wire::{FLEET_LEVEL, POOL_LEVEL, SCALE_LEVEL, SITES_LEVEL};
 
 use super::claims::Claims;
 use super::config_items::ConfigItems;
 use super::fleet::Fleet;
+use super::levels::{FLEET_LEVEL, POOL_LEVEL, SCALE_LEVEL, SEAM_LEVEL, SITES_LEVEL};
 use super::members::{MemberState, Members};
 use super::minor::{self, is_minor_document};
 use super::paths::{Owner, Paths, Standby};
@@ -43,7 +43,7 @@ pub struct State {
     pub(super) pool: Pool,
 }
 
-/// Each later part follows its level number, and only if it is in use. Until then, older releases can read the state.
+/// Each later part follows its level number, and only if it is in use.
 impl Encode for State {
     fn encode<E: Encoder>(&self, encoder: &mut E) -> Result<(), EncodeError> {
         let Self {
@@ -150,6 +150,22 @@ impl State {
     /// Returns the cluster's protocol level.
     pub const fn level(&self) -> u32 {
         self.level
+    }
+
+    /// Whether the cluster has reached the lowest level that this program supports. Data from an earlier release is below
+    /// it until every member has come up again, and so is a new cluster for a moment.
+    pub const fn has_supported_level(&self) -> bool {
+        self.level >= OLDEST_LEVEL
+    }
+
+    /// Returns the members that keep the cluster from reaching that level.
+    pub fn holding_level_down(&self) -> impl Iterator<Item = &MemberInfo> {
+        self.members.iter().map(|(_, member)| &member.facts).filter(|facts| facts.level < OLDEST_LEVEL)
+    }
+
+    /// Raises the level of a stopped node that will continue alone, so that its state can be changed.
+    pub fn raise_level_offline(&mut self) {
+        self.level = self.level.max(OLDEST_LEVEL);
     }
 
     /// Returns the newest revision of the configuration; 0 before the first.

@@ -8,7 +8,6 @@ use futures_util::future::LocalBoxFuture;
 use parking_lot::RwLock;
 use tokio::sync::watch;
 use weft_proto::id::{Epoch, PathName};
-use weft_proto::wire::SEAM_LEVEL;
 
 use super::assignments::Assignments;
 use super::core::PathSettings;
@@ -130,9 +129,6 @@ pub(crate) trait RelayControl: Send + Sync {
     /// Stops relaying a path that is no longer needed here.
     fn forget(&self, path: &PathName);
 
-    /// Whether all members support a protocol level.
-    fn all_support(&self, level: u32) -> bool;
-
     /// Whether the path's owner is up, but known to be out of reach for relays.
     fn is_owner_blocked(&self, path: &PathName) -> bool;
 
@@ -206,10 +202,7 @@ impl Directory {
     /// Whether a standby with the same frames may continue a path within a group.
     pub(super) fn has_seams(&self, path: &PathName, policy: &PathPolicy) -> bool {
         let has_plain_source = policy.source.as_ref().is_none_or(|source| !source.exclusive && !source.is_hosted());
-        has_plain_source
-            && policy.life.on_demand.is_none()
-            && !path.is_transcoded()
-            && self.relays.get().is_none_or(|relays| relays.all_support(SEAM_LEVEL))
+        has_plain_source && policy.life.on_demand.is_none() && !path.is_transcoded()
     }
 
     /// Whether this node pulls another node's source as its standby.

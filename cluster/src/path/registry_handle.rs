@@ -78,11 +78,6 @@ impl RegistryHandle {
         self.directory.find(path).map(|shared| shared.stream.clone())
     }
 
-    /// Whether all members support a protocol level.
-    pub(crate) fn all_support(&self, level: u32) -> bool {
-        self.directory.relays.get().is_none_or(|relays| relays.all_support(level))
-    }
-
     pub(crate) fn now(&self) -> Now {
         self.directory.clock.now()
     }

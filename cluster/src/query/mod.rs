@@ -14,7 +14,6 @@ use futures_util::FutureExt as _;
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep_until, timeout_at};
-use weft_proto::wire::FLEET_LEVEL;
 use weft_proto::wire::control::{ControlRequest, ControlResponse};
 
 use crate::fitness::Task;
@@ -115,7 +114,7 @@ impl<T: Transport> QueryClient<T> {
         let map = topology.read();
         let is_able = |(node, member): &(NodeId, &MemberRecord)| {
             let is_running = member.state.is_running();
-            is_running && state.is_core(*node) && member.facts.level >= FLEET_LEVEL && connected.contains_key(node)
+            is_running && state.is_core(*node) && connected.contains_key(node)
         };
         let mut cores: Vec<_> = state.members().iter().filter(is_able).collect();
         // Among nodes at about the same distance, each edge has its own order.

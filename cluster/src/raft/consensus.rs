@@ -216,12 +216,8 @@ impl<T: Transport> Consensus<T> {
 
     /// Leaves Raft for good. Proposals and reads still work: they go to the leader that [`Self::set_centre`] names.
     pub(crate) async fn leave_raft(&self) {
-        if self.centre().is_none() {
-            let RaftStatus { leader, term, voters, .. } = self.raft_status();
-            self.set_centre(CentreStatus { leader, term, voters });
-        }
+        self.set_centre(CentreStatus::default());
         self.shut_down().await;
-        self.log.clear();
     }
 
     /// The Raft roles as last reported, or `None` while this node takes part in Raft.

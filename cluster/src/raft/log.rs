@@ -79,11 +79,6 @@ impl LogStore {
         self.inner.lock().vote
     }
 
-    /// Drops the entries from memory, once Raft has shut down.
-    pub(crate) fn clear(&self) {
-        *self.inner.lock() = Inner::default();
-    }
-
     /// Writes and waits until it is durable.
     async fn write(&self, write: Write) -> io::Result<()> {
         let (done, durable) = oneshot::channel();

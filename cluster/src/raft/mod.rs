@@ -36,11 +36,3 @@ pub use runtime::seed;
 pub(crate) use spans::trace_failover;
 pub use state_machine::{Observer, SharedState};
 pub use timings::RaftTimings;
-
-/// The released name of [`WriteCallback`].
-#[deprecated(note = "renamed to `WriteCallback`")]
-pub type Done = WriteCallback;
-
-/// The released name of [`DiskImage`].
-#[deprecated(note = "renamed to `DiskImage`")]
-pub type Image = DiskImage;

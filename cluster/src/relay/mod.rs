@@ -377,10 +377,6 @@ impl RelayControl for Relays {
         shards.tell(shard, Job::Forget(path.clone()));
     }
 
-    fn all_support(&self, level: u32) -> bool {
-        Self::all_support(self, level)
-    }
-
     fn is_owner_blocked(&self, path: &PathName) -> bool {
         Self::is_owner_blocked(self, path)
     }
@@ -395,11 +391,3 @@ impl std::fmt::Debug for Relays {
         f.debug_struct("Relays").field("me", &self.0.me).finish_non_exhaustive()
     }
 }
-
-// The released name. `#[deprecated]` has no effect on a re-export.
-#[doc(hidden)]
-pub use self::RequestHandler as Answers;
-
-/// The released name of [`LinkDirection`].
-#[deprecated(note = "renamed to `LinkDirection`")]
-pub type LinkWay = LinkDirection;

@@ -69,11 +69,6 @@ impl Relays {
         self.0.state.read().paths().get(path)?.owner_node()
     }
 
-    /// Whether every member supports a protocol level.
-    pub(crate) fn all_support(&self, level: u32) -> bool {
-        self.0.state.read().members().iter().all(|(_, member)| member.facts.level >= level)
-    }
-
     /// Returns the nodes that may hold data of a path, starting with its relay parent. An edge is only asked about its own
     /// paths: it is far away, and may be stolen.
     pub(crate) fn others(&self, path: &PathName) -> Vec<NodeId> {

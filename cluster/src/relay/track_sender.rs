@@ -415,7 +415,7 @@ impl PredecessorTracker {
             self.last.clear();
         }
         if self.publication.replace(key.1) != Some(key.1) {
-            // Nodes of earlier releases refuse a predecessor on a track that the publisher does not have.
+            // A track that the new publisher does not have cannot hold a predecessor.
             self.last.truncate(entry.tracks.len());
         }
         if is_own && self.key != Some(key) {

@@ -158,7 +158,7 @@ impl SimClients {
     async fn configure(&self, rng: &mut SmallRng) {
         let state = self.node.member.consensus().state();
         let (expected, number) = (state.read().revision(), rng.random_range(0..u32::MAX));
-        let entry = if state.read().level() < weft_proto::wire::SCALE_LEVEL {
+        let entry = if state.read().level() < crate::ownership::levels::SCALE_LEVEL {
             Entry::Configure { expected, document: format!("paths: {number}") }
         } else {
             let items = vec![((number % 3).to_string().into(), Some(number.to_string().into()))];

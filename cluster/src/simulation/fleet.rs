@@ -1,15 +1,15 @@
-//! The faults of a fleet: copied and rolled-back disks, a recovered centre, and an upgrade to views.
+//! The faults of a fleet: copied and rolled-back disks, a recovered centre, and members that hold the protocol level down.
 
 use std::time::Duration;
 
 use rand::RngExt;
 use tokio::time::sleep;
-use weft_proto::wire::SCALE_LEVEL;
 use weft_proto::wire::check_in::EdgeRefusal;
 
 use super::disk::OfflineDisk;
 use super::sites::{COPY, EDGE, site_source};
 use super::world::{World, facts};
+use crate::ownership::levels::SCALE_LEVEL;
 use crate::ownership::{MemberInfo, NodeId};
 use crate::raft::{Disk as _, begin_alone, replay_log};
 
@@ -17,7 +17,7 @@ use crate::raft::{Disk as _, begin_alone, replay_log};
 const DOWNTIME: Duration = Duration::from_millis(4500);
 
 impl World {
-    /// Makes the machines advertise a level without views, until they are upgraded.
+    /// Makes the machines advertise a level without scopes, as the state of an earlier release does, until they are upgraded.
     pub(super) fn run_previous_release(&mut self) {
         for machine in &mut self.machines {
             machine.facts = Some(MemberInfo { level: SCALE_LEVEL, ..facts(machine.id) });
@@ -26,7 +26,7 @@ impl World {
 
     /// Restarts all old machines with this release, one after another.
     pub(super) async fn upgrade(&mut self, lose: bool) {
-        let was_learner = self.edge().is_some_and(|edge| !edge.consensus().follows_view());
+        let is_edge_held_down = self.edge().is_some() && self.machines.iter().any(|machine| machine.facts.is_some());
         for n in 0..self.machines.len() {
             if self.machines[n].facts.take().is_some() {
                 self.kill(n, lose);
@@ -34,12 +34,12 @@ impl World {
                 sleep(Duration::from_millis(self.rng.random_range(0..500))).await;
             }
         }
-        if was_learner {
+        if is_edge_held_down {
             self.checker.count("upgrades with an edge");
         }
     }
 
-    /// Heals the network, and returns the edge's machine if the cluster is then healthy and serves views.
+    /// Heals the network, and returns the edge's machine if the cluster is then healthy and upgraded.
     async fn settled_edge(&mut self) -> Option<usize> {
         self.net.heal();
         self.remove_copy();
@@ -47,10 +47,8 @@ impl World {
             return None;
         }
         let n = self.add_edge().await?;
-        let is_settled = |world: &Self| {
-            world.edge().is_some_and(|edge| edge.consensus().follows_view() && edge.is_up()) && world.is_site_served()
-        };
-        self.wait_until("the edge follows a view", is_settled).await;
+        let is_settled = |world: &Self| world.edge().is_some_and(|edge| edge.is_up()) && world.is_site_served();
+        self.wait_until("the edge is up", is_settled).await;
         self.image.get_or_insert_with(|| self.machines[n].disk.copy());
         Some(n)
     }

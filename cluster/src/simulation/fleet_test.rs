@@ -8,9 +8,9 @@ use weft_proto::id::PathName;
 use super::net::SimTransport;
 use super::sites::{COPY, EDGE, PROPOSE_TIMEOUT, site_source};
 use super::world::{Options, World, run_scenario};
+use crate::membership::LevelError;
 use crate::membership::Member;
 use crate::ownership::{ClaimError, Entry, EntryResponse, FleetChange, MemberState, NodeId, PublisherKind};
-use crate::raft::{Disk as _, DiskImage};
 
 const OTHER: NodeId = NodeId(EDGE.0 + 1);
 const MINUTE: Duration = Duration::from_secs(60);
@@ -133,18 +133,17 @@ fn metered_edge_trades_detection_for_traffic() {
 }
 
 #[test]
-fn learner_switches_to_view_without_losing_its_source() {
+fn edge_keeps_its_source_while_the_level_rises() {
     run(async |world| {
         world.run_previous_release();
         with_edges(world, &[EDGE]).await;
         world.wait_until("the edge pulls its source", World::is_site_served).await;
-        let (edge, disk) = (member(world, EDGE), world.machines[3].disk.clone());
+        let edge = member(world, EDGE);
         let before = (edge.incarnation(), edge.held(&site_source()));
-        assert!(!edge.consensus().follows_view() && disk.load().unwrap() != DiskImage::default());
+        let core = world.members().find(|member| !member.is_edge()).unwrap();
+        assert!(matches!(core.wait_for_level(MINUTE).await, Err(LevelError::HeldDown(_))));
         world.upgrade(false).await;
-        world.wait_until("the log is erased", |_| disk.load().unwrap() == DiskImage::default()).await;
-        let has_no_learner = |world: &World| world.members().all(|it| it.consensus().raft_status().learners.is_empty());
-        world.wait_until("the edge is no learner", has_no_learner).await;
+        world.wait_until("the level is raised", |_| edge.consensus().state().read().has_supported_level()).await;
         assert_eq!((edge.incarnation(), edge.held(&site_source())), before);
     });
 }

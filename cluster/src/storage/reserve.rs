@@ -1,6 +1,6 @@
 //! Disk space that is set aside, so that a node can still commit changes after something else has filled its disk.
 //!
-//! The space is held by a file without content, which older releases ignore. A write that fails for lack of space
+//! The space is held by a file without content. A write that fails for lack of space
 //! shrinks that file a little and tries again. Releasing it all at once would hand it to whatever is filling the disk.
 
 use std::fs::{self, File};

@@ -37,11 +37,10 @@ fn frame_of(entry: &Entry) -> Option<(i64, Option<i64>)> {
 }
 
 /// Publishes a video frame and a range of audio frames in each step.
-fn publish_beside(has_older_peers: bool, mut step: impl FnMut(i64) -> (Option<i64>, Range<i64>)) -> Outputs {
+fn publish(mut step: impl FnMut(i64) -> (Option<i64>, Range<i64>)) -> Outputs {
     let codec = Codec::G711(G711Law::A, AudioLayout { sample_rate: 8_000, channels: 1 });
     let tracks = tracks().with_track(TrackId(1), Track { codec, clock_rate: ClockRate::new(8_000).unwrap() });
     let mut writer = Writer::new(Epoch(1), TimeOrigin::new(Now::default(), WallClock::default()), Cadence::default());
-    writer.has_older_peers = has_older_peers;
     writer.begin(tracks.clone());
     let mut log = Log::new(LogLimits { keep: Duration::from_secs(60), ..LogLimits::default() });
     for number in 0..STEPS {
@@ -70,10 +69,6 @@ fn publish_beside(has_older_peers: bool, mut step: impl FnMut(i64) -> (Option<i6
     }
     outputs.recorded.extend(queue.finish().flatten());
     outputs
-}
-
-fn publish(step: impl FnMut(i64) -> (Option<i64>, Range<i64>)) -> Outputs {
-    publish_beside(false, step)
 }
 
 fn runs(frames: &Frames) -> Vec<(&'static str, Range<i64>)> {
@@ -153,7 +148,6 @@ fn shared_pause_is_not_filled() {
 fn outputs_follow_long_bundles() {
     let bundles = |n: i64| (Some(n), if n % 150 == 0 { (n - 150).max(0)..n } else { 0..0 });
     assert_eq!(runs(&publish(bundles).continuous), [("silence", 0..150), ("real", 150..1350)]);
-    assert_eq!(runs(&publish_beside(true, bundles).rtp), [("real", 150..1350)], "older nodes would mux both");
 }
 
 #[test]

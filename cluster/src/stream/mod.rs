@@ -304,11 +304,6 @@ impl Stream {
         self.writer.lock().restarts = restarts;
     }
 
-    /// Sets whether a node of an earlier release may read the log.
-    pub(crate) fn set_older_peers(&self, has_older_peers: bool) {
-        self.writer.lock().has_older_peers = has_older_peers;
-    }
-
     /// Keeps the entries that a new reader has yet to read.
     pub(crate) fn bookmark(&self) -> Bookmark {
         self.log.write().bookmark()
@@ -489,14 +484,6 @@ impl Drop for Stream {
         self.budget.note(self.log.get_mut().bytes(), 0);
     }
 }
-
-/// The released name of [`TimeCompression`].
-#[deprecated(note = "renamed to `TimeCompression`")]
-pub type Squeeze = TimeCompression;
-
-/// The released name of [`WorkerWaker`].
-#[deprecated(note = "renamed to `WorkerWaker`")]
-pub type WakeGate = WorkerWaker;
 
 #[cfg(test)]
 mod tests {

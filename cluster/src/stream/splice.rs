@@ -154,7 +154,7 @@ fn can_continue(log: &[Arc<Entry>], writer: &Writer) -> bool {
     let is_furthest = log.iter().any(|entry| entry.dts_micros >= progress.path_micros)
         && log.last().is_some_and(|last| last.position.epoch >= writer.epoch_elsewhere);
     let has_mark = log.iter().any(|entry| entry.marks.is_some_and(|marks| marks.segment.is_some()));
-    is_furthest && has_mark && progress.numbers.settled && !writer.has_older_peers
+    is_furthest && has_mark && progress.numbers.settled
 }
 
 #[cfg(test)]

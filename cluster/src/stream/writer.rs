@@ -72,8 +72,6 @@ pub struct Writer {
     session: Option<PublisherState>,
     /// Another video track leads while the first is silent.
     pub(super) lead_changes: bool,
-    /// A node of a release before 0.5.0 may read the log, and must make the same segments of it.
-    pub(super) has_older_peers: bool,
     /// How often the cluster has restarted.
     pub(super) restarts: u64,
 }
@@ -123,7 +121,6 @@ impl Writer {
             last_group_micros: None,
             session: None,
             lead_changes: false,
-            has_older_peers: false,
             restarts: 0,
         }
     }
@@ -398,10 +395,6 @@ impl Writer {
         let dependent = track.codec.has_dependent_units();
         let dts_micros = track.clock_rate.to_micros(unit.dts);
         let is_covered = unit.is_covered_audio(&tracks);
-        if is_covered && self.has_older_peers {
-            // They would mux it beside the silence.
-            return None;
-        }
         if self.lead_changes && dependent {
             session.leading.follow(&unit, dts_micros);
         }
@@ -457,10 +450,8 @@ impl Writer {
         let mut marks =
             if role == MarkRole::TakesLead { self.stamper.change_lead(lead) } else { self.stamper.stamp(lead)? };
         if let Some(segment) = &mut marks.segment {
-            segment.spreads_audio = SpreadsAudio(!self.has_older_peers);
-            if !self.has_older_peers {
-                segment.publisher = PublisherTag(NonZeroU64::new(self.publisher));
-            }
+            segment.spreads_audio = SpreadsAudio(true);
+            segment.publisher = PublisherTag(NonZeroU64::new(self.publisher));
             segment.zero = Zero::new(self.wall_estimator.stamp(lead.dts_micros));
         }
         Some(marks)

@@ -44,7 +44,7 @@ impl Topology {
     }
 }
 
-/// The latest link report of each node. Nodes of older releases have none.
+/// The latest link report of each node. A node that has just started has none.
 #[derive(Clone, Debug, Default)]
 pub struct LinkMap {
     reports: BTreeMap<NodeId, LinkReport>,

@@ -42,7 +42,7 @@ fn link_needs_both_ends() {
 }
 
 #[test]
-fn older_release_is_assumed_linked() {
+fn node_without_a_report_is_assumed_linked() {
     let mut map = LinkMap::default();
     map.insert(report(1, 1, vec![link(2)]));
     assert!(map.is_linked(NodeId(1), NodeId(2)) && map.is_linked(NodeId(2), NodeId(3)));

@@ -89,6 +89,7 @@ codes! {
     NodeDown = "nodeDown", Error, Shared, 3, "Node down";
     EdgeDown = "edgeDown", Warning, Shared, 3, "Edge down";
     NoQuorum = "noQuorum", Error, Local, 3, "No quorum";
+    LevelHeldDown = "levelHeldDown", Error, Shared, 5, "A member holds the protocol level down";
     NodeSilent = "nodeSilent", Warning, Shared, 5, "Problems unknown";
     NodeStalling = "nodeStalling", Warning, Local, 0, "Node keeps stalling";
     NodeOverloaded = "nodeOverloaded", Error, Local, 0, "Node too slow for its viewers";

@@ -167,7 +167,7 @@ impl Publisher {
                 return Err(PublishFailure::TooManyTrackChanges);
             }
             self.kept = None;
-            match publication.can_change_tracks().then(|| self.receiver.begin()).flatten() {
+            match self.receiver.begin() {
                 Some(tracks) => publication.set_tracks(tracks)?,
                 // Readers wait for the next publication.
                 None => self.publication = None,

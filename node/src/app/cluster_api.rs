@@ -409,7 +409,7 @@ impl ClusterSource for ClusterApi {
 
     fn backup(&self) -> ClusterFuture<'_, ClusterBackup> {
         async {
-            if self.cluster.state().read().follows_view(self.cluster.id()) {
+            if self.cluster.is_edge() {
                 return Err(ClusterError::Conflict("an edge has only a part of the state: back up a core node".into()));
             }
             let caught_up = self.cluster.catch_up(CHANGE_TIMEOUT).await;

@@ -8,7 +8,7 @@ use weft_admin::api::{
     ClusterError, ClusterFuture, EdgeScopeView, FleetSource, InviteKind, OpenTokenView, RefusedBoxView, TokenView,
 };
 use weft_base::clock::unix_micros;
-use weft_cluster::membership::{FleetError, NodeStatus, PoolTokenError};
+use weft_cluster::membership::{FleetError, LevelError, NodeStatus, PoolTokenError};
 use weft_cluster::ownership::{FleetChange, NodeId, OpenToken, PathScope, PoolToken, ReturningEdge, TokenHash};
 use weft_proto::time::WallClock;
 use weft_proto::wire::check_in::{EdgeRefusal, RefusedBox};
@@ -178,14 +178,14 @@ fn pool_token_view(hash: TokenHash, PoolToken { expires_micros, used }: PoolToke
 
 fn no_pool_token(error: PoolTokenError) -> ClusterError {
     match error {
-        PoolTokenError::Propose(error) => unavailable(error),
+        PoolTokenError::Propose(error) | PoolTokenError::Level(LevelError::Propose(error)) => unavailable(error),
         error => ClusterError::Conflict(error.to_string()),
     }
 }
 
 fn not_changed(error: FleetError) -> ClusterError {
     match error {
-        FleetError::Propose(error) => unavailable(error),
+        FleetError::Propose(error) | FleetError::Level(LevelError::Propose(error)) => unavailable(error),
         error => ClusterError::Conflict(error.to_string()),
     }
 }

@@ -22,7 +22,6 @@ use weft_cluster::task::spawn_local;
 use weft_config::Config;
 use weft_config::policy::ConfigPolicy;
 use weft_proto::id::PathName;
-use weft_proto::wire::SEAM_LEVEL;
 
 use self::connector::StandbyConnector;
 use super::problems::SharedFindings;
@@ -97,14 +96,13 @@ impl StandbySources {
     fn check(&mut self, now: Instant) -> Vec<ProblemFinding> {
         let Self { connector, sources, .. } = self;
         let StandbyConnector { cluster, fabric, .. } = &*connector;
-        let is_supported = sources.is_empty() || fabric.all_support(SEAM_LEVEL);
         let mut findings = Vec::new();
         for (path, source) in sources {
             let state = cluster.state().read();
             let Some(record) = state.paths().get(path) else { continue };
             let Some(owner) = record.owner_node() else { continue };
             let registered = record.standbys.first().map(|standby| standby.claim.node);
-            let candidates = if is_supported { cluster.standby_candidates(&state, path, owner) } else { Vec::new() };
+            let candidates = cluster.standby_candidates(&state, path, owner);
             drop(state);
 
             source.note_displacement(path, now);
@@ -120,7 +118,7 @@ impl StandbySources {
             if registered.is_none() && source.is_paused(now) {
                 findings.push(displaces(path));
             } else if registered.is_none() && fabric.is_online_here(path) {
-                findings.push(missing(path, is_supported, candidates.is_empty()));
+                findings.push(missing(path, candidates.is_empty()));
             }
         }
         findings
@@ -151,14 +149,14 @@ impl StandbySource {
     }
 }
 
-fn missing(path: &PathName, is_supported: bool, lacks_nodes: bool) -> ProblemFinding {
-    let (cause, remedy) = match (is_supported, lacks_nodes) {
-        (false, _) => ("some nodes run a release before 0.5.0", "finish the upgrade"),
-        (true, true) => ("no other node is up and may pull it", "start one, or widen `sourceNodes` and `sourceZone`"),
-        (true, false) => (
+fn missing(path: &PathName, lacks_nodes: bool) -> ProblemFinding {
+    let (cause, remedy) = if lacks_nodes {
+        ("no other node is up and may pull it", "start one, or widen `sourceNodes` and `sourceZone`")
+    } else {
+        (
             "no other node gets its stream",
             "look for the path in their logs: the camera must be within their reach, and allow two connections",
-        ),
+        )
     };
     ProblemFinding::new(ProblemCode::StandbyMissing, SubjectKind::Path, path.as_str(), cause, remedy)
 }

@@ -2,7 +2,7 @@
 //!
 //! A counter on disk cannot tell a restart from a copy of the disk. So the cluster assigns an edge's incarnation, and
 //! only while no other box responds under the current one. The exchange follows the hellos of an
-//! [acquaintance](super::hello::ConnectionPurpose::Acquaintance), if both ends support [`FLEET_LEVEL`](super::FLEET_LEVEL).
+//! [acquaintance](super::hello::ConnectionPurpose::Acquaintance).
 
 use core::net::SocketAddr;
 
@@ -47,7 +47,7 @@ pub struct CheckIn {
 pub enum CheckInResponse {
     /// The process holds the identity.
     Granted(EdgeGrant),
-    /// A core node is too old for views, so the edge follows the log and counts its own incarnations.
+    /// Only release 0.5.0 sends this, while a member holds the protocol level down. It counts as [`Self::NotNow`].
     UseLog,
     /// The cluster has no quorum, or does not know yet whether the holder is gone.
     NotNow,

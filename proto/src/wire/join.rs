@@ -83,10 +83,13 @@ pub enum JoinRefusal {
     #[error("the node's id has been used before")]
     IdUsed,
     /// The cluster has reached its member limit.
-    #[error("the cluster is full: it holds 64 core nodes, and 1,000 edges once all are upgraded; remove a node first")]
+    #[error("the cluster is full: it holds 64 core nodes, and 1,000 edges; remove a node first")]
     TooMany,
     /// The node does not support the cluster's protocol level.
-    #[error("this node does not support the cluster's protocol level: upgrade it to a newer version of Weft")]
+    #[error(
+        "this node does not support the cluster's protocol level: upgrade it to a newer version of Weft, and to 0.5.0 \
+         first if it is older than that"
+    )]
     Level,
     /// The cluster has no leader or is overloaded. The node should retry.
     #[error("the cluster cannot process join requests right now")]
@@ -97,8 +100,8 @@ pub enum JoinRefusal {
     /// Another member has the name of the joining edge or pool node.
     #[error("another member has this node's name: give it a unique `cluster.node`, or remove the other member")]
     NameUsed,
-    /// A member does not support pool nodes. The node should retry.
-    #[error("pool nodes need protocol level 6: upgrade all members, and remove those that will not return")]
+    /// An absent member holds the protocol level down. The node should retry.
+    #[error("a member that last ran a release before 0.5.0 holds the protocol level down: see `weft problems`")]
     PoolLevel,
     /// The remaining places are kept for core nodes. The node should retry.
     #[error("the pool is full: it grows until there are 60 core and pool nodes")]

@@ -84,44 +84,16 @@ fn from_bytes_with_rest<T: bincode::Decode<()>>(bytes: &[u8]) -> Option<(T, &[u8
     bincode::decode_from_slice(bytes, ENCODING).ok().map(|(value, read)| (value, &bytes[read..]))
 }
 
+/// The protocol level of the last release, 0.5.0. Nodes that support only lower ones are refused.
+pub const OLDEST_LEVEL: u32 = 7;
+
 /// Returns the lowest and highest protocol levels that this build supports.
-///
-/// - Level 2: HLS viewer tokens are valid from any address.
-/// - Level 3: edge nodes, and the record of which node reached a source.
-/// - Level 4: configuration changes by path, and more than 64 members.
-/// - Level 5: scopes, tokens for many edges, metered lines, and 1,000 edges.
-/// - Level 6: pool nodes.
-/// - Level 7: late audio beside filled silence, `none` for audio, and takeovers within a group.
 pub fn levels() -> (u32, u32) {
-    let highest = AUDIO_LEVEL;
+    let highest = OLDEST_LEVEL;
     #[cfg(debug_assertions)]
     let highest = highest + u32::from(next_level::is_enabled());
-    (1, highest)
+    (OLDEST_LEVEL, highest)
 }
-
-/// The first level at which all nodes accept HLS tokens that are not bound to an address.
-pub const ROAMING_LEVEL: u32 = 2;
-
-/// The first level with edge nodes. A node that supports it also handles link reports and forwarded calls.
-pub const SITES_LEVEL: u32 = 3;
-
-/// The first level for large clusters: entries that change single paths of the configuration, and more edges.
-pub const SCALE_LEVEL: u32 = 4;
-
-/// The first level for fleets. An edge that supports it follows a view as soon as all core nodes do.
-pub const FLEET_LEVEL: u32 = 5;
-
-/// The first level at which all nodes know the actions `ptz` and `talk`, and sources with `onvif://`.
-pub const CAMERAS_LEVEL: u32 = FLEET_LEVEL;
-
-/// The first level with pool nodes.
-pub const POOL_LEVEL: u32 = 6;
-
-/// The first level at which all nodes know covered audio, spread audio over parts, and enforce `none` for audio.
-pub const AUDIO_LEVEL: u32 = 7;
-
-/// The first level at which a standby may continue a stream within a group, and a source may have a standby.
-pub const SEAM_LEVEL: u32 = AUDIO_LEVEL;
 
 /// Defines an enum of messages with stable kind numbers.
 macro_rules! messages {

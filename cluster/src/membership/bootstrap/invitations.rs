@@ -42,15 +42,6 @@ impl Cluster {
         self.change_fleet(FleetChange::AddSharedToken { hash, expires_micros, uses }).await.map(|()| Some(token))
     }
 
-    /// Whether the cluster has a protocol level. A single node stays at the lowest until it needs another.
-    pub(crate) async fn reaches_level(&self, level: u32, within: Duration) -> Result<bool, ProposeError> {
-        if self.state.read().level() < level {
-            self.propose(Entry::RaiseLevel { level }, within).await?;
-            self.catch_up(within).await?;
-        }
-        Ok(self.state.read().level() >= level)
-    }
-
     /// Returns a new token and its expiry time, or `None` if the node is standalone or stopping.
     pub(in crate::membership) async fn draw(&self, valid_for: Duration, is_edge: bool) -> Option<(Token, i64)> {
         let authority = self.identity()?.authority();

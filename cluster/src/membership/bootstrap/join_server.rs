@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use sha2::{Digest as _, Sha256};
 use tracing::{info, warn};
-use weft_proto::wire::FLEET_LEVEL;
+use weft_proto::wire::OLDEST_LEVEL;
 use weft_proto::wire::control::{ControlRequest, ControlResponse};
 use weft_proto::wire::entry::{Entry, EntryRefusal, EntryResponse, NodeId, PresentedToken, TokenHash};
 use weft_proto::wire::hello::ClusterId;
@@ -153,6 +153,10 @@ async fn admit(
     formation_auth: Option<TokenHash>,
     now_micros: i64,
 ) -> Result<(), JoinRefusal> {
+    // The state would admit it while the cluster's own level is still low, but it could never connect.
+    if request.facts.level < OLDEST_LEVEL {
+        return Err(JoinRefusal::Level);
+    }
     let hash = TokenSecret(request.secret).hash();
     let asked = Sha256::digest(&request.csr).into();
     let token = (formation_auth != Some(hash)).then_some(PresentedToken { hash, request: asked, now_micros });
@@ -174,23 +178,23 @@ async fn admit(
         Some(answer)
     };
     let answer = tokio::time::timeout(COMMIT_TIMEOUT, applied).await.ok().flatten();
-    let (is_fleet, is_core_token) = {
+    let is_core_token = {
         let state = member.consensus().state().read();
         let is_for_core = |open: &OpenToken| open.hash == hash && open.scope.is_none();
-        (state.level() >= FLEET_LEVEL, token.is_none() || state.open_tokens().iter().any(is_for_core))
+        token.is_none() || state.open_tokens().iter().any(is_for_core)
     };
     match answer {
         Some(EntryResponse::Done) => Ok(()),
         // An edge that has just gone silent can be replaced as soon as it is declared down.
         Some(EntryResponse::Refused(EntryRefusal::NameUsed))
-            if is_fleet && namesake.is_some_and(|node| is_leaving(member, node)) =>
+            if namesake.is_some_and(|node| is_leaving(member, node)) =>
         {
             Err(JoinRefusal::NotNow)
         }
         // A member lost its identity files. The token has already been validated. A member that still sends heartbeats
         // cannot have lost them.
         Some(EntryResponse::Refused(EntryRefusal::IdUsed))
-            if member.knows(node) && (token.is_none() || !member.hears(node)) && (is_core_token || !is_fleet) =>
+            if member.knows(node) && (token.is_none() || !member.hears(node)) && is_core_token =>
         {
             Ok(())
         }

@@ -85,10 +85,8 @@ impl IdentityFiles {
         {
             self.keep_addresses(edge.core_addresses()).await?;
         }
-        // The certificate of an edge that joined an older release would let a thief pose as a core node.
-        let is_too_wide = member.consensus().follows_view()
-            && self.leaf.is_for_servers()
-            && member.consensus().state().read().serves_views();
+        // An edge that joined release 0.2.0 has stored a certificate that would let a thief pose as a core node.
+        let is_too_wide = member.is_edge() && self.leaf.is_for_servers();
         if member.cluster_wall(leader).is_some_and(|now| is_too_wide || self.leaf.is_due(now)) {
             let key = LeafKey::draw()?;
             let certificate = match (self.authority.get(), leader) {

@@ -4,10 +4,10 @@ use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use sha2::{Digest as _, Sha256};
-use weft_proto::wire::POOL_LEVEL;
 use weft_proto::wire::join::{JoinRefusal, JoinRequest};
 use weft_proto::wire::token::TokenSecret;
 
+use crate::membership::level::LevelError;
 use crate::membership::member::Member;
 use crate::mesh::Transport;
 use crate::ownership::{Entry, EntryRefusal, EntryResponse, PoolChange, TokenHash};
@@ -47,7 +47,7 @@ impl<T: Transport> Member<T> {
         }
     }
 
-    /// Checks the token before anything is written, and makes sure that all members can read the entry.
+    /// Checks the token before anything is written, and makes sure that the cluster takes the entry.
     async fn prepare_pool(&self, token: Option<TokenHash>) -> Result<(), JoinRefusal> {
         self.consensus().catch_up(STEP_TIMEOUT).await.map_err(|_| JoinRefusal::NotNow)?;
         {
@@ -59,17 +59,10 @@ impl<T: Transport> Member<T> {
             if state.revision() == 0 {
                 return Err(JoinRefusal::NotNow);
             }
-            if state.level() >= POOL_LEVEL {
-                return Ok(());
-            }
-            if state.members().common_level() < Some(POOL_LEVEL) {
-                return Err(JoinRefusal::PoolLevel);
-            }
         }
-        // A single node stays at the lowest level until it needs another.
-        match self.consensus().propose(Entry::RaiseLevel { level: POOL_LEVEL }, STEP_TIMEOUT).await {
-            Ok((_, EntryResponse::Done)) => Ok(()),
-            Ok(_) | Err(_) => Err(JoinRefusal::NotNow),
-        }
+        self.wait_for_level(STEP_TIMEOUT).await.map_err(|error| match error {
+            LevelError::HeldDown(_) => JoinRefusal::PoolLevel,
+            LevelError::Propose(_) => JoinRefusal::NotNow,
+        })
     }
 }

@@ -10,7 +10,7 @@ use super::files::IdentityFiles;
 use super::{Bootstrap, BootstrapError, BootstrapMode, BootstrapOptions, bootstrap, formation, greet};
 use crate::identity::{Authority, AuthoritySeed, LeafKey};
 use crate::membership::thread::JoinMode;
-use crate::mesh::{ConnectionRefusal, JoinError, JoinedCluster, join};
+use crate::mesh::{JoinError, JoinedCluster, join};
 use crate::ownership::MemberInfo;
 
 /// The delay between attempts doubles, because a waiting pool shares the rate limit for joins with the core nodes.
@@ -52,10 +52,6 @@ impl BootstrapOptions {
         loop {
             let error = match join(token, self.state.id, &key, facts.clone()).await {
                 Ok(joined) => return Ok(joined),
-                // An older release does not know the request.
-                Err(JoinError::Unreachable(ConnectionRefusal::BadRequest)) => {
-                    JoinError::Refused(JoinRefusal::PoolLevel)
-                }
                 Err(error) => error,
             };
             match error {

@@ -9,7 +9,6 @@ use std::time::Duration;
 
 use tokio::sync::{mpsc, oneshot};
 use tracing::{info, warn};
-use weft_proto::wire::FLEET_LEVEL;
 use weft_proto::wire::control::{ControlRequest, ControlResponse};
 use weft_proto::wire::entry::NodeId;
 use weft_proto::wire::rekey::Rekey;
@@ -136,14 +135,10 @@ impl Member<NodeTransport> {
                 return Err(error);
             }
         }
-        if self.consensus().state().read().level() >= FLEET_LEVEL {
-            // They name the old keys, but a thief's client need not check that.
-            let revoke = Entry::Fleet(FleetChange::RevokeTokens(None).into());
-            self.consensus()
-                .propose(revoke, STEP_TIMEOUT)
-                .await
-                .inspect_err(|error| warn!("the join tokens were not revoked: {error}"))
-                .ok();
+        // The join tokens name the old keys, but a thief's client need not check that.
+        let revoke = Entry::Fleet(FleetChange::RevokeTokens(None).into());
+        if let Err(error) = self.consensus().propose(revoke, STEP_TIMEOUT).await {
+            warn!("the join tokens were not revoked: {error}");
         }
         self.remove_pool_nodes_except(&adopted).await;
         let state = self.consensus().state().read();

@@ -67,14 +67,10 @@ impl BootstrapOptions {
             BootstrapMode::Alone | BootstrapMode::Found => None,
         };
         loop {
-            let mut answer = match expired {
+            let answer = match expired {
                 Some(leaf) => renew(&addresses, leaf, trusted).await,
                 None => self.join_again(invitation.as_ref(), storage, facts).await,
             };
-            if expired.is_some() && invitation.is_some() && answer.as_ref().is_err_and(|error| !is_transient(error)) {
-                // Older releases do not support renewal requests.
-                answer = self.join_again(invitation.as_ref(), storage, facts).await;
-            }
             match answer {
                 Err(error) if is_transient(&error) => {
                     self.progress

@@ -100,8 +100,7 @@ impl<T: Transport> EdgeMember<T> {
         for address in self.check_in_addresses() {
             let (request, index) = (self.check_in_request(), self.role.view.lock().cursor().index);
             match self.transport().check_in(&address, request, patience).await {
-                Ok(CheckInResponse::Granted(grant)) => self.take_grant(grant, index).await,
-                Ok(CheckInResponse::UseLog) if self.is_learner() => self.follow_log(),
+                Ok(CheckInResponse::Granted(grant)) => self.take_edge_grant(grant, index),
                 Ok(CheckInResponse::Refused(refusal)) => self.take_refusal(refusal),
                 Ok(CheckInResponse::UseLog | CheckInResponse::NotNow) => {
                     is_undecided = true;
@@ -142,15 +141,14 @@ impl<T: Transport> EdgeMember<T> {
             held,
             floor: standing.own_count.max(recorded.max(held).saturating_add(1)),
             is_linked,
-            has_view: !self.is_learner(),
+            has_view: true,
             is_copy: standing.holder_seen.is_some_and(|seen| now.since(seen) < COPY_PATIENCE),
             is_metered: self.is_metered(),
         }
     }
 
-    async fn take_grant(&self, grant: EdgeGrant, index_before: u64) {
+    fn take_edge_grant(&self, grant: EdgeGrant, index_before: u64) {
         let EdgeGrant { incarnation, base, index, cores, centre, .. } = grant;
-        self.leave_raft().await;
         self.consensus().set_centre(centre);
         if !self.role.view.lock().checked_in(base, index, index_before) {
             // Reads must wait for the new view.
@@ -169,7 +167,7 @@ impl<T: Transport> EdgeMember<T> {
     }
 
     /// Starts connecting with this incarnation, and returns the previous one.
-    pub(super) fn admit(&self, incarnation: u64) -> u64 {
+    fn admit(&self, incarnation: u64) -> u64 {
         let before = {
             let mut inner = self.shared.inner.lock();
             let mut standing = self.role.standing.lock();

@@ -20,7 +20,7 @@ use crate::mesh::Transport;
 use crate::ownership::{NodeId, State, ViewUpdate};
 
 /// The time that a held request gets for its response to arrive.
-pub(super) const RESPONSE_TIMEOUT: Duration = Duration::from_secs(8);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(8);
 const PART_TIMEOUT: Duration = Duration::from_secs(PART_BYTES as u64 / LINK_BYTES_MIN + 10);
 
 /// The pause before another voter is asked, and between checks that the current one is still heard.
@@ -41,7 +41,7 @@ pub(in crate::membership) struct ViewProgress {
     cursor: ViewCursor,
     /// The index at which the current incarnation was granted.
     wanted: u64,
-    /// Whether the state is a view, and no longer the result of the log.
+    /// Whether a view has been received or read from the disk.
     is_view: bool,
     /// Selects the voter to ask.
     turn: usize,
@@ -78,11 +78,13 @@ impl ViewProgress {
 }
 
 impl<T: Transport> EdgeMember<T> {
-    /// Starts from a stored view. `has_log` means that the log was not erased when the view was stored.
-    pub(in crate::membership) async fn resume_view(&self, saved: SavedView, has_log: bool) {
-        let SavedView { cursor, centre, state, .. } = saved;
+    /// Shuts Raft down, because an edge takes no part in it, and starts from the stored view if there is one. `has_log`
+    /// means that the disk still has a Raft log from release 0.2.0, which storing the view erases.
+    pub(in crate::membership) async fn start_view(&self, saved: Option<SavedView>, has_log: bool) {
+        self.consensus().leave_raft().await;
+        self.shared.topology.write().set_partial(self.id());
+        let Some(SavedView { cursor, centre, state, .. }) = saved else { return };
         self.consensus().set_centre(CentreStatus { leader: None, ..centre });
-        self.leave_raft().await;
         let store_at = has_log.then(|| self.now());
         *self.role.view.lock() = ViewProgress { cursor, is_view: true, store_at, ..ViewProgress::default() };
         self.consensus().state().update_view(cursor.index, |view| {
@@ -93,9 +95,6 @@ impl<T: Transport> EdgeMember<T> {
 
     /// Starts the tasks that follow and store the view. Called on every tick of an edge.
     pub(in crate::membership) fn review_view(&self, now: Now) {
-        if self.is_learner() {
-            return self.review_learner(now);
-        }
         self.once(MemberTask::View, |member| async move { member.follow_view().await });
         let store_at = self.role.view.lock().store_at;
         if store_at.is_some_and(|at| now >= at) {
@@ -104,7 +103,7 @@ impl<T: Transport> EdgeMember<T> {
     }
 
     /// Runs for as long as a voter is heard.
-    pub(super) async fn follow_view(&self) {
+    async fn follow_view(&self) {
         while let Some(core) = self.next_voter() {
             let is_done = tokio::select! {
                 biased;
@@ -127,13 +126,13 @@ impl<T: Transport> EdgeMember<T> {
     }
 
     /// The edges spread over the voters by their ids.
-    pub(super) fn next_voter(&self) -> Option<NodeId> {
+    fn next_voter(&self) -> Option<NodeId> {
         let heard = self.heard_voters();
         let turn = self.role.view.lock().turn.wrapping_add(self.id().0 as usize);
         heard.get(turn.checked_rem(heard.len())?).copied()
     }
 
-    pub(super) fn turn_to_next(&self) {
+    fn turn_to_next(&self) {
         self.role.view.lock().turn += 1;
     }
 

@@ -1,11 +1,10 @@
 //! An edge's side of the membership.
 //!
 //! It checks in (`check_in`, at the intervals of `pacing`), follows its view (`follower`), and keeps that for starts without
-//! an uplink (`saved_view`). `uplink` has its tick and chooses its peers. `learner` covers upgrades from release 0.2.0.
+//! an uplink (`saved_view`). `uplink` has its tick and chooses its peers.
 
 mod check_in;
 mod follower;
-mod learner;
 mod pacing;
 mod saved_view;
 mod uplink;
@@ -14,20 +13,17 @@ use parking_lot::Mutex;
 
 use self::check_in::EdgeStanding;
 use self::follower::ViewProgress;
-use self::learner::EdgeLearner;
-pub(super) use self::learner::can_resume_log;
 pub(super) use self::saved_view::SavedView;
 
 /// The state of an edge.
 pub(super) struct EdgeRole {
     standing: Mutex<EdgeStanding>,
     view: Mutex<ViewProgress>,
-    learner: Mutex<EdgeLearner>,
 }
 
 impl EdgeRole {
     /// `own_count` is the number of this start in the data folder.
     pub(super) fn new(own_count: u64) -> Self {
-        Self { standing: Mutex::new(EdgeStanding::new(own_count)), view: Mutex::default(), learner: Mutex::default() }
+        Self { standing: Mutex::new(EdgeStanding::new(own_count)), view: Mutex::default() }
     }
 }

@@ -15,7 +15,7 @@ use crate::raft::RaftStatus;
 const START_POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 impl<T: Transport> EdgeMember<T> {
-    /// Waits until an edge has a view or a log that has its own record. It must not serve with its file's settings.
+    /// Waits until an edge has a view with its own record. It must not serve with its file's settings.
     pub(crate) async fn knows_itself(&self, progress: &BootstrapProgress) {
         let mut has_waited = false;
         while !self.knows(self.id()) {
@@ -55,7 +55,7 @@ impl<T: Transport> EdgeMember<T> {
         members.retain(|node, _| state.is_core(*node));
         if self.role.view.lock().is_current() {
             self.shared.inner.lock().remembered.clone_from(&members);
-        } else if !self.is_learner() {
+        } else {
             // The check-in knows better, above all after a recovery.
             members.clear();
         }
@@ -63,7 +63,7 @@ impl<T: Transport> EdgeMember<T> {
             return PeerAddresses::new();
         }
         let mut peers = self.with_remembered(members, state);
-        let tries_all = raft_status.voters.is_empty() || self.may_have_stale_voters(state);
+        let tries_all = raft_status.voters.is_empty();
         peers.retain(|node, _| !state.is_edge(*node) && (tries_all || raft_status.voters.contains(node)));
         peers
     }

@@ -3,9 +3,9 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use weft_proto::wire::FLEET_LEVEL;
 use weft_proto::wire::check_in::{EdgeRefusal, RefusedBox};
 
+use crate::membership::level::LevelError;
 use crate::membership::thread::Cluster;
 use crate::ownership::{Entry, EntryRefusal, EntryResponse, FleetChange};
 use crate::raft::ProposeError;
@@ -13,12 +13,12 @@ use crate::raft::ProposeError;
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Why the edges or their tokens were not changed.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum FleetError {
-    /// A member runs a release without scopes.
-    #[error("this needs protocol level {FLEET_LEVEL}: upgrade all nodes first, and remove edges that will not return")]
-    Level,
+    /// The cluster takes no changes yet.
+    #[error(transparent)]
+    Level(#[from] LevelError),
     /// The cluster refused the change.
     #[error(transparent)]
     Refused(EntryRefusal),
@@ -30,9 +30,7 @@ pub enum FleetError {
 impl Cluster {
     /// Commits a change, and waits until this node has applied it.
     pub async fn change_fleet(&self, change: FleetChange) -> Result<(), FleetError> {
-        if !self.reaches_level(FLEET_LEVEL, COMMIT_TIMEOUT).await? {
-            return Err(FleetError::Level);
-        }
+        self.wait_for_level(COMMIT_TIMEOUT).await?;
         match self.propose(Entry::Fleet(change.into()), COMMIT_TIMEOUT).await? {
             (_, EntryResponse::Refused(refusal)) => Err(FleetError::Refused(refusal)),
             _ => Ok(self.catch_up(COMMIT_TIMEOUT).await?),

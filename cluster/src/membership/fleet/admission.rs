@@ -6,7 +6,6 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use weft_proto::wire::FLEET_LEVEL;
 use weft_proto::wire::check_in::{CheckIn, CheckInResponse, EdgeGrant, EdgeRefusal, RefusedBox};
 use weft_proto::wire::control::{ControlRequest, ControlResponse};
 use weft_proto::wire::hello::ClusterId;
@@ -44,7 +43,7 @@ impl<T: Transport> CoreMember<T> {
 
     /// Returns `None` if it cannot be decided now.
     async fn decide(&self, node: NodeId, request: &CheckIn) -> Option<CheckInResponse> {
-        if request.facts.level < FLEET_LEVEL || node.is_pool() {
+        if node.is_pool() {
             return None;
         }
         self.consensus().catch_up(STEP_TIMEOUT).await.ok()?;
@@ -54,9 +53,7 @@ impl<T: Transport> CoreMember<T> {
             match state.members().get(node) {
                 None if state.members().was_removed(node) => return refused(EdgeRefusal::Removed),
                 None => return refused(EdgeRefusal::Unapproved),
-                Some(_) if !state.is_edge(node) || !request.has_view && !state.serves_views() => {
-                    return Some(CheckInResponse::UseLog);
-                }
+                Some(_) if !state.is_edge(node) => return None,
                 Some(member) => member.clone(),
             }
         };
@@ -71,12 +68,7 @@ impl<T: Transport> CoreMember<T> {
             let incarnation = if is_unchanged { request.held } else { self.incarnate(node, &member, request).await? };
             return Some(self.grant(incarnation));
         }
-        let has_ended = {
-            let heartbeats = &self.shared.inner.lock().heartbeats;
-            // A process that started as a Raft learner has connected without a grant.
-            let is_succeeded = heartbeats.incarnation_of(node).is_some_and(|heard| heard > member.incarnation);
-            is_succeeded || heartbeats.has_ended(node, member.incarnation)
-        };
+        let has_ended = self.shared.inner.lock().heartbeats.has_ended(node, member.incarnation);
         if self.is_held(node, member.incarnation, if has_ended { LAST_CALL_TIMEOUT } else { STEP_TIMEOUT }).await {
             return refused(EdgeRefusal::InUse);
         }
@@ -91,10 +83,8 @@ impl<T: Transport> CoreMember<T> {
 
     /// Whether the process with this incarnation responds.
     async fn is_held(&self, node: NodeId, incarnation: u64, within: Duration) -> bool {
-        match self.transport().call(node, ControlRequest::Holder(()), within).await {
-            Ok(ControlResponse::Holder(theirs)) => theirs == incarnation,
-            response => response == Ok(ControlResponse::Unsupported(())),
-        }
+        let response = self.transport().call(node, ControlRequest::Holder(()), within).await;
+        response == Ok(ControlResponse::Holder(incarnation))
     }
 
     /// Commits the edge's next incarnation. Of two boxes that check in at the same moment, at most one keeps its own.
@@ -132,6 +122,6 @@ impl<T: Transport> CoreMember<T> {
 impl<T: Transport> Member<T> {
     pub(crate) fn is_line_misrecorded(&self, node: NodeId, is_metered: bool) -> bool {
         let state = self.consensus().state().read();
-        state.level() >= FLEET_LEVEL && state.is_metered(node) != is_metered
+        state.has_supported_level() && state.is_metered(node) != is_metered
     }
 }

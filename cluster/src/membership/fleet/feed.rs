@@ -163,10 +163,7 @@ impl<T: Transport> CoreMember<T> {
         loop {
             let mut changed = pin!(feed.changed.notified());
             changed.as_mut().enable();
-            let is_entitled = {
-                let state = self.consensus().state().read();
-                state.follows_view(edge) || request.has_view && state.is_edge(edge)
-            };
+            let is_entitled = self.consensus().state().read().is_edge(edge);
             if !is_entitled || feed.with(edge, |fed| fed.request != number) {
                 return None;
             }

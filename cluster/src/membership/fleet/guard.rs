@@ -42,9 +42,7 @@ fn may_propose(state: &State, edge: NodeId, entry: &Entry, rule: impl Fn(&PathNa
     let may_feed =
         |path| state.may_use(edge, path) && rule(path).is_none_or(|rule| rule.is_hosted || rule.permits(state, edge));
     match entry {
-        // It could displace the holder, or pose as an older release in order to get the log.
-        Entry::NodeUp { .. } if state.follows_view(edge) => false,
-        Entry::NodeUp { node, .. } | Entry::Drain { node, .. } => *node == edge,
+        Entry::Drain { node, .. } => *node == edge,
         Entry::Claim { id, path, .. } | Entry::AddStandby { id, path, .. } => id.node == edge && may_feed(path),
         Entry::RemoveStandby { id, .. } => id.node == edge,
         // A release names an epoch, which the edge could guess for an entry that is not applied yet.
@@ -88,6 +86,8 @@ mod tests {
             release("own", 22),
             Entry::Remove { node: CORE },
             Entry::NodeDown { node: CORE, incarnation: 1, plan: Vec::new() },
+            // It could displace the box that holds its identity.
+            Entry::NodeUp { node: EDGE, incarnation: 9, facts: MemberInfo::default() },
             Entry::NodeUp { node: CORE, incarnation: 9, facts: MemberInfo::default() },
             Entry::Drain { node: CORE, incarnation: 1, drained: true },
             Entry::Join { node: NodeId(9), facts: MemberInfo::default(), token: None },

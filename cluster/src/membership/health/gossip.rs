@@ -34,8 +34,8 @@ pub(crate) struct Gossip {
     /// Changes of round trips are not reported before this time.
     round_trips_due: Option<Now>,
     peers: BTreeMap<NodeId, GossipPeer>,
-    /// The edges that are told nothing about other edges, so that their traffic does not grow with the fleet.
-    view_edges: BTreeSet<NodeId>,
+    /// Edges are told nothing about other edges, so that their traffic does not grow with the fleet.
+    edges: BTreeSet<NodeId>,
 }
 
 /// The state of one incarnation of a linked peer.
@@ -44,7 +44,7 @@ struct GossipPeer {
     incarnation: u64,
     /// The version of each node's report that the peer has acknowledged.
     delivered: BTreeMap<NodeId, (u64, u64)>,
-    /// The same for an edge that follows a view, by content: most versions differ only in links that it is not told.
+    /// The same for an edge, by content: most versions differ only in links that it is not told.
     told: BTreeMap<NodeId, (Vec<ReportedLink>, bool)>,
     /// The version of the link map at which the peer needed nothing.
     settled: Option<u64>,
@@ -65,9 +65,9 @@ impl Gossip {
         }
     }
 
-    /// Sets the edges that follow a view.
-    pub(crate) fn set_view_edges(&mut self, edges: BTreeSet<NodeId>) {
-        self.view_edges = edges;
+    /// Sets the members that are edges.
+    pub(crate) fn set_edges(&mut self, edges: BTreeSet<NodeId>) {
+        self.edges = edges;
     }
 
     /// Stores this node's report in the map, if it differs enough from the last one.
@@ -111,7 +111,7 @@ impl Gossip {
                 let is_passed_on = map.is_core(me) && report.node != *node && !map.is_linked(report.node, *node);
                 (report.node == me || is_passed_on) && peer.delivered.get(&report.node) < Some(&report.version)
             };
-            let reports: Vec<LinkReport> = if self.view_edges.contains(node) {
+            let reports: Vec<LinkReport> = if self.edges.contains(node) {
                 let reduced = cores.iter().copied().filter(is_needed).map(|report| reduced(map, report, &cores, *node));
                 let is_told = |report: &LinkReport| {
                     peer.told
@@ -142,7 +142,7 @@ impl Gossip {
         let Some(peer) = self.peers.get_mut(&node).filter(|peer| peer.incarnation == incarnation) else { return };
         if is_accepted {
             peer.delivered.extend(reports.iter().map(|report| (report.node, report.version)));
-            if self.view_edges.contains(&node) {
+            if self.edges.contains(&node) {
                 peer.told.extend(reports.iter().map(|report| (report.node, (report.links.clone(), report.is_lagging))));
             }
         } else {

@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use tracing::info;
 use weft_proto::time::Now;
-use weft_proto::wire::SITES_LEVEL;
 use weft_proto::wire::control::{ControlRequest, ControlResponse, Signal};
 use weft_proto::wire::links::{LinkReport, ReportedLink};
 
@@ -43,8 +42,7 @@ impl<T: Transport> Member<T> {
         let me = (self.id(), inner.incarnation);
         inner.gossip.set_peers(&linked);
         inner.gossip.report(&mut self.shared.topology.write(), me, links, is_lagging, now);
-        let mut due = inner.gossip.due(&self.shared.topology.read(), self.id(), now);
-        due.retain(|(node, _)| supports_sites(&state, *node));
+        let due = inner.gossip.due(&self.shared.topology.read(), self.id(), now);
         let mut probes = inner.gossip.probes_due(now);
         probes.retain(|node| raft_status.voters.contains(&self.id()) && Task::Vote.suits(&state, *node));
         drop((inner, state));
@@ -92,23 +90,16 @@ impl<T: Transport> Member<T> {
         if let (Some((_, replicated)), Some(applied)) = (replicated, raft_status.applied)
             && raft_status.leads
             && *replicated < Some(applied)
-            && supports_sites(&self.consensus().state().read(), to)
         {
             self.transport().signal(to, Signal::Behind(applied));
         }
     }
 }
 
-fn supports_sites(state: &State, node: NodeId) -> bool {
-    state.members().get(node).is_some_and(|member| member.facts.level >= SITES_LEVEL)
-}
-
 /// Returns the replicated index of each node that may become a voter: a core node that every live voter can dial.
 /// Otherwise it could be elected, and be out of reach for other nodes that only dial out.
 pub(crate) fn voter_candidates(state: &State, raft_status: &RaftStatus, map: &LinkMap) -> BTreeMap<NodeId, u64> {
-    let is_live = |voter: NodeId| state.members().is_running(voter);
-    // Voters of older releases do not probe.
-    let judges = raft_status.voters.iter().copied().filter(|voter| is_live(*voter) && supports_sites(state, *voter));
+    let judges = raft_status.voters.iter().copied().filter(|voter| state.members().is_running(*voter));
     let can_dial =
         |voter, node| voter == node || map.link(voter, node).is_some_and(|link| link.is_dialable == Some(true));
     let replicated = raft_status.replicated.iter().filter_map(|(node, at)| Some((*node, (*at)?)));

@@ -9,7 +9,6 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 use weft_proto::id::PathName;
-use weft_proto::wire::SCALE_LEVEL;
 use weft_proto::wire::control::Signal;
 use weft_proto::wire::load::{LoadReport, PathFilter, RecordReport, TranscodeReport};
 
@@ -124,7 +123,7 @@ impl<T: Transport> Member<T> {
             let state = self.consensus().state().read();
             let peers = state.members().iter().filter(|(node, member)| {
                 let is_due = round.is_multiple_of(divisor(&state, self.id(), *node));
-                is_due && *node != self.id() && member.state != MemberState::Down && member.facts.level >= SCALE_LEVEL
+                is_due && *node != self.id() && member.state != MemberState::Down
             });
             peers.map(|(node, _)| (node, state.scope(node).is_all())).collect()
         };
@@ -207,7 +206,7 @@ impl Cluster {
         self.ask(move |member| async move { member.send_transcoding(report, round) }).await;
     }
 
-    /// A node's current load. `None` if it is silent, has no link with this node, or runs an older release.
+    /// A node's current load. `None` if it is silent, or has no link with this node.
     pub fn load_of(&self, node: NodeId) -> Option<Arc<LoadReport>> {
         self.loads.of(node)
     }

@@ -146,7 +146,7 @@ impl LeaderTasks {
             down_since: &self.down_since,
             replace_after: self.replace_after,
         };
-        actions.extend(planner.next_change_among(|node| !state.follows_view(node), now).map(LeaderAction::Change));
+        actions.extend(planner.next_change(now).map(LeaderAction::Change));
         actions
     }
 
@@ -306,8 +306,8 @@ impl LeaderTasks {
         Some(LeaderAction::Propose(Entry::NextLevel(NextLevelEntry { term })))
     }
 
-    /// Raises the protocol level to the highest that all members support. A single node stays at the lowest level so
-    /// that it can be downgraded to its previous release.
+    /// Raises the protocol level to the highest that all members support. A single node stays at the level of the last
+    /// release, so that it can go back to that.
     fn level(&self, state: &State) -> Option<LeaderAction> {
         let known = state.members().common_level()?;
         let level = if state.members().iter().len() == 1 { known.min(levels().0) } else { known };
@@ -325,7 +325,7 @@ fn base(state: &State, wall_micros: i64) -> Option<LeaderAction> {
 /// Withdraws the edges' standbys that cannot take over. An edge does not see which of its claims are spent.
 fn unusable_standbys(state: &State) -> impl Iterator<Item = LeaderAction> {
     let is_unusable = |(path, id): &(&PathName, ClaimId)| {
-        state.follows_view(id.node) && (state.is_spent(*id) || !state.may_use(id.node, path))
+        state.is_edge(id.node) && (state.is_spent(*id) || !state.may_use(id.node, path))
     };
     let unusable = state.paths().standbys().filter(is_unusable);
     unusable.map(|(path, id)| LeaderAction::Propose(Entry::RemoveStandby { id, path: path.clone() }))

@@ -24,7 +24,7 @@ pub enum MembershipChange {
     AddLearner(NodeId),
     /// Replace the voter set.
     SetVoters(BTreeSet<NodeId>),
-    /// Remove a learner that is no longer a member, or follows a view.
+    /// Remove a learner that is no longer a member, or is an edge.
     RemoveLearner(NodeId),
 }
 
@@ -52,11 +52,8 @@ pub struct VoterPlanner<'a> {
 impl VoterPlanner<'_> {
     /// Returns the next change, or `None` if none is needed or possible yet.
     pub fn next_change(&self, now: Now) -> Option<MembershipChange> {
-        self.next_change_among(|_| true, now)
-    }
-
-    /// Like [`Self::next_change`], if only some members follow the log.
-    pub(crate) fn next_change_among(&self, follows_log: impl Fn(NodeId) -> bool, now: Now) -> Option<MembershipChange> {
+        // Edges follow a view instead. A stored Raft membership may still list some.
+        let follows_log = |node| !self.state.is_edge(node);
         if let Some(voters) = self.changing_to {
             return Some(MembershipChange::SetVoters(voters.clone()));
         }

@@ -2,11 +2,10 @@
 
 use std::time::Duration;
 
-use weft_proto::wire::POOL_LEVEL;
-use weft_proto::wire::join::JoinRefusal;
 use weft_proto::wire::token::Token;
 
 use crate::limits::POOL_TOKENS_MAX;
+use crate::membership::level::LevelError;
 use crate::membership::thread::Cluster;
 use crate::ownership::{Entry, EntryResponse, PoolChange, TokenHash};
 use crate::raft::ProposeError;
@@ -14,12 +13,12 @@ use crate::raft::ProposeError;
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Why no token for pool nodes was created.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum PoolTokenError {
-    /// A member runs a release without pool nodes.
-    #[error("{}", JoinRefusal::PoolLevel)]
-    Level,
+    /// The cluster takes no changes yet.
+    #[error(transparent)]
+    Level(#[from] LevelError),
     /// The limit has been reached.
     #[error("there are {POOL_TOKENS_MAX} tokens for pool nodes already: revoke one first")]
     TooMany,
@@ -32,9 +31,7 @@ impl Cluster {
     /// Creates a token that admits any number of pool nodes. Returns `None` if the node is standalone.
     pub async fn invite_pool(&self, valid_for: Duration) -> Result<Option<Token>, PoolTokenError> {
         let Some((token, expires_micros)) = self.draw(valid_for, false).await else { return Ok(None) };
-        if !self.reaches_level(POOL_LEVEL, COMMIT_TIMEOUT).await? {
-            return Err(PoolTokenError::Level);
-        }
+        self.wait_for_level(COMMIT_TIMEOUT).await?;
         let change = PoolChange::AddToken { hash: token.secret.hash(), expires_micros };
         match self.propose(Entry::Pool(change.into()), COMMIT_TIMEOUT).await? {
             (_, EntryResponse::Done) => Ok(Some(Token { is_pool: true, ..token })),
@@ -44,10 +41,7 @@ impl Cluster {
 
     /// Revokes such a token, removes its nodes, and waits until this node has applied that.
     pub async fn revoke_pool_token(&self, hash: TokenHash) -> Result<(), ProposeError> {
-        // Below this level there is no such token, and a member might not be able to read the entry.
-        if self.state.read().level() >= POOL_LEVEL {
-            self.propose(Entry::Pool(PoolChange::RevokeToken(hash).into()), COMMIT_TIMEOUT).await?;
-        }
+        self.propose(Entry::Pool(PoolChange::RevokeToken(hash).into()), COMMIT_TIMEOUT).await?;
         self.catch_up(COMMIT_TIMEOUT).await
     }
 }

@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use proptest::prelude::*;
-use weft_proto::wire::{SCALE_LEVEL, state_from_bytes, to_bytes};
+use weft_proto::wire::{state_from_bytes, to_bytes};
 
 use super::super::*;
 use crate::limits::{AMENDMENTS_KEPT, ITEMS_BYTES_MAX};
+use crate::ownership::levels::SCALE_LEVEL;
 
 struct ItemLog {
     state: State,

@@ -1,10 +1,11 @@
 //! Scopes, tokens for many boxes, approval after a restore, and views.
 
-use weft_proto::wire::{FLEET_LEVEL, state_from_bytes, to_bytes};
+use weft_proto::wire::{state_from_bytes, to_bytes};
 
 use super::sites::{CORE, claim, path};
 use crate::limits::MEMBERS_MAX;
 use crate::ownership::EntryResponse::{Done, Refused};
+use crate::ownership::levels::FLEET_LEVEL;
 use crate::ownership::{
     Entry, EntryRefusal, EntryResponse, FleetChange, MemberInfo, NodeId, PresentedToken, State, TokenHash,
     TokenSigningKey,

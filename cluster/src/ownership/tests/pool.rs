@@ -1,10 +1,11 @@
 //! Pool nodes and their tokens.
 
-use weft_proto::wire::{POOL_LEVEL, state_from_bytes, to_bytes};
+use weft_proto::wire::{state_from_bytes, to_bytes};
 
 use super::sites::{CORE, claim};
 use crate::ownership::EntryRefusal::{BadToken, IdUsed, NameUsed, NotFromPool, TooMany};
 use crate::ownership::EntryResponse::{Done, Refused};
+use crate::ownership::levels::POOL_LEVEL;
 use crate::ownership::{
     Entry, EntryResponse, FleetChange, MemberInfo, NodeId, PoolChange, PresentedToken, SourceRule, State, TokenHash,
     TokenSigningKey,

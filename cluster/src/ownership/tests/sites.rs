@@ -1,9 +1,10 @@
 //! Edges, source rules and the encoding of their state.
 
 use weft_proto::id::PathName;
-use weft_proto::wire::{SCALE_LEVEL, SITES_LEVEL, from_bytes, to_bytes};
+use weft_proto::wire::{from_bytes, to_bytes};
 
 use crate::limits::{CORE_NODES_MAX, EDGE_CLAIMS_REMEMBERED, LOG_FOLLOWERS_MAX};
+use crate::ownership::levels::{SCALE_LEVEL, SITES_LEVEL};
 use crate::ownership::{
     ClaimId, Entry, EntryRefusal, EntryResponse, MemberInfo, NodeId, PresentedToken, PublisherKind, SourceRule, State,
     TokenHash, TokenSigningKey,

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use uuid::Uuid;
 use weft_base::query::{QueryRefusal, QueryRouter};
 use weft_cluster::ownership::{Entry, MemberInfo, NodeId, State};
-use weft_proto::wire::POOL_LEVEL;
+use weft_proto::wire::OLDEST_LEVEL;
 use weft_proto::wire::entry::PoolChange;
 
 use super::ApiSource;
@@ -19,11 +19,11 @@ const POOL: NodeId = NodeId(0xf000_0001_0000_0001);
 const STRANGER: NodeId = NodeId(2);
 
 fn cluster() -> State {
-    let facts = |name: &str| MemberInfo { name: name.into(), level: POOL_LEVEL, ..MemberInfo::default() };
+    let facts = |name: &str| MemberInfo { name: name.into(), level: OLDEST_LEVEL, ..MemberInfo::default() };
     let pool_join = PoolChange::Join { node: POOL, facts: facts("p"), token: None, request: [0; 32], now_micros: 0 };
     let mut state = State::default();
     state.apply(1, &Entry::Join { node: CORE, facts: facts("b"), token: None });
-    state.apply(2, &Entry::RaiseLevel { level: POOL_LEVEL });
+    state.apply(2, &Entry::RaiseLevel { level: OLDEST_LEVEL });
     state.apply(3, &Entry::Pool(Arc::new(pool_join)));
     assert!(state.is_core(CORE) && state.is_in_pool(POOL));
     state

@@ -36,7 +36,7 @@ pub struct Document {
     pub records: Records,
     /// The metadata of this revision. A minor one repeats that of the revision before it.
     pub write: RevisionInfo,
-    /// The ids of the latest writes, ending with this one. Used to deduplicate retries, unless stored as items.
+    /// The ids of the latest writes, ending with this one. Only a revision that was stored as a document has any.
     #[serde(skip_serializing_if = "VecDeque::is_empty")]
     pub recent: VecDeque<String>,
     /// The [`super::edit::Edit::fingerprint`] of those writes by id, where known. Stored documents may lack it.
@@ -121,9 +121,6 @@ pub struct PathEdit {
 
 /// The maximum number of changed keys listed in a revision.
 const CHANGED_MAX: usize = 32;
-
-/// How many write ids a document keeps.
-const RECENT_MAX: usize = 128;
 
 impl RevisionInfo {
     /// Set if a cluster has chosen this revision when it formed.
@@ -235,14 +232,6 @@ impl Document {
     pub fn repeats(&self, earlier: &Self) -> bool {
         let [ours, theirs] = [self, earlier].map(|it| (&it.records, it.edits.only([])));
         self.minor && ours == theirs
-    }
-
-    /// Records the ids and fingerprints of the requests that this revision carries out.
-    pub fn remember(&mut self, requests: &[(String, String)]) {
-        self.recent.extend(requests.iter().map(|(id, _)| id.clone()));
-        self.fingerprints.extend(requests.iter().filter(|(_, fingerprint)| !fingerprint.is_empty()).cloned());
-        self.recent.drain(..self.recent.len().saturating_sub(RECENT_MAX));
-        self.fingerprints.retain(|id, _| self.recent.contains(id));
     }
 
     /// The ids and fingerprints of the latest requests. A fingerprint is empty if it is not known.
@@ -472,15 +461,5 @@ mod tests {
             Document::parse(r#"{"whole": {"paths": {}, "new": 1}, "write": {"node": "a"}, "more": 2}"#).unwrap();
         assert_eq!((document.whole.is_some(), document.write.node.as_str()), (true, "a"));
         assert_eq!(Document::parse("nothing of that kind"), None);
-    }
-
-    #[test]
-    fn recent_write_ids_are_bounded() {
-        let mut document = Document::default();
-        for n in 0..RECENT_MAX + 10 {
-            document.remember(&[(n.to_string(), "fingerprint".into())]);
-        }
-        assert_eq!((document.recent.len(), document.recent.back().map(String::as_str)), (RECENT_MAX, Some("137")));
-        assert_eq!(document.fingerprints.len(), RECENT_MAX);
     }
 }

@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use serde_json::Value as Json;
 use weft_base::text::sanitize;
 
 use super::document::{Document, RevisionInfo};
@@ -15,13 +14,11 @@ use super::users::UserEdit;
 use super::{names, protected};
 use crate::keys::catch_all::is_catch_all;
 use crate::keys::compatibility;
-use crate::keys::shared::{Difference, KeyValues, SharedConfig};
+use crate::keys::shared::{Difference, SharedConfig};
 use crate::records::Contents;
 use crate::records::renames::PathRename;
-use crate::settings::auth::Action;
 use crate::settings::model::Config;
 use crate::settings::paths::Paths;
-use crate::settings::sources::is_onvif;
 use crate::syntax::error::{EditError, Origin, Problem};
 
 /// A revision with the edits that have been accepted so far.
@@ -107,20 +104,6 @@ impl Draft {
     pub fn protected_key(&self, edit: &DraftEdit) -> Option<String> {
         let [before, after] = parts([&self.contents.shared, &edit.wanted.shared], &edit.touched);
         protected::shared_changes(&before, &after).into_iter().next()
-    }
-
-    /// Whether the edit adds an action or a source that releases before 0.3.0 cannot read. They would drop the whole user.
-    pub fn adds_camera_control(&self, edit: &DraftEdit) -> bool {
-        let [before, after] =
-            parts([&self.contents.shared, &edit.wanted.shared], &edit.touched).map(|part| camera_control_uses(&part));
-        after > before
-    }
-
-    /// Whether the edit turns audio off, which releases before 0.5.0 would ignore.
-    pub fn turns_audio_off(&self, edit: &DraftEdit) -> bool {
-        let [before, after] =
-            parts([&self.contents.shared, &edit.wanted.shared], &edit.touched).map(|part| audio_off_uses(&part));
-        after > before
     }
 
     /// Validates an edit like a file, and adds it to the draft. Returns its warnings.
@@ -227,35 +210,4 @@ impl Draft {
 
 fn parts(sides: [&SharedConfig; 2], names: &BTreeSet<String>) -> [SharedConfig; 2] {
     sides.map(|shared| shared.only(names.iter().map(String::as_str)))
-}
-
-impl EffectiveConfig {
-    /// Whether `readerAudio` or `recordAudio` is `none` anywhere.
-    pub fn turns_audio_off(&self) -> bool {
-        audio_off_uses(&self.shared) > 0
-    }
-}
-
-fn audio_off_uses(shared: &SharedConfig) -> usize {
-    let uses = |keys: &KeyValues| {
-        let values = ["readerAudio", "recordAudio"].into_iter().filter_map(|key| keys.get(key)?.as_str());
-        values.filter(|value| value.eq_ignore_ascii_case("none")).count()
-    };
-    uses(&shared.path_defaults) + shared.paths.values().map(|keys| uses(&keys.values())).sum::<usize>()
-}
-
-fn camera_control_uses(shared: &SharedConfig) -> usize {
-    fn actions(value: &Json) -> usize {
-        match value {
-            Json::Array(items) => items.iter().map(actions).sum(),
-            Json::Object(fields) => {
-                let action = fields.get("action").and_then(Json::as_str).and_then(Action::from_name);
-                usize::from(action.is_some_and(Action::controls_camera)) + fields.values().map(actions).sum::<usize>()
-            }
-            _ => 0,
-        }
-    }
-    let has_onvif = |keys: &KeyValues| keys.get("source").and_then(Json::as_str).is_some_and(is_onvif);
-    let sources = shared.paths.values().filter(|keys| has_onvif(&keys.values())).count();
-    shared.global.values().map(actions).sum::<usize>() + usize::from(has_onvif(&shared.path_defaults)) + sources
 }

@@ -285,12 +285,12 @@ fn hooks_are_read_and_written_under_both_names() {
 #[test]
 fn cluster_recognises_minor_revisions_in_both_formats() {
     use weft_cluster::ownership::{Amendment, Entry, MemberInfo, NodeId, State};
-    use weft_proto::wire::SCALE_LEVEL;
+    use weft_proto::wire::OLDEST_LEVEL;
 
     let mut state = State::default();
-    let facts = MemberInfo { level: SCALE_LEVEL, ..MemberInfo::default() };
+    let facts = MemberInfo { level: OLDEST_LEVEL, ..MemberInfo::default() };
     state.apply(1, &Entry::Join { node: NodeId(1), facts, token: None });
-    state.apply(2, &Entry::RaiseLevel { level: SCALE_LEVEL });
+    state.apply(2, &Entry::RaiseLevel { level: OLDEST_LEVEL });
     let mut seen = Vec::new();
     for (index, minor) in (3..).zip([true, false, true, true, false, true]) {
         let (document, expected) = (Document { minor, ..Document::default() }, state.revision());

@@ -15,7 +15,6 @@ use weft_media::convert::{Conversion, TrackMapper, choose_target};
 use weft_proto::hls::{Segmenter, SegmenterEvent, SegmenterInput, Variant};
 use weft_proto::id::{Epoch, PathName, Position};
 use weft_proto::media::{Codec, Payload, Tracks, Unit};
-use weft_proto::wire::SCALE_LEVEL;
 use weft_proto::wire::window::{AudioRequest, ConvertedAudio, ConvertedFrame, HlsRequest};
 use weft_serve::session::Services;
 
@@ -51,9 +50,7 @@ impl AudioOffer {
         }
         let tracks = services.fabric.stream(path).and_then(|stream| stream.tracks());
         let choice = services.conversions.choice(path, query);
-        let offer = tracks.map_or(Self::Original, |tracks| Self::for_tracks(variant, &tracks, choice));
-        // A balancer may send the viewer to any node, and older ones do not know the rendition.
-        if offer == Self::Original || services.fabric.all_support(SCALE_LEVEL) { offer } else { Self::Original }
+        tracks.map_or(Self::Original, |tracks| Self::for_tracks(variant, &tracks, choice))
     }
 
     fn for_tracks(variant: Variant, tracks: &Tracks, choice: AudioChoice) -> Self {

@@ -154,7 +154,7 @@ impl<'a> Playout<'a> {
         };
         self.renditions[buffer] = Some(tracks.into_iter().map(slot).collect());
         // Without a publication, readers wait for the next one.
-        if let Some(mut publication) = self.publication.take().filter(Publication::can_change_tracks)
+        if let Some(mut publication) = self.publication.take()
             && let Some(tracks) = self.number_tracks()?
         {
             publication.set_tracks(tracks).map_err(replaced)?;

@@ -240,9 +240,8 @@ impl TsIngress {
         self.is_change_pending = false;
         self.flush(now)?;
         match (self.lineup.update(), &mut self.publication) {
-            (Some(tracks), Some(publication)) if publication.can_change_tracks() => publication.set_tracks(tracks)?,
-            (Some(tracks), _) => {
-                self.publication = None;
+            (Some(tracks), Some(publication)) => publication.set_tracks(tracks)?,
+            (Some(tracks), None) => {
                 self.is_claiming = true;
                 return Ok(Some(tracks));
             }

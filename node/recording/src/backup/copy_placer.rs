@@ -14,7 +14,6 @@ use weft_cluster::ownership::NodeId;
 use weft_cluster::placement::{CopyCandidate, place_copy};
 use weft_problems::{ProblemCode, ProblemFinding, SubjectKind};
 use weft_proto::id::PathName;
-use weft_proto::wire::SCALE_LEVEL;
 use weft_proto::wire::recording::CopyLease;
 
 use crate::archive::Archive;
@@ -101,10 +100,7 @@ impl CopyPlacer {
         let state = cluster.state().read();
         let zone = state.members().get(cluster.id()).map(|own| &own.facts.zone);
         let (config, is_fit) = (self.archive.config(), |node, task| cluster.fitness().is_fit(&state, node, task));
-        // Older releases know no copies.
-        let others = state.members().iter().filter(|(node, member)| {
-            *node != cluster.id() && is_fit(*node, Task::StandIn) && member.facts.level >= SCALE_LEVEL
-        });
+        let others = state.members().iter().filter(|(node, _)| *node != cluster.id() && is_fit(*node, Task::StandIn));
         let (mut old, mut leases) = (std::mem::take(&mut self.copies), BTreeMap::<_, Vec<_>>::new());
         for (path, publication, publisher) in wanted {
             let mut copy = old.remove(&path).unwrap_or_else(PlacedCopy::new);

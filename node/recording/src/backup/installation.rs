@@ -69,8 +69,7 @@ impl Installation for ThisInstallation {
     }
 
     fn cores(&self) -> Option<CoreAccess> {
-        let follows_view = self.cluster.state().read().follows_view(self.cluster.id());
-        follows_view.then(|| CoreAccess {
+        self.cluster.is_edge().then(|| CoreAccess {
             fabric: self.fabric.clone(),
             cluster: self.cluster.clone(),
             served_at: self.files.served_at.clone(),

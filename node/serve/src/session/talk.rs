@@ -8,7 +8,6 @@ use std::time::Duration;
 use futures_util::future::select;
 use weft_cluster::path::{Identity, SessionInfo};
 use weft_proto::id::PathName;
-use weft_proto::wire::CAMERAS_LEVEL;
 
 use super::Services;
 use super::permit::{Permit, Refusal};
@@ -50,10 +49,6 @@ impl Services {
         let camera = permit.path.original();
         if self.config.load().path(&permit.path).is_none() {
             return Err(Refusal::Unsupported("talking needs a `source` with rtsp:// or onvif://".into()));
-        }
-        // To an older node the companion is an ordinary path, which `publish` would open.
-        if !self.fabric.all_support(CAMERAS_LEVEL) {
-            return Err(Refusal::Unsupported("talking needs release 0.3.0 on all nodes".into()));
         }
         let opened = self.command_camera(&camera, CameraCommand::OpenTalk).await;
         opened.map_err(|error| Refusal::Unsupported(error.to_string()))?;

@@ -4,10 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use weft_admin::api::{ConfigError, WriteRequest};
-use weft_cluster::limits::{AMENDMENT_BYTES_MAX, DOCUMENT_BYTES_MAX};
+use weft_cluster::limits::AMENDMENT_BYTES_MAX;
 use weft_cluster::ownership::{Amendment, Entry, State};
 use weft_config::{AcceptedEdit, Document, Draft, Edit, EditError, EffectiveConfig, RevisionInfo};
-use weft_proto::wire::{AUDIO_LEVEL, CAMERAS_LEVEL, SCALE_LEVEL};
 
 /// A requested change.
 #[derive(Debug)]
@@ -21,37 +20,20 @@ pub(super) struct PlanBasis {
     pub(super) config: Arc<EffectiveConfig>,
     /// Whether the next document must be whole.
     pub(super) is_whole: bool,
-    format: StorageFormat,
-    /// The highest protocol level that all members support.
-    common_level: u32,
+    /// Whether the revision is stored as items. One that an earlier release stored as a document is converted as a whole.
+    has_items: bool,
     /// The fingerprints of those IDs in question that are already committed. One is empty if it is not known.
     committed: BTreeMap<String, String>,
-}
-
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum StorageFormat {
-    /// The cluster's protocol level allows only documents.
-    Document,
-    /// The newest revision is a document, if there is one, and the next can be items.
-    Converting,
-    Items,
 }
 
 /// The outcome of each change, and the entry that commits the accepted ones.
 pub(super) struct CommitPlan {
     /// The consequences or the refusal of each change.
     pub(super) outcomes: Vec<Result<AcceptedEdit, ConfigError>>,
-    pub(super) step: CommitStep,
+    /// `None` if nothing changes.
+    pub(super) entry: Option<Entry>,
     /// Whether the changes leave the settings as they are.
     pub(super) is_minor: bool,
-}
-
-pub(super) enum CommitStep {
-    /// Nothing changes.
-    Nothing,
-    Propose(Box<Entry>),
-    /// The configuration would have this many bytes, too many for a document.
-    RaiseLevel(usize),
 }
 
 impl PlanBasis {
@@ -64,21 +46,15 @@ impl PlanBasis {
         ids: impl Iterator<Item = &'a str>,
     ) -> Self {
         let items = state.config_items();
-        let format = match items {
-            Some(items) if items.revisions().next().is_some_and(|(oldest, _)| oldest <= config.revision) => {
-                StorageFormat::Items
-            }
-            _ if state.level() >= SCALE_LEVEL => StorageFormat::Converting,
-            _ => StorageFormat::Document,
-        };
+        let oldest_items = items.and_then(|items| items.revisions().next());
+        let has_items = oldest_items.is_some_and(|(oldest, _)| oldest <= config.revision);
         let committed = ids.filter_map(|id| {
             let in_document = || config.document.requests().find(|(known, _)| *known == id);
             let found = items.and_then(|items| items.request(id)).filter(|(revision, _)| *revision <= config.revision);
             let fingerprint = found.map(|(_, print)| print).or_else(|| in_document().map(|(_, print)| print))?;
             Some((id.to_owned(), fingerprint.to_owned()))
         });
-        let common_level = state.members().common_level().unwrap_or(u32::MAX);
-        Self { committed: committed.collect(), config, is_whole, format, common_level }
+        Self { committed: committed.collect(), config, is_whole, has_items }
     }
 
     /// Whether the entry or change with this ID has been committed.
@@ -105,14 +81,14 @@ impl PlanBasis {
         };
         let outcomes = changes.iter().map(&mut decide).collect();
         let what = match accepted.as_slice() {
-            [] => return Ok(CommitPlan { outcomes, step: CommitStep::Nothing, is_minor: true }),
+            [] => return Ok(CommitPlan { outcomes, entry: None, is_minor: true }),
             [only] => only.edit.what(&self.config),
             [first, others @ ..] => format!("{} and {} more", first.edit.what(&self.config), others.len()),
         };
         let formed = accepted[0].request.formation;
         let document = draft.document(self.is_whole, RevisionInfo { what, formed, ..write });
         if document.repeats(&self.config.document) {
-            return Ok(CommitPlan { outcomes, step: CommitStep::Nothing, is_minor: true });
+            return Ok(CommitPlan { outcomes, entry: None, is_minor: true });
         }
         let changed = document.only(draft.touched().iter().map(String::as_str)).text();
         if serde_json::from_str::<serde_json::Value>(&changed).is_err() {
@@ -124,14 +100,15 @@ impl PlanBasis {
             |change: &Arc<RequestedChange>| change.request.expected.is_some() || change.edit.paths().is_none();
         let is_minor = document.minor;
         let is_exclusive = is_minor || accepted.iter().any(is_conditional) || !draft.is_independent();
-        Ok(CommitPlan { outcomes, step: self.step(document, &draft, requests, is_exclusive)?, is_minor })
+        let amendment = self.amendment(&document, &draft, requests, is_exclusive)?;
+        Ok(CommitPlan { outcomes, entry: Some(Entry::Amend(Arc::new(amendment))), is_minor })
     }
 
     /// Whether this change was already applied under its ID. A different change with the same ID is refused.
     fn is_repeated(&self, change: &RequestedChange) -> Result<bool, ConfigError> {
         match change.request.id.as_ref().and_then(|id| self.committed.get(id)) {
             None => Ok(false),
-            // Older releases store no fingerprint.
+            // Revisions from before release 0.5.0 have no fingerprint.
             Some(made) if made.is_empty() || *made == change.edit.fingerprint() => Ok(true),
             Some(_) => Err(ConfigError::OtherChange),
         }
@@ -143,7 +120,7 @@ impl PlanBasis {
         RequestedChange { edit, request }: &RequestedChange,
         admit: impl Fn(bool) -> Result<(), ConfigError>,
     ) -> Result<AcceptedEdit, ConfigError> {
-        // A node of an earlier release may have shown the number of a minor revision.
+        // The history also shows the numbers of minor revisions, which have the same settings.
         let EffectiveConfig { settings_revision, revision, .. } = *self.config;
         if request.expected.is_some_and(|expected| !(settings_revision..=revision).contains(&expected)) {
             return Err(ConfigError::OtherRevision(settings_revision));
@@ -154,39 +131,21 @@ impl PlanBasis {
             admit(protected.is_some())?;
             protected.map_or(Ok(()), |key| Err(ConfigError::Protected(key)))?;
         }
-        let prepared = prepared?;
-        if self.common_level < CAMERAS_LEVEL && draft.adds_camera_control(&prepared) {
-            return Err(invalid(
-                "`ptz`, `talk` and onvif:// need release 0.3.0 on all nodes: upgrade them first".into(),
-            ));
-        }
-        if self.common_level < AUDIO_LEVEL && draft.turns_audio_off(&prepared) {
-            return Err(invalid("`none` for audio needs release 0.5.0 on all nodes: upgrade them first".into()));
-        }
-        Ok(draft.accept_with_plan(prepared, edit)?)
+        Ok(draft.accept_with_plan(prepared?, edit)?)
     }
 
-    fn step(
+    fn amendment(
         &self,
-        mut document: Document,
+        document: &Document,
         draft: &Draft,
         mut requests: Vec<(String, String)>,
         is_exclusive: bool,
-    ) -> Result<CommitStep, ConfigError> {
-        let (expected, before) = (self.config.revision, &self.config.document);
-        let mut oversized = None;
-        if self.format == StorageFormat::Document {
-            document.remember(&requests);
-            let text = document.text();
-            if text.len() <= DOCUMENT_BYTES_MAX {
-                return Ok(CommitStep::Propose(Entry::Configure { expected, document: text }.into()));
-            }
-            oversized = Some(text.len());
-        }
-        let stored = Some(before).filter(|_| self.format == StorageFormat::Items);
+    ) -> Result<Amendment, ConfigError> {
+        let before = &self.config.document;
+        let stored = self.has_items.then_some(before);
         requests.extend(before.requests().map(|(id, fingerprint)| (id.to_owned(), fingerprint.to_owned())));
         let amendment = Amendment {
-            expected,
+            expected: self.config.revision,
             is_exclusive: is_exclusive
                 || stored.is_none_or(|stored| stored.whole.is_some() != document.whole.is_some()),
             requests,
@@ -197,8 +156,7 @@ impl PlanBasis {
             let (bytes, most) = (amendment.bytes(), AMENDMENT_BYTES_MAX >> 20);
             return Err(invalid(format!("the change has {bytes} bytes; the limit is {most} MB: make it in parts")));
         }
-        Ok(oversized
-            .map_or_else(|| CommitStep::Propose(Entry::Amend(Arc::new(amendment)).into()), CommitStep::RaiseLevel))
+        Ok(amendment)
     }
 }
 

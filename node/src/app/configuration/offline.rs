@@ -4,11 +4,10 @@ use std::sync::Arc;
 
 use weft_admin::api::WriteRequest;
 use weft_cluster::Clock;
-use weft_cluster::ownership::{Entry, EntryResponse, State};
+use weft_cluster::ownership::{EntryResponse, State};
 use weft_config::{AcceptedEdit, Difference, Draft, Edit, EffectiveConfig, RevisionInfo};
-use weft_proto::wire::SCALE_LEVEL;
 
-use super::commit_plan::{CommitStep, PlanBasis, RequestedChange};
+use super::commit_plan::{PlanBasis, RequestedChange};
 
 /// A change that has been applied to a state.
 pub(crate) struct OfflineChange {
@@ -26,20 +25,14 @@ impl OfflineChange {
         let changes = [Arc::new(RequestedChange { edit, request })];
         let id = uuid::Uuid::new_v4().simple().to_string();
         let info = RevisionInfo { at_micros: Clock::start().wall().unix_micros(), ..RevisionInfo::default() };
-        loop {
-            let basis = PlanBasis::new(config.clone(), false, state, std::iter::empty());
-            let plan = basis.plan(&changes, (&id, info.clone()), |_| Ok(())).map_err(|error| error.to_string())?;
-            plan.outcomes.into_iter().try_for_each(|outcome| outcome.map(drop)).map_err(|error| error.to_string())?;
-            let entry = match plan.step {
-                CommitStep::Nothing => return Ok(change),
-                CommitStep::Propose(entry) => *entry,
-                CommitStep::RaiseLevel(_) => Entry::RaiseLevel { level: SCALE_LEVEL },
-            };
-            match state.apply(config.revision + 1, &entry) {
-                EntryResponse::Revision(_) => return Ok(change),
-                EntryResponse::Done => {}
-                refusal => return Err(format!("cannot store the settings: {refusal}")),
-            }
+        let basis = PlanBasis::new(config.clone(), false, state, std::iter::empty());
+        let plan = basis.plan(&changes, (&id, info), |_| Ok(())).map_err(|error| error.to_string())?;
+        plan.outcomes.into_iter().try_for_each(|outcome| outcome.map(drop)).map_err(|error| error.to_string())?;
+        let Some(entry) = plan.entry else { return Ok(change) };
+        state.raise_level_offline();
+        match state.apply(config.revision + 1, &entry) {
+            EntryResponse::Revision(_) => Ok(change),
+            refusal => Err(format!("cannot store the settings: {refusal}")),
         }
     }
 }

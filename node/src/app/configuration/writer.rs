@@ -11,13 +11,13 @@ use tokio::time::Instant;
 use tracing::warn;
 use uuid::Uuid;
 use weft_admin::api::{ConfigError, WriteResponse};
-use weft_cluster::limits::{DOCUMENT_BYTES_MAX, ITEMS_BYTES_MAX};
-use weft_cluster::ownership::{Entry, EntryRefusal, EntryResponse};
+use weft_cluster::limits::ITEMS_BYTES_MAX;
+use weft_cluster::membership::LevelError;
+use weft_cluster::ownership::{EntryRefusal, EntryResponse};
 use weft_cluster::raft::ProposeError;
 use weft_config::{AcceptedEdit, Edit, EffectiveConfig, RevisionInfo};
-use weft_proto::wire::SCALE_LEVEL;
 
-use super::commit_plan::{CommitPlan, CommitStep, PlanBasis, RequestedChange, invalid};
+use super::commit_plan::{CommitPlan, PlanBasis, RequestedChange, invalid};
 use super::{ConfigManager, blocking};
 
 /// A change and its waiting caller.
@@ -47,7 +47,7 @@ struct WrittenGroup {
 /// Changes that can be chosen for the next entry. Further callers wait for a place.
 pub(super) const QUEUE_MAX: usize = 1024;
 
-/// Changes in one entry. A document remembers the IDs of all of them.
+/// Changes in one entry.
 const GROUP_MAX: usize = 100;
 
 /// How long an entry is tried in a cluster that has a quorum, but is slow or keeps changing the same items.
@@ -147,17 +147,11 @@ impl ConfigManager {
             if let Some(outcomes) = proposed.take().filter(|_| basis.is_committed(&id)) {
                 return Ok(WrittenGroup { revision, settings_revision, is_new: false, outcomes });
             }
-            let CommitPlan { outcomes, step, is_minor } = self.plan(basis, id.clone(), changes.clone()).await?;
-            let entry = match step {
-                CommitStep::Nothing => {
-                    return Ok(WrittenGroup { revision, settings_revision, is_new: false, outcomes });
-                }
-                CommitStep::Propose(entry) => *entry,
-                CommitStep::RaiseLevel(bytes) => {
-                    self.raise_level(bytes, begun).await?;
-                    continue;
-                }
+            let CommitPlan { outcomes, entry, is_minor } = self.plan(basis, id.clone(), changes.clone()).await?;
+            let Some(entry) = entry else {
+                return Ok(WrittenGroup { revision, settings_revision, is_new: false, outcomes });
             };
+            self.wait_for_level().await?;
             let answer = self.with_quorum(begun, |within| self.cluster.propose(entry.clone(), within)).await;
             match answer.map_err(|cause| unavailable(&cause, true))?.1 {
                 EntryResponse::Revision(revision) => {
@@ -216,22 +210,11 @@ impl ConfigManager {
         blocking(move || basis.plan(&changes, (&id, write), admit)).await?
     }
 
-    /// A single node stays at the lowest protocol level until its configuration no longer fits into a document.
-    async fn raise_level(&self, bytes: usize, begun: Instant) -> Result<(), ConfigError> {
-        let most = DOCUMENT_BYTES_MAX >> 20;
-        if self.cluster.state().read().members().common_level().is_none_or(|level| level < SCALE_LEVEL) {
-            return Err(invalid(format!(
-                "the configuration would have {bytes} bytes; the limit is {most} MB until all nodes are upgraded"
-            )));
-        }
-        let raise = |within| self.cluster.propose(Entry::RaiseLevel { level: SCALE_LEVEL }, within);
-        let (_, answer) = self.with_quorum(begun, raise).await.map_err(|cause| unavailable(&cause, false))?;
-        if answer == EntryResponse::Done {
-            warn!(
-                "the configuration exceeds {most} MB and is now stored by path: this node can no longer be downgraded"
-            );
-        }
-        Ok(())
+    async fn wait_for_level(&self) -> Result<(), GroupError> {
+        self.cluster.wait_for_level(self.claim_timeout()).await.map_err(|error| match error {
+            LevelError::HeldDown(_) => GroupError::Unavailable(ConfigError::Unavailable(error.to_string())),
+            LevelError::Propose(error) => GroupError::Unavailable(unavailable(&error.to_string(), false)),
+        })
     }
 
     /// Repeats an operation that times out for as long as the cluster has a quorum. An error describes the cause.

@@ -10,7 +10,6 @@ use tracing::warn;
 use weft_cluster::ownership::NodeId;
 use weft_cluster::task::spawn_local;
 use weft_proto::id::PathName;
-use weft_proto::wire::SCALE_LEVEL;
 
 use super::SourceMoves;
 use super::queries::{ResumeSource, SuspendSource};
@@ -25,13 +24,12 @@ const SUSPENSION_MAX: Duration = Duration::from_secs(15);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 impl SourceMoves {
-    /// Starts the handover, if the source is exclusive and its owner supports that. Returns whether it did.
+    /// Starts the handover, if the source is exclusive. Returns whether it did.
     pub(super) fn take_exclusive(self: &Arc<Self>, path: &PathName) -> bool {
         let (rule, owner) = (self.cluster.source_rule(path), self.offers.owner(path));
         let state = self.cluster.state().read();
-        let can_suspend = |node: &NodeId| state.members().get(*node).is_some_and(|it| it.facts.level >= SCALE_LEVEL);
         let is_wanted = rule.is_exclusive && rule.permits_path(&state, self.cluster.id(), path);
-        let Some(owner) = owner.filter(|owner| is_wanted && *owner != self.cluster.id()).filter(can_suspend) else {
+        let Some(owner) = owner.filter(|owner| is_wanted && *owner != self.cluster.id()) else {
             return false;
         };
         let (moves, path) = (self.clone(), path.clone());

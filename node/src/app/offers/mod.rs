@@ -20,7 +20,6 @@ use weft_cluster::ownership::{Entry, NodeId};
 use weft_cluster::task::spawn_local;
 use weft_cluster::{Assignment, Fabric};
 use weft_proto::id::PathName;
-use weft_proto::wire::SITES_LEVEL;
 use weft_serve::pull::{SourceRegistry, Unreachable};
 
 use self::listeners::SenderSearch;
@@ -114,12 +113,10 @@ impl SourceOffers {
         }
     }
 
-    /// The other nodes that may pull a source and understand offers.
+    /// The other nodes that may pull a source.
     fn candidates(&self, path: &PathName) -> Vec<NodeId> {
         let (rule, state) = (self.cluster.source_rule(path), self.cluster.state().read());
-        let takes_offers =
-            |node: &NodeId| state.members().get(*node).is_some_and(|member| member.facts.level >= SITES_LEVEL);
-        rule.candidates_for(&state, path).filter(|node| *node != self.cluster.id()).filter(takes_offers).collect()
+        rule.candidates_for(&state, path).filter(|node| *node != self.cluster.id()).collect()
     }
 
     async fn offer_unreachable(
@@ -184,13 +181,9 @@ impl SourceOffers {
     async fn try_source(&self, path: PathName, failures: Vec<(NodeId, String)>) -> Result<(), String> {
         self.take(&path, true).await?;
         info!(%path, "took over a source that its previous node cannot reach");
-        if self.cluster.state().read().level() >= SITES_LEVEL {
-            // Without the record, the source is found again by the same search.
-            let _ = self
-                .cluster
-                .propose(Entry::SourceFound { path, node: self.cluster.id(), failures }, SHORT_TIMEOUT)
-                .await;
-        }
+        // Without the record, the source is found again by the same search.
+        let found = Entry::SourceFound { path, node: self.cluster.id(), failures };
+        let _ = self.cluster.propose(found, SHORT_TIMEOUT).await;
         Ok(())
     }
 

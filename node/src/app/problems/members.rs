@@ -6,6 +6,7 @@ use weft_admin::problems::{ProblemCode, ProblemFinding, SubjectKind};
 use weft_base::text::{count, sanitize};
 use weft_cluster::membership::{Cluster, MemberStatus, NodeStatus};
 use weft_cluster::ownership::{MemberState, NodeId};
+use weft_proto::wire::OLDEST_LEVEL;
 use weft_proto::wire::check_in::RefusedBox;
 
 use super::dark_paths::DarkPaths;
@@ -172,6 +173,17 @@ impl<'a> Members<'a> {
             ProblemFinding::new(ProblemCode::NodeDraining, SubjectKind::Node, &node.facts.name, cause, remedy)
         };
         draining.map(describe).collect()
+    }
+
+    /// The members that have not come up since they ran a release that can no longer connect.
+    pub(super) fn holding_level_down(&self) -> impl Iterator<Item = ProblemFinding> {
+        let describe = |node: &NodeStatus| {
+            let cause = "it last ran a release before 0.5.0, so the cluster refuses changes of its configuration, and \
+                         tokens for edges and pool nodes";
+            let remedy = format!("upgrade and start it, or run `weft cluster remove {}`", node.id);
+            ProblemFinding::new(ProblemCode::LevelHeldDown, SubjectKind::Node, &node.facts.name, cause, remedy)
+        };
+        self.status.nodes.iter().filter(|node| node.facts.level < OLDEST_LEVEL).map(describe)
     }
 
     pub(super) fn single_voter(&self) -> Option<ProblemFinding> {

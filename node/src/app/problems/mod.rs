@@ -217,9 +217,7 @@ impl Checker {
         findings.extend(services.fabric.with_stalled_video().iter().map(publishers::stalled_video));
         findings.extend(outputs::check(&self.parts, &members));
         if !cluster.is_pool() {
-            let has_older_members = !services.fabric.all_support(weft_proto::wire::AUDIO_LEVEL);
-            findings
-                .extend(self.settings.check(&self.parts.configuration.in_force(), has_older_members).iter().cloned());
+            findings.extend(self.settings.check(&self.parts.configuration.in_force()).iter().cloned());
         }
 
         if !members.is_edge() {
@@ -228,6 +226,7 @@ impl Checker {
             findings.extend(placement.findings(status, &config));
             let dark = |node: &NodeStatus| DarkPaths::of(node, &placement.stranded, status.quorum, cluster, &config);
             findings.extend(members.absent(dark, &self.symptoms.lock()));
+            findings.extend(members.holding_level_down());
             findings.extend(members.draining());
             findings.extend(members.single_voter());
             findings.extend(voters::check(status));

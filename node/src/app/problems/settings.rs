@@ -30,7 +30,6 @@ pub(super) struct SettingsCheck {
     applied: AppliedAccess,
     overrides: OverrideCheck,
     checked: Weak<EffectiveConfig>,
-    has_older_members: bool,
     findings: Vec<ProblemFinding>,
 }
 
@@ -85,20 +84,14 @@ impl SettingsCheck {
             file,
             overrides: OverrideCheck::new(folder),
             checked: Weak::new(),
-            has_older_members: false,
             findings: Vec::new(),
         }
     }
 
-    /// `has_older_members` refers to releases before 0.5.0.
-    pub(super) fn check(&mut self, config: &Arc<EffectiveConfig>, has_older_members: bool) -> &[ProblemFinding] {
-        if self.checked.as_ptr() != Arc::as_ptr(config) || self.has_older_members != has_older_members {
-            self.has_older_members = has_older_members;
+    pub(super) fn check(&mut self, config: &Arc<EffectiveConfig>) -> &[ProblemFinding] {
+        if self.checked.as_ptr() != Arc::as_ptr(config) {
             self.checked = Arc::downgrade(config);
             self.findings = access::check(&config.config.auth, self.is_edge);
-            if has_older_members && config.turns_audio_off() {
-                self.findings.push(audio_not_off());
-            }
             self.findings.extend(unapplied_settings(config, self.is_edge));
             self.findings.extend(self.overrides.check(config));
             let unapplied = self.unapplied_access(config);
@@ -167,13 +160,6 @@ pub(super) fn absent_file(config: &EffectiveConfig, members: usize) -> Option<Pr
 pub(in crate::app) fn not_loaded(file: Option<&Path>, cause: &str, remedy: &str) -> ProblemFinding {
     let cause = format!("{cause}, so the node keeps its earlier settings");
     ProblemFinding::new(ProblemCode::FileNotLoaded, SubjectKind::File, name_of(file), cause, remedy)
-}
-
-/// The API refuses this, but a cluster can form with such a file, or an older node can join it.
-fn audio_not_off() -> ProblemFinding {
-    let cause = "nodes of releases before 0.5.0 ignore `none`, and still serve and record the audio";
-    let remedy = "upgrade or remove those nodes";
-    ProblemFinding::new(ProblemCode::PermissionIgnored, SubjectKind::Setting, "readerAudio, recordAudio", cause, remedy)
 }
 
 /// The keys that the file sets, and for which the cluster has other values. It is normal for a cluster to have more.

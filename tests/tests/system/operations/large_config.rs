@@ -60,7 +60,6 @@ fn parallel_adds_succeed_on_one_node() {
     let _limit = Deadline::seconds(120);
     let server = Server::with_paths("", "");
     add_in_parallel(&[server.api_address()]);
-    assert!(!server.process.log().contains("can no longer be downgraded"));
 }
 
 #[test]
@@ -90,7 +89,7 @@ fn parallel_adds_succeed_on_three_nodes() {
 }
 
 #[test]
-fn standalone_node_outgrows_the_document() {
+fn standalone_node_keeps_five_megabytes() {
     let _limit = Deadline::seconds(120);
     let mut server = Server::with_paths("", "  cam: {maxReaders: 1}\n");
     let api = server.api_address();
@@ -98,7 +97,6 @@ fn standalone_node_outgrows_the_document() {
     let small = revision(api);
     let large = |n| (format!("large{n}"), json!({"sourceZone": "z".repeat(50_000)}));
     change(api, "/v3/config/paths/batch", &json!({"add": Value::Object((0..100).map(large).collect())}));
-    server.wait_log(&["this node can no longer be downgraded"]);
     change(api, "/v3/config/paths/add/after", &camera());
 
     // The edits still lie on top of the file.
