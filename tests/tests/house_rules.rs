@@ -256,6 +256,20 @@ fn cluster_modules_use_only_lower_layers() {
         "fitness liveness mesh path placement track_watch",
         "publication raft subscription",
         "query relay storage",
+        "membership::events membership::exit membership::transport",
+        "membership::config",
+        "membership::edge membership::fleet membership::health membership::pool",
+        "membership::paths",
+        "membership::leader",
+        "membership::apply_notifier membership::status",
+        "membership::role membership::spare_voters",
+        "membership::member",
+        "membership::in_role",
+        "membership::tasks",
+        "membership::bootstrap",
+        "membership::handle",
+        "membership::thread",
+        // What its `mod.rs` exports.
         "membership",
         "fabric",
         "simulation",
@@ -281,8 +295,9 @@ fn proto_modules_use_only_lower_layers() {
 }
 
 #[test]
-fn chaos_has_no_import_circles() {
-    for folder in ["chaos/src/experiment", "chaos/src/probe"] {
+fn untangled_folders_have_no_circles() {
+    let of_cluster = ["cluster/src/membership", "cluster/src/mesh", "cluster/src/ownership"];
+    for folder in of_cluster.into_iter().chain(["chaos/src/experiment", "chaos/src/probe"]) {
         let modules = modules_in_circles(&production(folder));
         assert!(modules.is_empty(), "move the shared items to a file below their users: {modules:#?}");
     }

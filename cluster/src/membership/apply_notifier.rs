@@ -7,7 +7,7 @@ use tokio::sync::Notify;
 use tracing::debug;
 use weft_proto::id::PathName;
 
-use super::fleet::ViewJournal;
+use super::fleet::journal::ViewJournal;
 use crate::ownership::{Entry, EntryResponse, NodeId, State};
 use crate::raft::{Observer, trace_failover};
 

@@ -6,8 +6,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::health::adaptive_timings::AdaptiveTimings;
-use super::paths::owned::OwnershipEvents;
+use super::events::OwnershipEvents;
 use crate::clock::Clock;
 use crate::liveness::LivenessTimings;
 use crate::ownership::{MemberInfo, NodeId};
@@ -37,6 +36,22 @@ impl Default for MemberTimings {
             voter_replace_after: Duration::from_secs(600),
             follow: AdaptiveTimings::default(),
         }
+    }
+}
+
+/// Selects the timings that adapt to round-trip times. Explicitly configured timings stay fixed.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct AdaptiveTimings {
+    /// Adapt the Raft timings.
+    pub raft: bool,
+    /// Adapt the failure detection timings.
+    pub liveness: bool,
+}
+
+impl MemberTimings {
+    /// The steps in which the timings follow the round trip.
+    pub(crate) fn round_trip_step(&self) -> Duration {
+        if self.follow.raft { RaftTimings::default().heartbeat } else { self.raft.heartbeat }
     }
 }
 

@@ -1,58 +1,64 @@
 //! Cluster membership: members, liveness, voters and path ownership.
 //!
-//! [`Member`] exchanges messages, runs the tick and executes the actions of the I/O-free components. Its `role` has
-//! the state of a core node, an edge or a pool node.
+//! A module imports only from the rows above its own, and no file is in an import circle.
 //!
-//! | Folder | Job |
+//! | Modules | Job |
 //! |---|---|
+//! | `events`, `exit`, `transport`; `config` | Shared types |
+//! | `edge`, `fleet`, `health`, `pool`; `paths`; `leader`; `status`, `spare_voters` | State and decisions, by subject |
+//! | `apply_notifier`; `role`; `member`; `in_role` | [`Member`], which holds that state |
+//! | `tasks` | What a member does: its tick, its messages and its proposals |
 //! | `bootstrap` | Forming and joining a cluster; certificates |
-//! | `health` | Heartbeats, links, loads and elections |
-//! | `paths` | The paths that this node serves |
-//! | `leader` | The leader's duties |
-//! | `edge`, `fleet` | An edge's side, and a core node's side of the edges |
-//! | `pool` | Nodes that come and go with the audience |
+//! | `handle`; `thread` | [`Cluster`], and the thread behind it |
 
 mod apply_notifier;
 mod bootstrap;
 mod config;
 mod edge;
+mod events;
+mod exit;
 mod fleet;
+mod handle;
 mod health;
+mod in_role;
 mod leader;
-mod level;
 mod member;
 mod paths;
-mod peer_check;
-mod peer_verdicts;
-mod peers;
 mod pool;
-mod requests;
 mod role;
 mod spare_voters;
 mod status;
+mod tasks;
 mod thread;
 mod transport;
-mod up;
 
-pub use bootstrap::{
-    BootstrapError, BootstrapMode, BootstrapNotice, BootstrapOptions, BootstrapProgress, PeerSearch, RekeyError,
-    StoredIncarnations, accept_outdated, authorize, has_authority, has_rotated_keys, is_edge_folder, mark_rotated_keys,
-    set_cluster_aside,
-};
-pub use config::{Incarnations, MemberConfig, MemberTimings};
-pub use fleet::{FleetError, SettingsFuture, SettingsProjector};
-pub use health::adaptive_timings::AdaptiveTimings;
+pub use bootstrap::error::BootstrapError;
+pub use bootstrap::files::{has_authority, has_rotated_keys, is_edge_folder, mark_rotated_keys, set_cluster_aside};
+pub use bootstrap::incarnations::StoredIncarnations;
+pub use bootstrap::lookout::PeerSearch;
+pub use bootstrap::options::{BootstrapMode, BootstrapOptions};
+pub use bootstrap::outcome::JoinMode;
+pub use bootstrap::outdated::accept_outdated;
+pub use bootstrap::progress::{BootstrapNotice, BootstrapProgress};
+pub use bootstrap::rekey::RekeyError;
+pub use bootstrap::renewal::authorize;
+pub use config::{AdaptiveTimings, Incarnations, MemberConfig, MemberTimings};
+pub use events::OwnershipEvents;
+pub use exit::MemberExit;
+pub use fleet::feed::{SettingsFuture, SettingsProjector};
+pub use handle::cluster::Cluster;
+pub use handle::fleet::FleetError;
+pub use handle::loads::{RouteScope, ViewerRoute};
+pub use handle::pool_tokens::PoolTokenError;
 pub use health::heartbeats::{Heartbeats, LinkClock};
-pub use health::loads::{LOAD_INTERVAL, RouteScope, ViewerRoute};
+pub use health::loads::LOAD_INTERVAL;
 pub use health::rtt_scaler::RttScaler;
 pub use leader::tasks::{LeaderAction, LeaderTasks};
 pub use leader::voters::{MembershipChange, VOTERS_MAX, VoterPlanner};
-pub use level::LevelError;
-pub use member::{Member, MemberExit};
+pub use member::Member;
 pub use paths::history::{OwnerChangeReason, OwnershipHistory, PathHistory};
-pub use paths::owned::OwnershipEvents;
-pub use pool::PoolTokenError;
 pub use status::{Detour, MemberStatus, NodeStatus};
-pub use thread::{Cluster, ClusterConfig, EdgeOptions, JoinMode};
+pub use tasks::level::LevelError;
+pub use thread::{ClusterConfig, EdgeOptions};
 pub use transport::NodeTransport;
 pub use weft_proto::wire::levels;

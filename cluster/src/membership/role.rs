@@ -1,17 +1,17 @@
 //! A member's role, which is fixed when the node joins and owns the state that only that role needs.
 
-use std::ops::Deref;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 
 use parking_lot::Mutex;
 
-use super::edge::EdgeRole;
-use super::fleet::{RefusalBoard, ViewFeed};
+use super::edge::standing::EdgeStanding;
+use super::edge::view_progress::ViewProgress;
+use super::fleet::feed::ViewFeed;
+use super::fleet::refusals::RefusalBoard;
 use super::health::elections::Elections;
 use super::leader::tasks::LeaderTasks;
-use super::member::{Member, MemberTask};
-use super::pool::{PoolAbsences, PoolRole};
-use crate::mesh::Transport;
+use super::pool::absences::PoolAbsences;
 
 pub(super) enum Role {
     /// Stores the Raft log, may vote and lead, and serves the edges.
@@ -31,52 +31,21 @@ pub(super) struct CoreRole {
     pub(super) pool_absences: Mutex<PoolAbsences>,
 }
 
-/// A member together with the state of its role. The duties of a role are methods of this type, so another role cannot
-/// run them.
-pub(super) struct InRole<T, R> {
-    member: Member<T>,
-    pub(super) role: Arc<R>,
+/// The state of an edge.
+pub(super) struct EdgeRole {
+    pub(super) standing: Mutex<EdgeStanding>,
+    pub(super) view: Mutex<ViewProgress>,
 }
 
-pub(super) type CoreMember<T> = InRole<T, CoreRole>;
-pub(super) type EdgeMember<T> = InRole<T, EdgeRole>;
-pub(super) type PoolMember<T> = InRole<T, PoolRole>;
-
-impl<T: Transport> Member<T> {
-    /// Whether this node joined as an edge.
-    pub fn is_edge(&self) -> bool {
-        matches!(self.shared.role, Role::Edge(_))
-    }
-
-    pub(super) fn as_core(&self) -> Option<CoreMember<T>> {
-        let Role::Core(role) = &self.shared.role else { return None };
-        Some(self.with_role(role))
-    }
-
-    pub(super) fn as_edge(&self) -> Option<EdgeMember<T>> {
-        let Role::Edge(role) = &self.shared.role else { return None };
-        Some(self.with_role(role))
-    }
-
-    pub(super) fn with_role<R>(&self, role: &Arc<R>) -> InRole<T, R> {
-        InRole { member: self.clone(), role: role.clone() }
+impl EdgeRole {
+    /// `own_count` is the number of this start in the data folder.
+    pub(super) fn new(own_count: u64) -> Self {
+        Self { standing: Mutex::new(EdgeStanding::new(own_count)), view: Mutex::default() }
     }
 }
 
-impl<T: Transport, R> InRole<T, R> {
-    /// Like [`Member::once`], for a task of this role.
-    pub(super) fn once<F>(&self, task: MemberTask, make: impl FnOnce(Self) -> F)
-    where
-        F: Future<Output = ()> + 'static,
-    {
-        self.member.once(task, |member| make(Self { member, role: self.role.clone() }));
-    }
-}
-
-impl<T, R> Deref for InRole<T, R> {
-    type Target = Member<T>;
-
-    fn deref(&self) -> &Member<T> {
-        &self.member
-    }
+/// The state of a pool node.
+#[derive(Debug, Default)]
+pub(super) struct PoolRole {
+    pub(super) is_leaving: AtomicBool,
 }

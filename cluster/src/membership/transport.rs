@@ -9,7 +9,6 @@ use weft_proto::wire::check_in::{CheckIn, CheckInResponse};
 use weft_proto::wire::control::{ControlRequest, ControlResponse, Signal};
 use weft_proto::wire::entry::NodeId;
 
-use super::member::Member;
 use crate::mesh::{
     AddressBook, CallError, ConnectionRefusal, EdgeLine, IncomingQuery, Mesh, NullTransport, PeerAddress, Transport,
 };
@@ -44,16 +43,6 @@ impl NodeTransport {
     /// The addresses of the other nodes.
     pub(super) fn address_book(&self) -> Option<AddressBook> {
         self.mesh().map(|mesh| mesh.address_book().clone())
-    }
-}
-
-impl Member<NodeTransport> {
-    /// Announces shutdown to the peers and closes the connections.
-    pub async fn leave(&self) {
-        self.leave_pool().await;
-        if let NodeTransport::Mesh(mesh) = self.transport() {
-            mesh.leave().await;
-        }
     }
 }
 

@@ -6,8 +6,10 @@ use sha2::{Digest as _, Sha256};
 use tracing::{info, warn};
 use weft_proto::wire::token::Token;
 
+use super::error::BootstrapError;
 use super::files::{self, IdentityFiles};
-use super::{BootstrapError, BootstrapMode, BootstrapNotice, BootstrapOptions};
+use super::options::{BootstrapMode, BootstrapOptions};
+use super::progress::BootstrapNotice;
 use crate::identity::{Authority, AuthoritySeed, TlsIdentity};
 use crate::ownership::MemberInfo;
 use crate::state_files::SECRET_DIGEST;

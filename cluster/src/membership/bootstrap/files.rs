@@ -9,7 +9,7 @@ use std::rc::Rc;
 use weft_proto::time::WallClock;
 use weft_proto::wire::entry::NodeId;
 
-use super::BootstrapError;
+use super::error::BootstrapError;
 use crate::identity::{Authority, AuthoritySeed, CaCertificate, Leaf, LeafKey, TlsIdentity};
 use crate::mesh::JoinedCluster;
 use crate::state_files::{
@@ -18,10 +18,10 @@ use crate::state_files::{
 use crate::storage::{NodeState, Storage};
 
 /// A node's credentials and their storage.
-pub(in crate::membership) struct IdentityFiles {
-    pub(in crate::membership) current: TlsIdentity,
-    pub(in crate::membership) leaf: Leaf,
-    pub(in crate::membership) authority: SharedAuthority,
+pub(crate) struct IdentityFiles {
+    pub(crate) current: TlsIdentity,
+    pub(crate) leaf: Leaf,
+    pub(crate) authority: SharedAuthority,
     /// `None` on a pool node.
     storage: Option<Storage>,
     /// The additional CAs that are trusted during a key rotation.
@@ -32,10 +32,10 @@ pub(in crate::membership) struct IdentityFiles {
 
 /// The CA key, if this node has it. Clones share state.
 #[derive(Clone, Default)]
-pub(in crate::membership) struct SharedAuthority(Rc<RefCell<Option<Rc<Authority>>>>);
+pub(crate) struct SharedAuthority(Rc<RefCell<Option<Rc<Authority>>>>);
 
 impl SharedAuthority {
-    pub(in crate::membership) fn get(&self) -> Option<Rc<Authority>> {
+    pub(crate) fn get(&self) -> Option<Rc<Authority>> {
         self.0.borrow().clone()
     }
 
@@ -140,7 +140,7 @@ impl IdentityFiles {
     }
 
     /// Stores a new certificate and starts presenting it.
-    pub(in crate::membership) async fn renew(&mut self, leaf: Leaf) -> Result<(), BootstrapError> {
+    pub(crate) async fn renew(&mut self, leaf: Leaf) -> Result<(), BootstrapError> {
         if let Some(storage) = &self.storage {
             keep(storage, &leaf).await?;
         }
@@ -210,7 +210,7 @@ impl IdentityFiles {
     }
 
     /// Stores the CA key.
-    pub(in crate::membership) async fn take_authority(&mut self, authority: Authority) -> Result<(), BootstrapError> {
+    pub(crate) async fn take_authority(&mut self, authority: Authority) -> Result<(), BootstrapError> {
         write(self.storage()?, AUTHORITY_KEY, authority.key_pem()).await?;
         self.authority.set(authority);
         Ok(())

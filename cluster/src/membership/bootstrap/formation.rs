@@ -1,81 +1,31 @@
 //! Forming a cluster from a shared secret, and joining one with a token.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::time::Duration;
 
-use sha2::{Digest as _, Sha256};
-use tokio::sync::OnceCell;
+use sha2::Digest as _;
 use tokio::time::sleep;
 use tracing::info;
 use weft_proto::time::WallClock;
-use weft_proto::wire::entry::{MemberInfo, NodeId, TokenHash};
+use weft_proto::wire::entry::{MemberInfo, NodeId};
 use weft_proto::wire::hello::ClusterId;
 use weft_proto::wire::join::JoinRefusal;
-use weft_proto::wire::token::{Token, TokenSecret};
+use weft_proto::wire::token::Token;
 
-use super::files::IdentityFiles;
-use super::{Bootstrap, BootstrapError, BootstrapMode, BootstrapOptions, bootstrap, files, greet};
+use super::error::BootstrapError;
+use super::files::{self, IdentityFiles};
+use super::options::BootstrapOptions;
+use super::outcome::{Bootstrap, JoinMode, bootstrap, greet};
+use super::secret::{FormationAuth, invitation_of};
 use crate::identity::{Authority, AuthoritySeed, LeafKey};
-use crate::membership::thread::JoinMode;
 use crate::mesh::{ConnectionRefusal, JoinError, JoinedCluster, Mesh, TCP_ONLY, join, responds_on_tcp};
 use crate::storage::Storage;
-use crate::task::spawn_blocking;
 
 /// The interval between peer discovery rounds.
 pub(super) const DISCOVERY_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The delay between join attempts.
 const JOIN_RETRY_DELAY: Duration = Duration::from_millis(500);
-
-/// Derives the secret that bootstrap peers use to join an existing cluster. It differs from the CA seed, so it allows
-/// joining but not signing.
-fn secret_of(secret: &[u8]) -> TokenSecret {
-    TokenSecret(Sha256::new_with_prefix(b"weft formation").chain_update(secret).finalize().into())
-}
-
-/// Builds the token for a bootstrap peer that starts after the cluster has formed.
-pub(super) fn invitation(secret: &[u8], authority: [u8; 32], addresses: Vec<String>) -> Token {
-    Token { secret: secret_of(secret), authority, addresses, is_edge: false, is_pool: false }
-}
-
-/// Authenticates join requests from nodes that have the bootstrap secret.
-#[derive(Clone)]
-pub(super) struct FormationAuth(Arc<FormationKeys>);
-
-struct FormationKeys {
-    secret: Vec<u8>,
-    /// The hash of the CA certificate derived from the secret.
-    authority: OnceCell<Option<[u8; 32]>>,
-}
-
-impl FormationAuth {
-    /// Returns `None` if the node has no bootstrap secret.
-    pub(super) fn of(mode: &BootstrapMode) -> Option<Self> {
-        match mode {
-            BootstrapMode::Bootstrap { secret, .. } => {
-                Some(Self(Arc::new(FormationKeys { secret: secret.clone(), authority: OnceCell::new() })))
-            }
-            _ => None,
-        }
-    }
-
-    /// The token hash that bootstrap peers present.
-    pub(super) fn hash(&self) -> TokenHash {
-        secret_of(&self.0.secret).hash()
-    }
-
-    /// Whether the secret is still valid. Key rotation revokes it, because it may have leaked along with the old keys.
-    pub(super) async fn counts(&self, authority: &Authority) -> bool {
-        let follows = self.0.authority.get_or_init(|| async {
-            let secret = self.0.secret.clone();
-            // Takes about 100 ms, too long to block the cluster thread.
-            let seed = spawn_blocking(move || AuthoritySeed::from_secret(&secret)).await.ok()?.ok()?;
-            Some(Authority::from_seed(&seed).ok()?.certificate().hash())
-        });
-        *follows.await == Some(authority.certificate().hash())
-    }
-}
 
 impl BootstrapOptions {
     /// Retries until the join request succeeds or fails permanently.
@@ -147,7 +97,7 @@ impl BootstrapOptions {
             let (seen, missing) = discover(&mesh, peers).await;
             let clustered = seen.iter().find(|(_, (_, cluster))| *cluster != ClusterId::NONE);
             if let Some((_, (address, _))) = clustered {
-                let token = invitation(secret, trusted, vec![address.clone()]);
+                let token = invitation_of(secret, trusted, vec![address.clone()]);
                 match join(&token, self.state.id, &key, facts.clone()).await {
                     Ok(joined) => {
                         files::keep_members(&storage, &joined.members).await?;

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use sha2::{Digest as _, Sha256};
+use tokio::sync::mpsc;
 use tracing::{info, warn};
 use weft_proto::wire::OLDEST_LEVEL;
 use weft_proto::wire::control::{ControlRequest, ControlResponse};
@@ -11,8 +12,10 @@ use weft_proto::wire::hello::ClusterId;
 use weft_proto::wire::join::{JoinAccepted, JoinMessage, JoinRefusal, JoinRequest, JoinResponse, RenewalRequest};
 use weft_proto::wire::token::TokenSecret;
 
-use super::JoinServer;
-use super::rekey::RekeyCommand;
+use super::files::SharedAuthority;
+use super::rejoin::EdgeRejoin;
+use super::rekey::{RekeyCommand, RekeySender};
+use super::secret::FormationAuth;
 use crate::identity::IdentityError;
 use crate::membership::member::Member;
 use crate::membership::transport::NodeTransport;
@@ -23,9 +26,22 @@ use crate::task::spawn_local;
 /// The timeout for committing a join request. The joining node waits five seconds.
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(4);
 
+/// The state of the join server.
+pub(crate) struct JoinServer {
+    pub(super) output: MeshOutput,
+    pub(super) authority: SharedAuthority,
+    /// Authenticates bootstrap peers, if a secret is configured.
+    pub(super) formation_auth: Option<FormationAuth>,
+    /// The channel for key rotation steps.
+    pub(crate) rekey_sender: RekeySender,
+    pub(super) to_member: mpsc::Sender<Incoming>,
+    /// Set on an edge, and handed to the maintenance task.
+    pub(crate) rejoin: Option<EdgeRejoin>,
+}
+
 impl JoinServer {
     /// Serves join requests until the mesh ends.
-    pub(in crate::membership) async fn keep(mut self, member: Member<NodeTransport>, cluster: ClusterId) {
+    pub(crate) async fn keep(mut self, member: Member<NodeTransport>, cluster: ClusterId) {
         loop {
             let MeshOutput { incoming, notices, joins } = &mut self.output;
             tokio::select! {

@@ -10,8 +10,12 @@ use tokio::sync::oneshot;
 use tokio::time::sleep;
 use weft_proto::wire::hello::ClusterId;
 
-use super::formation::{DISCOVERY_INTERVAL, describe_wait, discover, invitation, is_founder};
-use super::{BootstrapError, BootstrapMode, BootstrapNotice, BootstrapOptions, files};
+use super::error::BootstrapError;
+use super::files;
+use super::formation::{DISCOVERY_INTERVAL, describe_wait, discover, is_founder};
+use super::options::{BootstrapMode, BootstrapOptions};
+use super::progress::BootstrapNotice;
+use super::secret::invitation_of;
 use crate::clock::Clock;
 use crate::identity::{Authority, AuthoritySeed, LeafKey, TlsIdentity};
 use crate::mesh::join;
@@ -102,7 +106,7 @@ impl BootstrapOptions {
                 (describe_wait(*expect, &seen, &missing), DISCOVERY_INTERVAL)
             } else {
                 // After its restart the node asks again, and a known node gets the same response.
-                let token = invitation(secret, authority.certificate().hash(), members);
+                let token = invitation_of(secret, authority.certificate().hash(), members);
                 let Err(error) = join(&token, self.state.id, &key, facts.clone()).await else { break };
                 (format!("cannot join the cluster at {}: {error}", token.addresses.join(", ")), REFUSAL_PAUSE)
             };

@@ -10,7 +10,7 @@ use weft_proto::wire::control::{ControlRequest, ControlResponse};
 use weft_proto::wire::entry::NodeId;
 use weft_proto::wire::rekey::Rekey;
 
-use super::BootstrapError;
+use super::error::BootstrapError;
 use super::files::IdentityFiles;
 use super::rejoin::EdgeRejoin;
 use super::rekey::{PendingRekey, RekeyCommand};
@@ -27,7 +27,7 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 
 impl IdentityFiles {
     /// Runs the maintenance loop until the mesh shuts down.
-    pub(in crate::membership) async fn maintain(
+    pub(crate) async fn maintain(
         mut self,
         mesh: Mesh,
         member: Member<NodeTransport>,

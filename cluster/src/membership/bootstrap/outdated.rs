@@ -8,7 +8,9 @@ use std::io;
 use tracing::{error, warn};
 use weft_proto::wire::entry::NodeId;
 
-use super::{BootstrapError, BootstrapMode, BootstrapOptions, set_cluster_aside};
+use super::error::BootstrapError;
+use super::files::set_cluster_aside;
+use super::options::{BootstrapMode, BootstrapOptions};
 use crate::state_files::OUTDATED;
 use crate::storage::{Storage, remove_if_present};
 
@@ -32,7 +34,7 @@ impl BootstrapOptions {
 }
 
 /// Keeps later starts from using the log, even if no peer can tell them.
-pub(in crate::membership) async fn mark_outdated(storage: &Storage) {
+pub(crate) async fn mark_outdated(storage: &Storage) {
     if let Ok(Err(error)) = storage.replace(OUTDATED, Vec::new()).await {
         error!(%error, "cannot mark the data folder as outdated: empty it before you start this node again");
     }

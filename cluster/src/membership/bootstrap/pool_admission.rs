@@ -7,8 +7,8 @@ use sha2::{Digest as _, Sha256};
 use weft_proto::wire::join::{JoinRefusal, JoinRequest};
 use weft_proto::wire::token::TokenSecret;
 
-use crate::membership::level::LevelError;
 use crate::membership::member::Member;
+use crate::membership::tasks::level::LevelError;
 use crate::mesh::Transport;
 use crate::ownership::{Entry, EntryRefusal, EntryResponse, PoolChange, TokenHash};
 

@@ -6,10 +6,12 @@ use tokio::time::sleep;
 use weft_proto::wire::join::JoinRefusal;
 use weft_proto::wire::token::Token;
 
+use super::error::BootstrapError;
 use super::files::IdentityFiles;
-use super::{Bootstrap, BootstrapError, BootstrapMode, BootstrapOptions, bootstrap, formation, greet};
+use super::options::{BootstrapMode, BootstrapOptions};
+use super::outcome::{Bootstrap, JoinMode, bootstrap, greet};
+use super::secret::invitation_of;
 use crate::identity::{Authority, AuthoritySeed, LeafKey};
-use crate::membership::thread::JoinMode;
 use crate::mesh::{JoinError, JoinedCluster, join};
 use crate::ownership::MemberInfo;
 
@@ -33,7 +35,7 @@ impl BootstrapOptions {
             BootstrapMode::Bootstrap { secret, peers, .. } => {
                 // The CA is derived only to recognize the cluster.
                 let authority = Authority::from_seed(&AuthoritySeed::from_secret(secret)?)?;
-                Token { is_pool: true, ..formation::invitation(secret, authority.certificate().hash(), peers.clone()) }
+                Token { is_pool: true, ..invitation_of(secret, authority.certificate().hash(), peers.clone()) }
             }
             _ => return Err(BootstrapError::NoPoolToken),
         };

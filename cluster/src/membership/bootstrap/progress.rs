@@ -20,7 +20,7 @@ pub struct BootstrapProgress {
     message: Arc<Mutex<ProgressMessage>>,
     notice: Arc<Mutex<Option<BootstrapNotice>>>,
     /// Shared with the mesh, which starts at some point of the bootstrap.
-    pub(in crate::membership) port_failure: PortFailure,
+    pub(crate) port_failure: PortFailure,
 }
 
 /// A way in which a running node differs from its `cluster` section.
@@ -58,14 +58,14 @@ impl BootstrapProgress {
     }
 
     /// Updates the reason for waiting. Logs it if the wait is long, and again when it changes.
-    pub(in crate::membership) fn set_waiting(&self, reason: &str) {
+    pub(crate) fn set_waiting(&self, reason: &str) {
         if self.message.lock().should_log(reason, Instant::now()) {
             warn!("not in a cluster yet: {reason}");
         }
     }
 
     /// Clears the status and logs the outcome.
-    pub(in crate::membership) fn finish(&self, reason: &str) {
+    pub(crate) fn finish(&self, reason: &str) {
         *self.message.lock() = ProgressMessage::default();
         info!("{reason}");
     }

@@ -13,8 +13,9 @@ use weft_proto::wire::entry::NodeId;
 use weft_proto::wire::join::JoinRefusal;
 use weft_proto::wire::token::Token;
 
+use super::error::BootstrapError;
 use super::files::{self, IdentityFiles};
-use super::{BootstrapError, BootstrapMode, BootstrapOptions};
+use super::options::{BootstrapMode, BootstrapOptions};
 use crate::identity::LeafKey;
 use crate::mesh::{JoinError, JoinedCluster, join};
 use crate::ownership::MemberInfo;
@@ -43,7 +44,7 @@ impl BootstrapOptions {
     }
 
     /// Tries such a token, and updates the node's id.
-    pub(in crate::membership) async fn redeem_token(&mut self, facts: &MemberInfo) -> Result<(), BootstrapError> {
+    pub(crate) async fn redeem_token(&mut self, facts: &MemberInfo) -> Result<(), BootstrapError> {
         let Some(storage) = self.storage.clone().filter(|_| self.state.cluster.is_some()) else { return Ok(()) };
         if let Some(token) = self.untried_token(facts) {
             let key = files::waiting_key(&self.folder, &storage).await?;

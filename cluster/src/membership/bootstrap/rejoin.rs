@@ -11,10 +11,12 @@ use weft_proto::wire::entry::NodeId;
 use weft_proto::wire::join::JoinRefusal;
 use weft_proto::wire::token::Token;
 
+use super::error::BootstrapError;
 use super::files::{self, IdentityFiles};
-use super::{BootstrapError, BootstrapOptions, redeem};
-use crate::membership::member::MemberExit;
-use crate::membership::role::EdgeMember;
+use super::options::BootstrapOptions;
+use super::redeem;
+use crate::membership::exit::MemberExit;
+use crate::membership::in_role::EdgeMember;
 use crate::membership::transport::NodeTransport;
 use crate::mesh::{JoinError, JoinedCluster, Mesh, Transport as _, join, renew_as};
 use crate::ownership::MemberInfo;
@@ -36,7 +38,7 @@ const STORE_INTERVAL: Duration = Duration::from_secs(3600);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The state of an edge's attempts to rejoin.
-pub(in crate::membership) struct EdgeRejoin {
+pub(crate) struct EdgeRejoin {
     seeds: Vec<String>,
     /// A token that could not be tried at the start.
     token: Option<Token>,

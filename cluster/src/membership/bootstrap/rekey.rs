@@ -13,7 +13,7 @@ use weft_proto::wire::control::{ControlRequest, ControlResponse};
 use weft_proto::wire::entry::NodeId;
 use weft_proto::wire::rekey::Rekey;
 
-use super::BootstrapError;
+use super::error::BootstrapError;
 use super::files::IdentityFiles;
 use crate::identity::{Authority, AuthoritySeed, CaCertificate, LeafKey};
 use crate::membership::member::Member;
@@ -25,13 +25,13 @@ use crate::ownership::{Entry, FleetChange};
 const STEP_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A rotation step for this node to perform.
-pub(in crate::membership) struct RekeyCommand {
+pub(crate) struct RekeyCommand {
     pub(super) step: Rekey,
     pub(super) reply: oneshot::Sender<ControlResponse>,
 }
 
 /// Sends rotation steps to the maintenance task.
-pub(in crate::membership) type RekeySender = mpsc::Sender<RekeyCommand>;
+pub(crate) type RekeySender = mpsc::Sender<RekeyCommand>;
 
 /// Why a key rotation failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -91,7 +91,7 @@ impl IdentityFiles {
 
 impl Member<NodeTransport> {
     /// Rotates the cluster keys and returns the member count. `own` receives this node's steps.
-    pub(in crate::membership) async fn rekey(&self, own: RekeySender) -> Result<usize, RekeyError> {
+    pub(crate) async fn rekey(&self, own: RekeySender) -> Result<usize, RekeyError> {
         let failed = |error: crate::identity::IdentityError| RekeyError::Keys(error.to_string());
         let authority = Authority::from_seed(&AuthoritySeed::draw()).map_err(failed)?;
         let trusted = authority.certificate().der().to_vec();

@@ -12,8 +12,10 @@ use weft_proto::wire::entry::NodeId;
 use weft_proto::wire::join::JoinRefusal;
 use weft_proto::wire::token::Token;
 
+use super::error::BootstrapError;
 use super::files::{self, IdentityFiles, StoredIdentity};
-use super::{BootstrapError, BootstrapMode, BootstrapOptions, formation};
+use super::options::{BootstrapMode, BootstrapOptions};
+use super::secret::invitation_of;
 use crate::identity::{Authority, AuthoritySeed, CaCertificate, Leaf};
 use crate::mesh::{ConnectionRefusal, JoinError, JoinedCluster, join, renew};
 use crate::ownership::MemberInfo;
@@ -60,9 +62,7 @@ impl BootstrapOptions {
             if expired.is_some() { "has expired" } else { "is damaged" }
         );
         let invitation = match &self.mode {
-            BootstrapMode::Bootstrap { secret, .. } => {
-                Some(formation::invitation(secret, trusted.hash(), addresses.clone()))
-            }
+            BootstrapMode::Bootstrap { secret, .. } => Some(invitation_of(secret, trusted.hash(), addresses.clone())),
             BootstrapMode::Token(token) => Some(token.clone()),
             BootstrapMode::Alone | BootstrapMode::Found => None,
         };

@@ -18,7 +18,7 @@ const REFUSED_PAUSE_MAX: Duration = Duration::from_secs(60);
 
 /// Why an edge has to check in.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum CheckInReason {
+pub(crate) enum CheckInReason {
     /// It has no incarnation, or was refused.
     Outside,
     /// It is connected, but was declared down, or its record is wrong.
@@ -29,7 +29,7 @@ pub(super) enum CheckInReason {
 
 /// The pause between rounds of attempts for one reason.
 #[derive(Debug, Default)]
-pub(super) struct CheckInPacing {
+pub(crate) struct CheckInPacing {
     /// The reason, and since when it has held.
     reason: Option<(CheckInReason, Now)>,
     next_at: Option<Now>,
@@ -38,7 +38,7 @@ pub(super) struct CheckInPacing {
 
 impl CheckInPacing {
     /// Whether a round is due. A new reason always is.
-    pub(super) fn is_due(&mut self, reason: Option<CheckInReason>, now: Now) -> bool {
+    pub(crate) fn is_due(&mut self, reason: Option<CheckInReason>, now: Now) -> bool {
         if self.reason.map(|(known, _)| known) != reason {
             *self = Self { reason: reason.map(|reason| (reason, now)), ..Self::default() };
         }
@@ -46,7 +46,7 @@ impl CheckInPacing {
     }
 
     /// Records the end of a round.
-    pub(super) fn tried(&mut self, is_refused: bool, now: Now) {
+    pub(crate) fn tried(&mut self, is_refused: bool, now: Now) {
         let pause = match is_refused {
             true => REFUSED_PAUSE_MIN.saturating_mul(1 << self.refusals.min(8)).min(REFUSED_PAUSE_MAX),
             false => self.reason.map_or(Duration::ZERO, |(_, since)| now.since(since) / 4).clamp(PAUSE_MIN, PAUSE_MAX),

@@ -12,17 +12,17 @@ const MAGIC: &[u8] = b"weft view 1\n";
 
 /// A view as it is stored.
 #[derive(Debug, PartialEq, Eq, Encode, Decode)]
-pub(in crate::membership) struct SavedView<S = State> {
-    pub(super) node: NodeId,
-    pub(super) cursor: ViewCursor,
-    pub(super) centre: CentreStatus,
+pub(crate) struct SavedView<S = State> {
+    pub(crate) node: NodeId,
+    pub(crate) cursor: ViewCursor,
+    pub(crate) centre: CentreStatus,
     /// Last, because it has optional parts at its end.
-    pub(super) state: S,
+    pub(crate) state: S,
 }
 
 impl SavedView {
     /// Returns `None` if the file is damaged, of another format, or of another node.
-    pub(in crate::membership) fn read(bytes: &[u8], node: NodeId) -> Option<Self> {
+    pub(crate) fn read(bytes: &[u8], node: NodeId) -> Option<Self> {
         let (digest, body) = bytes.strip_prefix(MAGIC)?.split_first_chunk::<32>()?;
         let is_intact = *digest == <[u8; 32]>::from(Sha256::digest(body));
         is_intact.then(|| state_from_bytes::<Self>(body))?.filter(|view| view.node == node)
@@ -30,7 +30,7 @@ impl SavedView {
 }
 
 impl SavedView<&State> {
-    pub(super) fn write(&self) -> Vec<u8> {
+    pub(crate) fn write(&self) -> Vec<u8> {
         let body = to_bytes(self);
         [MAGIC, &Sha256::digest(&body), &body].concat()
     }

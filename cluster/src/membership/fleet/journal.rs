@@ -13,7 +13,7 @@ const CHANGES_MIN: usize = 16 << 10;
 
 /// The changes after some log index.
 #[derive(Debug, Default)]
-pub(in crate::membership) struct ViewJournal {
+pub(crate) struct ViewJournal {
     /// Nothing is missing after this index. `None` after a snapshot, until an entry is applied.
     since: Option<u64>,
     changes: VecDeque<(u64, JournalChange)>,
@@ -32,7 +32,7 @@ enum JournalChange {
 
 impl ViewJournal {
     /// Records an applied entry.
-    pub(in crate::membership) fn record(&mut self, index: u64, entry: &Entry, answer: EntryResponse, state: &State) {
+    pub(crate) fn record(&mut self, index: u64, entry: &Entry, answer: EntryResponse, state: &State) {
         self.last = index;
         if state.edges().is_empty() {
             return self.restart(Some(index));
@@ -77,18 +77,18 @@ impl ViewJournal {
     }
 
     /// Forgets all changes, up to this index if it is known.
-    pub(in crate::membership) fn restart(&mut self, index: Option<u64>) {
+    pub(crate) fn restart(&mut self, index: Option<u64>) {
         self.since = index;
         self.changes.clear();
     }
 
     /// The index up to which the state is current, given the last one that was announced as applied.
-    pub(super) fn index(&self, applied: Option<u64>) -> u64 {
+    pub(crate) fn index(&self, applied: Option<u64>) -> u64 {
         self.last.max(applied.unwrap_or(0))
     }
 
     /// Returns the changes that concern an edge between two indexes, or `None` if some have been forgotten.
-    pub(super) fn changes(&self, state: &State, edge: NodeId, (from, to): (u64, u64)) -> Option<StateChanges> {
+    pub(crate) fn changes(&self, state: &State, edge: NodeId, (from, to): (u64, u64)) -> Option<StateChanges> {
         if from < self.since.unwrap_or(to) {
             return None;
         }

@@ -1,14 +1,13 @@
-//! The health of the other nodes, and the timings and elections that follow from it.
+//! The health of the other nodes, and what follows from it. Performs no I/O.
 //!
-//! `heartbeats` detects failures, `links` and `gossip` keep the link map, `loads` the load reports, and `lag` this node's
-//! distance from the leader. `adaptive_timings` applies the results of `rtt_scaler` and `elections` to Raft.
+//! `heartbeats` detects failures, `gossip` keeps the link map, `loads` the load reports, and `lag` this node's distance from
+//! the leader. `rtt_scaler` and `elections` derive Raft's timings, and `peer_verdicts` judges unknown peers.
 
-pub(super) mod adaptive_timings;
 pub(super) mod elections;
 pub(super) mod gossip;
 pub(super) mod heartbeats;
 pub(super) mod lag;
-pub(super) mod links;
 pub(super) mod loads;
+pub(super) mod peer_verdicts;
 pub(super) mod rtt_scaler;
-mod rtt_window;
+pub(super) mod rtt_window;

@@ -1,12 +1,11 @@
-//! The leader's duties.
+//! The leader's decisions. Performs no I/O.
 //!
-//! `tasks` computes them without I/O, with `voters` for the voter set, `placer` for sources, `stragglers` for nodes that
-//! cannot work and `successors` for replaced ones. `duties` executes them, and `transfer` hands the leadership on.
+//! `tasks` computes them, with `voters` and `candidates` for the voter set, `placer` for sources, `stragglers` for nodes that
+//! cannot work and `successors` for replaced ones.
 
-mod duties;
-mod placer;
-mod stragglers;
-mod successors;
+pub(super) mod candidates;
+pub(super) mod placer;
+pub(super) mod stragglers;
+pub(super) mod successors;
 pub(super) mod tasks;
-mod transfer;
 pub(super) mod voters;

@@ -9,13 +9,13 @@ use weft_proto::time::Now;
 use weft_proto::wire::control::PathGrant;
 use weft_proto::wire::levels;
 
+use super::candidates::voter_candidates;
 use super::placer::SourcePlacer;
 use super::successors::replaced;
 use super::voters::{MembershipChange, VoterPlanner};
 use crate::fitness::Task;
 use crate::liveness::PeerHealth;
 use crate::membership::health::heartbeats::Heartbeats;
-use crate::membership::health::links::voter_candidates;
 use crate::membership::paths::source_rules::SourceRules;
 use crate::ownership::{ClaimId, Entry, MemberState, NodeId, PathMove, PublisherKind, State};
 use crate::raft::RaftStatus;

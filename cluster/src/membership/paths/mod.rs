@@ -1,17 +1,9 @@
-//! This node's paths.
+//! This node's paths. Performs no I/O.
 //!
-//! `claims` and `demand` acquire them, and `leaving` gives them away. `owned` compares them with the replicated state, and
-//! `reconcile` acts on the differences. `source_rules` and `transcoders` decide where a source may run, and
-//! `offline` what runs without a quorum.
+//! `owned` compares them with the replicated state, and `history` remembers their owners. `source_rules` decides where a
+//! source may run, and `outage` when it starts without a quorum.
 
-mod claims;
-mod demand;
 pub(super) mod history;
-mod leaving;
-pub(super) mod offline;
+pub(super) mod outage;
 pub(super) mod owned;
-mod progress;
-mod reconcile;
 pub(super) mod source_rules;
-mod source_standbys;
-mod transcoders;

@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 use weft_proto::id::PathName;
 
-use super::owned::OwnershipEvents;
 use crate::fitness::{Fitness, Task};
+use crate::membership::events::OwnershipEvents;
 use crate::membership::health::loads::LoadBoard;
 use crate::ownership::{NodeId, SourceRule, State};
 use crate::placement::{PlacementCandidate, Source, TranscoderNode, place_transcoder, spread_evenly};

@@ -15,11 +15,11 @@ const JOINED_MAX: Duration = Duration::from_secs(30);
 
 /// Since when each incarnation has been absent. Followers keep track too, so that an election restarts no timeout.
 #[derive(Debug, Default)]
-pub(in crate::membership) struct PoolAbsences(BTreeMap<(NodeId, u64), Now>);
+pub(crate) struct PoolAbsences(BTreeMap<(NodeId, u64), Now>);
 
 impl PoolAbsences {
     /// Returns the nodes to forget. Called on every tick.
-    pub(in crate::membership) fn overdue(&mut self, state: &State, now: Now) -> Vec<NodeId> {
+    pub(crate) fn overdue(&mut self, state: &State, now: Now) -> Vec<NodeId> {
         let before = std::mem::take(&mut self.0);
         let mut overdue = Vec::new();
         for (node, member) in state.members().iter().filter(|(node, _)| state.is_in_pool(*node)) {

@@ -8,7 +8,7 @@ use weft_proto::wire::control::{ControlRequest, ControlResponse, ProposeResponse
 use crate::ownership::{Entry, EntryRefusal, EntryResponse, NodeId, State};
 
 /// Returns the response to a request that its sender may not make, because it is or was a pool node.
-pub(in crate::membership) fn refusal(state: &State, from: NodeId, request: &ControlRequest) -> Option<ControlResponse> {
+pub(crate) fn refusal(state: &State, from: NodeId, request: &ControlRequest) -> Option<ControlResponse> {
     if !from.is_pool() {
         return None;
     }

@@ -1,14 +1,6 @@
-//! Pool nodes: Raft learners without a disk, which serve viewers and are forgotten when they go.
+//! Pool nodes: Raft learners without a disk, which serve viewers and are forgotten when they go. Performs no I/O.
 //!
-//! `presence` has a pool node's own duties. On the other nodes, `guard` limits its requests and `absences` decides when
-//! it is forgotten. `tokens` has the administrator's changes. Joining is in `bootstrap`.
+//! `guard` limits their requests, and `absences` decides when they are forgotten.
 
-mod absences;
-mod guard;
-mod presence;
-mod tokens;
-
-pub(super) use self::absences::PoolAbsences;
-pub(super) use self::guard::refusal;
-pub(super) use self::presence::PoolRole;
-pub use self::tokens::PoolTokenError;
+pub(super) mod absences;
+pub(super) mod guard;
