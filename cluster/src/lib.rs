@@ -18,10 +18,11 @@
 //! | 3 | `publication`, `raft`, `subscription` |
 //! | 2 | `fitness`, `liveness`, `mesh`, `path`, `placement` |
 //! | 1 | `identity`, `ownership`, `stream`, `topology` |
-//! | 0 | `clock`, `congestion`, `failpoints`, `limits`, `metrics`, `sys`, `task`, `trace` |
+//! | 0 | `backoff`, `clock`, `congestion`, `failpoints`, `limits`, `metrics`, `sys`, `task`, `trace` |
 #![deny(unsafe_code)]
 #![cfg_attr(not(windows), forbid(unsafe_code))]
 
+mod backoff;
 mod clock;
 mod congestion;
 mod epochs;
@@ -58,6 +59,7 @@ pub mod topology;
 pub mod trace;
 mod track_watch;
 
+pub use backoff::Backoff;
 pub use clock::Clock;
 pub use fabric::{
     Fabric, FabricConfig, NodeTraffic, Occupants, PathDescription, PathSample, SessionDescription, StandbyDescription,

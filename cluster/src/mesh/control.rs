@@ -26,6 +26,7 @@ use super::sockets::canonical;
 use super::table::{DialAction, PeerLink};
 use super::tls::{self, CONTROL_PROTOCOLS, ClientAuth, JOIN_PROTOCOL, ServerAuth};
 use super::{MeshAlert, Shared, calls, check_in, join};
+use crate::backoff::Backoff;
 use crate::congestion::LiveControllerFactory;
 use crate::identity::{TlsIdentity, server_name};
 use crate::limits::{CALLS_PER_PEER_MAX, HANDSHAKE_DEADLINE, HANDSHAKES_UNPROVEN_MAX};
@@ -227,7 +228,8 @@ async fn run(shared: Arc<Shared>, node: NodeId, link: PeerLink<Connection>) {
 /// Maintains the connection to a node for as long as it is a peer.
 pub(super) async fn keep(shared: Arc<Shared>, node: NodeId) {
     let mut changes = shared.changed.subscribe();
-    let mut backoff = Backoff { is_metered: shared.is_metered(), ..Backoff::between(shared.me.read().node, node) };
+    let mut backoff =
+        DialBackoff { is_metered: shared.is_metered(), ..DialBackoff::between(shared.me.read().node, node) };
     loop {
         changes.borrow_and_update();
         let next = shared.table.lock().next(node);
@@ -407,7 +409,7 @@ impl Shared {
 /// Delay between dial attempts. It doubles up to 250 ms, with jitter so that nodes do not retry in lockstep.
 /// An edge that is refused again and again waits up to a minute, because each handshake costs 10 KB of its data plan.
 #[derive(Debug, Default)]
-pub(crate) struct Backoff {
+pub(crate) struct DialBackoff {
     attempts: u32,
     /// Offsets which attempts use the long timeout.
     phase: u32,
@@ -416,7 +418,7 @@ pub(crate) struct Backoff {
     is_metered: bool,
 }
 
-impl Backoff {
+impl DialBackoff {
     /// Staggers the long timeouts of the two ends, which lose a connection at the same moment. If their long attempts
     /// coincided, neither would notice for over a second that the network is back.
     fn between(own: NodeId, peer: NodeId) -> Self {
@@ -463,9 +465,9 @@ impl Backoff {
     /// Returns the next delay, with jitter from `random`.
     pub(crate) fn draw(&mut self, random: &mut impl Rng) -> Duration {
         let last = if self.is_metered { METERED_RETRY_LAST } else { RETRY_LAST };
-        let longest = RETRY_FIRST.saturating_mul(1 << self.attempts.min(8)).min(last);
-        let doublings = self.refusals.saturating_sub(QUICK_REFUSALS).min(16);
-        let longest = longest.saturating_mul(1 << doublings).min(REFUSED_RETRY_LAST);
+        let usual = Backoff::new(RETRY_FIRST, last).delay_after(self.attempts);
+        let late_refusals = self.refusals.saturating_sub(QUICK_REFUSALS);
+        let longest = Backoff::new(usual, REFUSED_RETRY_LAST).delay_after(late_refusals);
         self.attempts = self.attempts.saturating_add(1);
         longest.mul_f64(random.random_range(0.5..1.0))
     }
@@ -513,7 +515,7 @@ mod tests {
 
     #[test]
     fn backoff_ranges_from_25_to_250_ms() {
-        let mut backoff = Backoff::default();
+        let mut backoff = DialBackoff::default();
         let waits: Vec<Duration> = (0..20).map(|_| backoff.next()).collect();
         assert!((Duration::from_millis(25)..Duration::from_millis(50)).contains(&waits[0]), "{waits:?}");
         assert!(waits[10..].iter().all(|wait| *wait >= RETRY_LAST / 2 && *wait < RETRY_LAST), "{waits:?}");
@@ -523,7 +525,7 @@ mod tests {
 
     #[test]
     fn lasting_refusal_backs_off_to_a_minute() {
-        let mut backoff = Backoff::default();
+        let mut backoff = DialBackoff::default();
         let mut wait_after = |is_refused| {
             backoff.set_refused(is_refused);
             backoff.next()
@@ -536,7 +538,7 @@ mod tests {
 
     #[test]
     fn long_timeouts_are_staggered() {
-        let mut ends = [Backoff::between(NodeId(1), NodeId(2)), Backoff::between(NodeId(2), NodeId(1))];
+        let mut ends = [DialBackoff::between(NodeId(1), NodeId(2)), DialBackoff::between(NodeId(2), NodeId(1))];
         for _ in 0..2 * LONG_TIMEOUT_EVERY {
             assert!(ends.iter().any(|end| end.patience() == FIRST_PACKET_TIMEOUT));
             ends.iter_mut().for_each(|end| end.attempts += 1);
@@ -545,7 +547,7 @@ mod tests {
 
     #[test]
     fn every_fourth_attempt_waits_longer() {
-        let mut backoff = Backoff::default();
+        let mut backoff = DialBackoff::default();
         let mut patience = || {
             let patience = backoff.patience();
             backoff.next();

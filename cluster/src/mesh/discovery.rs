@@ -15,6 +15,7 @@ use weft_proto::wire::entry::NodeId;
 
 use super::Shared;
 use super::control::acquaint;
+use crate::backoff::Backoff;
 
 /// The first probe is early, in case the whole cluster has moved. Probes back off while the same members are missing.
 const INTERVAL_MIN: Duration = Duration::from_millis(500);
@@ -22,11 +23,14 @@ const INTERVAL_MAX: Duration = Duration::from_secs(30);
 
 /// Probes the seeds whenever members are missing, until the mesh shuts down.
 pub(super) async fn follow(shared: Arc<Shared>, seeds: Vec<String>) {
-    let (mut wait, mut missed) = (INTERVAL_MIN, BTreeSet::new());
+    let mut backoff = Backoff::new(INTERVAL_MIN, INTERVAL_MAX);
+    let mut missed = BTreeSet::new();
     loop {
-        sleep(wait).await;
+        sleep(backoff.next_delay()).await;
         let missing = shared.table.lock().missing();
-        wait = if missing.is_subset(&missed) { (wait * 2).min(INTERVAL_MAX) } else { INTERVAL_MIN };
+        if !missing.is_subset(&missed) {
+            backoff.reset();
+        }
         if !missing.is_empty() {
             probe(&shared, &seeds, &missing).await;
         }

@@ -19,7 +19,7 @@ use tokio_rustls::{TlsAcceptor, TlsConnector};
 use weft_proto::wire::entry::NodeId;
 use weft_proto::wire::hello::{ConnectionPurpose, Hello, HelloMessage};
 
-use super::control::{Backoff, HELLO_DEADLINE};
+use super::control::{DialBackoff, HELLO_DEADLINE};
 use super::faults::{self, FaultDirection};
 use super::handshake_limiter::{AddressTrust, HandshakePermit};
 use super::hello::read_hello;
@@ -145,7 +145,7 @@ async fn accept_peer(
 /// Maintains the lifeline to a node for as long as it is a peer, whenever this node dialed the control connection.
 pub(super) async fn keep(shared: Arc<Shared>, node: NodeId) {
     let mut changes = shared.changed.subscribe();
-    let mut backoff = Backoff::default();
+    let mut backoff = DialBackoff::default();
     loop {
         changes.borrow_and_update();
         let wanted = shared.table.lock().wants_lifeline(node);

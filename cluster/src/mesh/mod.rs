@@ -65,7 +65,7 @@ use crate::limits::{ANSWERS_BYTES_MAX, CALLS_BYTES_MAX, INCOMING_MAX, JOINS_WAIT
 use crate::task::spawn_on;
 use crate::topology::Topology;
 
-pub(crate) use self::control::Backoff;
+pub(crate) use self::control::DialBackoff;
 pub(crate) use self::control::resolve;
 #[cfg(test)]
 pub(crate) use self::control::{HELLO_DEADLINE, IDLE_MILLIS, METERED_IDLE_MILLIS};

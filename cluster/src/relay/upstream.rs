@@ -25,6 +25,7 @@ use super::receiver::{PendingSession, RelayReceiver, UpstreamSession};
 use super::reorder::{GroupStreamKey, ReorderBuffer};
 use super::shard::Shard;
 use super::{Relays, Route, framing, payloads};
+use crate::backoff::Backoff;
 use crate::clock::Clock;
 use crate::limits::RELAY_DEADLINE;
 use crate::path::{Identity, PathShared, PublisherEvent, SessionInfo};
@@ -147,7 +148,7 @@ impl Upstream {
         let relays = &shard.relays;
         self.route.set(relays.route(self.name()));
         let mut session: Option<UpstreamSession> = None;
-        let mut pause = RETRY_FIRST;
+        let mut backoff = Backoff::new(RETRY_FIRST, RETRY_LAST);
         while !self.ended.get() {
             if session.as_ref().is_some_and(|session| session.receiver.is_over()) {
                 self.leave(session.take());
@@ -190,17 +191,15 @@ impl Upstream {
                             return UpstreamEnd::Moves(self.move_to(relays, route.parent));
                         }
                         Ok((next, accepted)) => {
-                            pause = RETRY_FIRST;
+                            backoff.reset();
                             self.leave(session.take());
                             self.switch(relays, &next, accepted);
                             session = Some(next);
                         }
                         Err(refusal) => {
                             debug!(path = %self.name(), ?route, ?refusal, "no relay yet");
-                            if timeout(pause, self.route_changed(Some(route))).await.is_ok() {
-                                pause = RETRY_FIRST;
-                            } else {
-                                pause = (pause * 2).min(RETRY_LAST);
+                            if timeout(backoff.next_delay(), self.route_changed(Some(route))).await.is_ok() {
+                                backoff.reset();
                             }
                             continue;
                         }

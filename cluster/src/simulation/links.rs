@@ -21,8 +21,8 @@ use super::net::Net;
 use super::sites::{COPY, EDGE, node_on};
 use crate::limits::HANDSHAKE_DEADLINE;
 use crate::mesh::{
-    Backoff, ConnectionRefusal, DialAction, HELLO_DEADLINE, IDLE_MILLIS, Incoming, METERED_IDLE_MILLIS, PeerAddress,
-    PeerTable,
+    ConnectionRefusal, DialAction, DialBackoff, HELLO_DEADLINE, IDLE_MILLIS, Incoming, METERED_IDLE_MILLIS,
+    PeerAddress, PeerTable,
 };
 use crate::topology::Topology;
 
@@ -220,7 +220,7 @@ impl SimMesh {
 
     /// Maintains the connection to a node for as long as it is a peer.
     async fn keep(&self, peer: NodeId) {
-        let mut backoff = Backoff::default();
+        let mut backoff = DialBackoff::default();
         loop {
             let changed = self.endpoint.changed.notified();
             let next = self.endpoint.peers.lock().table.next(peer);

@@ -19,7 +19,9 @@ use weft_proto::wire::hello::ClusterId;
 
 use super::links::{EndpointReceivers, SimEndpoint, SimMesh};
 use super::sites::{EDGE, is_edge_host, node_on};
-use crate::mesh::{Backoff, CallError, ConnectionRefusal, EdgeLine, Incoming, PeerAddress, Transport, is_forwardable};
+use crate::mesh::{
+    CallError, ConnectionRefusal, DialBackoff, EdgeLine, Incoming, PeerAddress, Transport, is_forwardable,
+};
 use crate::topology::{Topology, allowance};
 
 /// The payload of the smallest QUIC packet. The mesh drops larger signals.
@@ -201,7 +203,7 @@ impl Net {
     }
 
     /// How long to wait before the next attempt to connect.
-    pub(super) fn pause(&self, backoff: &mut Backoff) -> Duration {
+    pub(super) fn pause(&self, backoff: &mut DialBackoff) -> Duration {
         backoff.draw(&mut self.inner.lock().rng)
     }
 

@@ -15,10 +15,10 @@ use tokio::time::{Instant, sleep};
 use tokio_util::sync::DropGuard;
 use tracing::warn;
 use weft_admin::problems::{ProblemCode, ProblemFinding, SubjectKind};
-use weft_cluster::Fabric;
 use weft_cluster::membership::{Cluster, OwnershipHistory};
 use weft_cluster::ownership::NodeId;
 use weft_cluster::task::spawn_local;
+use weft_cluster::{Backoff, Fabric};
 use weft_config::Config;
 use weft_config::policy::ConfigPolicy;
 use weft_proto::id::PathName;
@@ -33,8 +33,7 @@ const TURN: Duration = Duration::from_secs(25);
 
 /// The pause after the standby has displaced the owner's connection. It doubles each time, because every attempt interrupts
 /// the stream.
-const PAUSE_FIRST: Duration = Duration::from_secs(120);
-const PAUSE_MAX: Duration = Duration::from_secs(4 * 3600);
+const DISPLACEMENT_BACKOFF: Backoff = Backoff::new(Duration::from_secs(120), Duration::from_secs(4 * 3600));
 
 /// This node's part in the standbys of all sources.
 struct StandbySources {
@@ -52,7 +51,7 @@ struct StandbySource {
     /// Set by an attempt, perhaps after it has ended.
     has_displaced: Rc<Cell<bool>>,
     /// When this node's connection last displaced the owner's, and the pause after that.
-    displaced: Option<(Instant, Duration)>,
+    displaced: Option<(Instant, Backoff)>,
 }
 
 /// Starts the task on this thread, and returns the problems that it finds.
@@ -138,14 +137,15 @@ impl StandbySource {
 
     fn note_displacement(&mut self, path: &PathName, now: Instant) {
         if self.has_displaced.take() && !self.is_paused(now) {
-            let pause = self.displaced.map_or(PAUSE_FIRST, |(_, pause)| PAUSE_MAX.min(pause * 2));
+            let mut backoff = self.displaced.take().map_or(DISPLACEMENT_BACKOFF, |(_, backoff)| backoff);
+            let pause = backoff.next_delay();
             warn!(%path, ?pause, "the source dropped the owner's connection for that of the standby, which backs off");
-            self.displaced = Some((now, pause));
+            self.displaced = Some((now, backoff));
         }
     }
 
     fn is_paused(&self, now: Instant) -> bool {
-        self.displaced.is_some_and(|(at, pause)| now - at < pause)
+        self.displaced.as_ref().is_some_and(|(at, backoff)| now - *at < backoff.last_delay())
     }
 }
 

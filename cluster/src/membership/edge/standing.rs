@@ -4,7 +4,7 @@ use weft_proto::time::Now;
 use weft_proto::wire::check_in::EdgeRefusal;
 
 use super::pacing::CheckInPacing;
-use crate::mesh::Backoff;
+use crate::mesh::DialBackoff;
 
 /// Whether an edge holds its identity, as far as it knows.
 #[derive(Debug, Default)]
@@ -16,7 +16,7 @@ pub(crate) struct EdgeStanding {
     pub(crate) holder_seen: Option<Now>,
     pub(crate) admitted: Option<Now>,
     pub(crate) pacing: CheckInPacing,
-    pub(crate) backoff: Backoff,
+    pub(crate) backoff: DialBackoff,
     /// The address that responded last.
     pub(crate) preferred: Option<String>,
 }

@@ -8,6 +8,7 @@ use std::time::{Duration, Instant, SystemTime};
 use tokio::time::{sleep, timeout};
 use tracing::{error, info, warn};
 use weft_base::clock::rfc3339;
+use weft_cluster::Backoff;
 use weft_cluster::membership::Cluster;
 use weft_cluster::ownership::NodeId;
 use weft_config::acme::AcmeConfig;
@@ -62,7 +63,8 @@ pub(super) async fn run(state: Rc<AcmeState>, config: AcmeConfig, cluster: Clust
 /// Returns when a fresh certificate is in use.
 async fn renew(state: &AcmeState, config: &AcmeConfig, cluster: &Cluster) {
     let (began, began_millis) = (Instant::now(), unix_millis());
-    let (mut retry_at, mut pause) = (began, RETRY_MIN);
+    let mut retry_at = began;
+    let mut backoff = Backoff::new(RETRY_MIN, RETRY_MAX).with_factor(5);
     let mut was_limited = false;
     loop {
         // While the cluster is forming, this node may not know all members.
@@ -90,9 +92,11 @@ async fn renew(state: &AcmeState, config: &AcmeConfig, cluster: &Cluster) {
             state.set_phase(config, RenewalPhase::Ordering);
             let Err(error) = order_and_adopt(state, config, cluster).await else { return };
             let limited_for = state.history_of(&history.spec).wait(began_millis, unix_millis());
+            let pause = backoff.next_delay();
             let retry_in = pause.max(limited_for.unwrap_or_default());
             error!(?retry_in, expires = own.map(rfc3339), "cannot obtain the ACME certificate: {error}");
-            (retry_at, pause, was_limited) = (Instant::now() + pause, RETRY_MAX.min(pause * 5), true);
+            retry_at = Instant::now() + pause;
+            was_limited = true;
             state.set_phase(config, RenewalPhase::BackingOff);
         }
         sleep(POLL_INTERVAL).await;

@@ -17,7 +17,7 @@ use weft_cluster::path::{Identity, ReaderRole, SessionInfo};
 use weft_cluster::stream::{Join, Start, Stream, Times, WorkerWaker};
 use weft_cluster::task::spawn_local;
 use weft_cluster::trace::Trace;
-use weft_cluster::{Fabric, Publication, Subscription};
+use weft_cluster::{Backoff, Fabric, Publication, Subscription};
 use weft_config::transcode::{TRANSCODER, TranscodeProfile, TranscoderConfig};
 use weft_proto::id::PathName;
 use weft_proto::media::VideoSet;
@@ -73,7 +73,7 @@ struct OriginalTask {
     frames: mpsc::Sender<OutputFrame>,
     /// When the next process is due.
     start_at: Option<Instant>,
-    retry: Duration,
+    backoff: Backoff,
     /// When the backlogs are published even without their end.
     backlog_due: Option<Instant>,
     /// Hardware has failed for this original, perhaps because of its size or a limit on sessions.
@@ -165,7 +165,7 @@ impl OriginalTask {
             next_serial: 0,
             frames,
             start_at: None,
-            retry: RETRY_FIRST,
+            backoff: Backoff::new(RETRY_FIRST, RETRY_LAST),
             backlog_due: None,
             uses_software: false,
         }
@@ -207,7 +207,7 @@ impl OriginalTask {
             self.outputs.iter().map(|(path, output)| (path.clone(), output.profile.clone())).unzip();
         let plan = RunPlan { settings: self.plan.settings.clone(), encoder, profiles, wants_backlog };
         let names = Vec::from_iter(plan.profiles.iter().map(|profile| profile.name.as_str())).join(", ");
-        if self.retry == RETRY_FIRST {
+        if self.backoff.last_delay().is_zero() {
             info!(path = %self.path, outputs = names, encoder = encoder.name(), "transcoder started");
         }
         Trace::Path(&self.path).span("transcode").set("weft.outputs", names).set("weft.encoder", encoder.name());
@@ -229,7 +229,7 @@ impl OriginalTask {
         let run = self.runs.remove(index);
         self.outputs.values_mut().for_each(|output| output.forget(run.serial));
         if run.began.elapsed() > RETRY_LAST {
-            self.retry = RETRY_FIRST;
+            self.backoff.reset();
         }
         match result {
             _ if run.serial != self.next_serial => {}
@@ -242,13 +242,13 @@ impl OriginalTask {
     }
 
     fn fail(&mut self, error: &str) {
-        if self.retry < RETRY_LAST {
+        let delay = self.backoff.next_delay();
+        if delay < RETRY_LAST {
             warn!(path = %self.path, "transcoder failed: {error}");
             Trace::Path(&self.path).span("transcode").fail(error.split(':').next().unwrap_or_default());
         }
         self.transcoders.status.lock().fail(self.outputs.keys(), error);
-        self.start_at = Some(Instant::now() + self.retry);
-        self.retry = (self.retry * 2).min(RETRY_LAST);
+        self.start_at = Some(Instant::now() + delay);
     }
 
     async fn publish(&mut self, frame: OutputFrame, original: &Stream) {

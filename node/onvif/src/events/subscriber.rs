@@ -6,6 +6,7 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tokio_util::sync::CancellationToken;
 use tracing::debug;
+use weft_cluster::Backoff;
 use weft_proto::onvif::tracker::EventInquiry;
 use weft_serve::camera::CameraEventState;
 use weft_serve::pull::host_and_port;
@@ -81,12 +82,12 @@ pub(crate) async fn run(device: Arc<Device>, receiver: PushReceiver, stop: Cance
 impl EventSubscriber<'_> {
     async fn stay_subscribed(&mut self) {
         let token = PushReceiver::new_token();
-        let mut pause = Duration::ZERO;
+        let mut backoff = Backoff::new(RETRY_PAUSE, RETRY_PAUSE_MAX);
         let mut is_pushed = false;
         let mut has_pulled = false;
         let mut refreshed = Instant::now();
         while !self.stop.is_cancelled() {
-            if pause == RETRY_PAUSE_MAX && refreshed.elapsed() > REFRESH_INTERVAL {
+            if backoff.last_delay() == RETRY_PAUSE_MAX && refreshed.elapsed() > REFRESH_INTERVAL {
                 refreshed = Instant::now();
                 if self.stop.run_until_cancelled(self.device.refresh(None)).await.is_none() {
                     return;
@@ -107,17 +108,17 @@ impl EventSubscriber<'_> {
             debug!(device, "subscribing to the camera's events again: {}", self.device.explain(&error));
             // A subscription that has worked is replaced at once. Some cameras refuse to renew any.
             if self.has_worked && begun.elapsed() > RETRY_PAUSE {
-                pause = Duration::ZERO;
+                backoff.reset();
                 continue;
             }
             // Pushing is tried right after a pull point has failed, unless one has worked: blocked posts go unnoticed.
             is_pushed = !is_pushed && !has_pulled && self.receiver.is_listening();
             if !is_pushed {
                 self.report_failure(&error);
-                pause = match error {
+                let pause = match error {
                     // The budget of logins sets the pace.
-                    OnvifError::Login(hold) if !hold.wait.is_zero() => hold.wait.min(RETRY_PAUSE_MAX),
-                    _ => (pause * 2).clamp(RETRY_PAUSE, RETRY_PAUSE_MAX),
+                    OnvifError::Login(hold) if !hold.wait.is_zero() => backoff.requested_delay(hold.wait),
+                    _ => backoff.next_delay(),
                 };
                 self.stop.run_until_cancelled(sleep(pause)).await;
             }

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
+use weft_cluster::Backoff;
 use weft_cluster::fitness::Task;
 use weft_cluster::ownership::{NodeId, State};
 use weft_cluster::task::spawn_local;
@@ -27,13 +28,13 @@ const PAUSE_MAX: Duration = Duration::from_secs(60);
 #[derive(Debug, Default)]
 pub(crate) struct EdgePaths(Mutex<BTreeMap<NodeId, KnownPaths>>);
 
-#[derive(Debug, Default)]
+#[derive(Debug)]
 struct KnownPaths {
     paths: BTreeSet<PathName>,
     /// Whether the edge has listed its paths.
     is_complete: bool,
     asked_at: Option<Instant>,
-    pause: Duration,
+    backoff: Backoff,
 }
 
 impl Archive {
@@ -65,13 +66,14 @@ impl Archive {
         }
         let records = self.config().paths.records().any(|(_, record)| record.enabled);
         let is_due = |edge: &NodeId| {
-            let known = all.entry(*edge).or_default();
+            let known = all.entry(*edge).or_insert_with(KnownPaths::new);
             known.add(state.paths().owned_by(*edge).map(|(path, _)| path));
             let may_ask = records && Task::Ingest.is_open_to(&state, *edge);
-            let is_due = may_ask && !known.is_complete && known.asked_at.is_none_or(|at| at.elapsed() >= known.pause);
+            let has_waited = known.asked_at.is_none_or(|at| at.elapsed() >= known.backoff.last_delay());
+            let is_due = may_ask && !known.is_complete && has_waited;
             if is_due {
                 known.asked_at = Some(Instant::now());
-                known.pause = (known.pause * 2).clamp(OBSERVE_EVERY, PAUSE_MAX);
+                known.backoff.next_delay();
             }
             is_due
         };
@@ -92,6 +94,11 @@ impl Archive {
 }
 
 impl KnownPaths {
+    const fn new() -> Self {
+        let backoff = Backoff::new(OBSERVE_EVERY, PAUSE_MAX);
+        Self { paths: BTreeSet::new(), is_complete: false, asked_at: None, backoff }
+    }
+
     fn add<'a>(&mut self, paths: impl Iterator<Item = &'a PathName>) {
         for path in paths {
             if self.paths.len() < RECORDING_EDGE_PATHS_MAX && !self.paths.contains(path) {

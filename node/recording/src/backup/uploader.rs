@@ -14,6 +14,7 @@ use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tracing::warn;
 use weft_base::text::count;
+use weft_cluster::Backoff;
 use weft_cluster::task::{spawn_blocking, spawn_local};
 use weft_config::upload::UploadTarget;
 use weft_problems::{ProblemCode, ProblemFinding, SubjectKind};
@@ -33,9 +34,8 @@ const SURVEY_MAX: Duration = Duration::from_secs(600);
 /// A bucket gets far fewer requests, because its claim lasts for minutes.
 const PROBE_EVERY: Duration = Duration::from_secs(5);
 
-/// The pause after a file's first failure. It doubles with each further one.
-const RETRY_MIN: Duration = Duration::from_secs(1);
-const RETRY_MAX: Duration = Duration::from_secs(15);
+/// The pauses after a file's failures.
+const RETRY_BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(15));
 
 /// The shortest interval between two warnings about failed uploads.
 const WARN_EVERY: Duration = Duration::from_secs(60);
@@ -48,8 +48,8 @@ pub(crate) struct Uploader {
 /// The files for one storage.
 #[derive(Default)]
 struct UploadQueue {
-    /// The waiting files by the time of their next attempt and their name, with the pause after another failure.
-    waiting: BTreeMap<(Instant, String), (UploadJob, Duration)>,
+    /// The waiting files by the time of their next attempt and their name, with the pauses after further failures.
+    waiting: BTreeMap<(Instant, String), (UploadJob, Backoff)>,
     /// The names of the files that wait or are being worked on.
     pending: HashSet<String>,
     /// The entries whose last upload attempt failed.
@@ -65,7 +65,7 @@ struct UploadQueue {
 struct UploadAttempt {
     target: UploadTarget,
     job: UploadJob,
-    pause: Duration,
+    backoff: Backoff,
     /// The time until the next attempt, if one is needed.
     outcome: io::Result<Option<Duration>>,
 }
@@ -90,10 +90,10 @@ impl Uploader {
                 && let due =
                     self.queues.iter_mut().filter(|(_, it)| it.next_due().is_some_and(|at| at <= Instant::now()))
                 && let Some((target, queue)) = due.min_by_key(|(_, queue)| (queue.running, queue.next_due()))
-                && let Some((_, (job, pause))) = queue.waiting.pop_first()
+                && let Some((_, (job, backoff))) = queue.waiting.pop_first()
             {
                 queue.running += 1;
-                running.push(attempt(self.worker.clone(), target.clone(), job, pause));
+                running.push(attempt(self.worker.clone(), target.clone(), job, backoff));
             }
             let pending: usize = self.queues.values().map(|queue| queue.pending.len()).sum();
             archive.recorders.context.metrics.uploads_pending.set(pending as i64);
@@ -119,11 +119,11 @@ impl Uploader {
         // A survey may have found a finished file first, and would let it wait.
         let is_found = |_: &_, (waiting, _): &mut (UploadJob, _)| waiting.file == job.file && !waiting.is_own;
         if is_new || job.is_own && queue.waiting.extract_if(.., is_found).count() > 0 {
-            queue.waiting.insert((Instant::now(), job.file.clone()), (job, RETRY_MIN));
+            queue.waiting.insert((Instant::now(), job.file.clone()), (job, RETRY_BACKOFF));
         }
     }
 
-    fn conclude(&mut self, UploadAttempt { target, job, pause, outcome }: UploadAttempt) {
+    fn conclude(&mut self, UploadAttempt { target, job, mut backoff, outcome }: UploadAttempt) {
         let Some(queue) = self.queues.get_mut(&target) else { return };
         let context = &self.worker.archive.recorders.context;
         queue.running -= 1;
@@ -136,7 +136,8 @@ impl Uploader {
         let retry = match outcome {
             Ok(wait) => {
                 queue.failing.remove(&job.file);
-                wait.map(|wait| (wait, RETRY_MIN))
+                backoff.reset();
+                wait
             }
             Err(error) => {
                 context.metrics.upload_errors.inc();
@@ -158,14 +159,14 @@ impl Uploader {
                     );
                     context.files.problems.raise(finding);
                 }
-                Some((pause, (pause * 2).min(RETRY_MAX)))
+                Some(backoff.next_delay())
             }
         };
         if queue.failing.is_empty() {
             context.files.problems.resolve(ProblemCode::UploadFailing, &target.identity());
         }
         match retry {
-            Some((wait, pause)) => drop(queue.waiting.insert((Instant::now() + wait, job.file.clone()), (job, pause))),
+            Some(wait) => drop(queue.waiting.insert((Instant::now() + wait, job.file.clone()), (job, backoff))),
             None => drop(queue.pending.remove(&job.file)),
         }
         let cause = queue.describe_backlog(segment);
@@ -193,10 +194,10 @@ impl UploadQueue {
     }
 }
 
-async fn attempt(worker: UploadWorker, target: UploadTarget, job: UploadJob, pause: Duration) -> UploadAttempt {
+async fn attempt(worker: UploadWorker, target: UploadTarget, job: UploadJob, backoff: Backoff) -> UploadAttempt {
     let is_wanted = worker.retention.upload_target(&job.path).as_ref() == Some(&target);
     let outcome = if is_wanted { worker.attempt(&worker.archive.buckets.of(&target), &job).await } else { Ok(None) };
-    UploadAttempt { target, job, pause, outcome }
+    UploadAttempt { target, job, backoff, outcome }
 }
 
 /// Surveys the disk now and then, and after a change of the configuration.

@@ -9,6 +9,7 @@ use futures_util::future::join_all;
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep};
 use weft_base::query::{self, Caller, Callers, PeerQuery, QueryRouter};
+use weft_cluster::Backoff;
 use weft_cluster::membership::Cluster;
 use weft_cluster::ownership::NodeId;
 use weft_cluster::task::spawn_blocking;
@@ -64,17 +65,18 @@ impl Buckets {
             }
         };
         let exchange = async {
-            let mut pause = TICK;
+            let mut quiet_rounds = 0;
             loop {
                 let cores = cores_to_ask(&cluster);
                 self.exchange(&cluster, &cores).await;
-                let due = Instant::now() + pause;
-                pause = (pause * 2).min(if cluster.is_edge() { EDGE_PAUSE_MAX } else { CORE_PAUSE_MAX });
+                let pause_max = if cluster.is_edge() { EDGE_PAUSE_MAX } else { CORE_PAUSE_MAX };
+                let due = Instant::now() + Backoff::new(TICK, pause_max).delay_after(quiet_rounds);
+                quiet_rounds += 1;
                 let counts = (cores.len(), self.registry().0.len());
                 while Instant::now() < due {
                     sleep(TICK).await;
                     if counts != (cores_to_ask(&cluster).len(), self.registry().0.len()) {
-                        pause = TICK;
+                        quiet_rounds = 0;
                         break;
                     }
                 }

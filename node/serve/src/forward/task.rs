@@ -21,7 +21,7 @@ use super::tracks::{TrackPlan, TrackRules};
 use super::{ForwardClient, ForwardContext, ForwardEnd};
 use crate::io::worker::Worker;
 use crate::pull::labels;
-use crate::retry::{Backoff, redact, without_errno};
+use crate::retry::{ReconnectBackoff, redact, without_errno};
 use crate::session::Services;
 use crate::view::audio::only_audio;
 use crate::view::with_transcode_hint;
@@ -53,7 +53,7 @@ pub(super) struct ForwardTask {
 impl ForwardTask {
     /// Forwards until it is stopped, or the path has no publisher on this node any more.
     pub(super) async fn run(self, worker: Rc<Worker>) {
-        let (status, mut backoff) = (&self.status, Backoff::default());
+        let (status, mut backoff) = (&self.status, ReconnectBackoff::default());
         let refused_audio = Rc::default();
         while self.services.fabric.is_published_here(&status.path) {
             let begun = Instant::now();

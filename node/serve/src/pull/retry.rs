@@ -9,7 +9,7 @@ use weft_cluster::PublishError;
 use weft_cluster::trace::{SourceTrace, Trace};
 
 use super::{PullContext, SourceEnd};
-use crate::retry::Backoff;
+use crate::retry::ReconnectBackoff;
 
 /// How often a source whose login is held asks again, because another path or node may find that the login works.
 const LOGIN_POLL_INTERVAL: Duration = Duration::from_secs(2);
@@ -71,7 +71,7 @@ pub async fn run_with_retries(pull: PullContext, attempt: impl AsyncFn(&PullCont
 /// Chooses the pause before each retry.
 #[derive(Default)]
 struct RetryPauses {
-    backoff: Backoff,
+    backoff: ReconnectBackoff,
 }
 
 impl RetryPauses {

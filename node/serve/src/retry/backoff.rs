@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
+use weft_cluster::Backoff;
+
 /// How long to wait between attempts. Pure.
-#[derive(Debug, Default)]
-pub(crate) struct Backoff {
-    failures: u32,
-}
+#[derive(Debug)]
+pub(crate) struct ReconnectBackoff(Backoff);
 
 /// The first delay, which gives a server time to recover from a dropped connection.
 const BACKOFF_MIN: Duration = Duration::from_secs(1);
@@ -17,15 +17,19 @@ const BACKOFF_MAX: Duration = Duration::from_secs(5);
 /// An attempt that lasts this long resets the backoff.
 const BACKOFF_RESET: Duration = Duration::from_secs(10);
 
-impl Backoff {
+impl Default for ReconnectBackoff {
+    fn default() -> Self {
+        Self(Backoff::new(BACKOFF_MIN, BACKOFF_MAX))
+    }
+}
+
+impl ReconnectBackoff {
     /// Returns the delay after an attempt of the given duration.
     pub(crate) fn next(&mut self, lasted: Duration) -> Duration {
         if lasted >= BACKOFF_RESET {
-            self.failures = 0;
+            self.0.reset();
         }
-        let pause = BACKOFF_MIN.saturating_mul(1 << self.failures.min(8)).min(BACKOFF_MAX);
-        self.failures += 1;
-        pause
+        self.0.next_delay()
     }
 }
 
@@ -35,7 +39,7 @@ mod tests {
 
     #[test]
     fn backoff_grows_and_resets() {
-        let mut backoff = Backoff::default();
+        let mut backoff = ReconnectBackoff::default();
         let mut after = |secs| backoff.next(Duration::from_secs(secs)).as_secs();
         assert_eq!([after(0), after(0), after(0), after(0), after(3)], [1, 2, 4, 5, 5]);
         assert_eq!([after(60), after(0)], [1, 2]);

@@ -4,6 +4,6 @@ mod backoff;
 mod log_throttle;
 mod message;
 
-pub(crate) use self::backoff::Backoff;
+pub(crate) use self::backoff::ReconnectBackoff;
 pub(crate) use self::log_throttle::RetryLogThrottle;
 pub(crate) use self::message::{redact, without_errno};

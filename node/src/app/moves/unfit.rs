@@ -9,10 +9,10 @@ use std::time::{Duration, Instant};
 
 use tokio::time::sleep;
 use tracing::{info, warn};
-use weft_cluster::Assignment;
 use weft_cluster::fitness::Unfit;
 use weft_cluster::ownership::NodeId;
 use weft_cluster::task::spawn_local;
+use weft_cluster::{Assignment, Backoff};
 use weft_proto::id::PathName;
 
 use super::{MOVE_TIMEOUT, SourceMoves, WAVE_MAX};
@@ -42,7 +42,7 @@ struct MoveAttempts(BTreeMap<PathName, MoveSchedule>);
 
 struct MoveSchedule {
     due: Instant,
-    pause: Duration,
+    backoff: Backoff,
     /// When each node was last asked.
     asked: BTreeMap<NodeId, Instant>,
 }
@@ -58,15 +58,18 @@ impl MoveAttempts {
         let mut earlier = std::mem::take(&mut self.0);
         let mut wave: Vec<(&MisplacedSource, NodeId)> = Vec::new();
         for source in sources {
-            let first = || MoveSchedule { due: now + GRACE, pause: MOVE_TIMEOUT, asked: BTreeMap::new() };
+            let first = || MoveSchedule {
+                due: now + GRACE,
+                backoff: Backoff::new(MOVE_TIMEOUT, PAUSE_MAX),
+                asked: BTreeMap::new(),
+            };
             let mut attempts = earlier.remove(&source.path).unwrap_or_else(first);
             let load = |node| owned(node) + wave.iter().filter(|(_, target)| *target == node).count();
             let is_due = source.is_online && now >= attempts.due && wave.len() < WAVE_MAX;
             let rank = |node: &NodeId| (attempts.asked.get(node).copied(), load(*node));
             if is_due && let Some(target) = source.targets.iter().copied().min_by_key(rank) {
                 attempts.asked.insert(target, now);
-                attempts.due = now + attempts.pause;
-                attempts.pause = (attempts.pause * 2).min(PAUSE_MAX);
+                attempts.due = now + attempts.backoff.next_delay();
                 wave.push((source, target));
             }
             self.0.insert(source.path.clone(), attempts);

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
+use weft_cluster::Backoff;
 use weft_cluster::ownership::NodeId;
 
 /// The first offer of a source that has worked on this node waits this long, since the camera may just be restarting.
@@ -41,7 +42,7 @@ impl OfferPlan {
         let nodes: Vec<NodeId> = candidates.iter().copied().filter(is_untried).take(count).collect();
         self.due = None;
         if nodes.is_empty() {
-            self.due = Some(now + (ROUND_PAUSE * (1 << self.round.min(8))).min(ROUND_PAUSE_MAX));
+            self.due = Some(now + Backoff::new(ROUND_PAUSE, ROUND_PAUSE_MAX).delay_after(self.round));
             self.round += 1;
         }
         nodes

@@ -5,6 +5,7 @@
 
 use std::time::Duration;
 
+use weft_cluster::Backoff;
 use weft_proto::time::Now;
 use weft_proto::webrtc::screen::ScreenSize;
 use weft_serve::view::VideoCost;
@@ -77,7 +78,7 @@ pub(super) struct Ladder {
     /// The reader is leaving its rendition for lack of bandwidth.
     is_congested: bool,
     probe: Option<BandwidthProbe>,
-    probe_pause: Duration,
+    probe_backoff: Backoff,
     /// No better rendition is tried before this time.
     up_at: Now,
     /// Since when the estimate has sufficed for a better rendition.
@@ -98,7 +99,7 @@ impl Ladder {
             rungs: vec![Rung::default(); renditions],
             is_congested: false,
             probe: None,
-            probe_pause: PROBE_PAUSE_MIN,
+            probe_backoff: Backoff::new(PROBE_PAUSE_MIN, PROBE_PAUSE_MAX),
             up_at: Now::default(),
             sufficient_since: None,
             went_up_at: None,
@@ -144,7 +145,7 @@ impl Ladder {
             self.went_up_at = Some(now);
         } else if self.is_congested {
             if self.went_up_at.is_none_or(|at| now.since(at) > SETTLED_AFTER) {
-                self.probe_pause = PROBE_PAUSE_MIN;
+                self.probe_backoff.reset();
             }
             self.pause_probes(now);
         }
@@ -200,8 +201,8 @@ impl Ladder {
     }
 
     fn pause_probes(&mut self, now: Now) {
-        (self.probe, self.up_at) = (None, now.after(self.probe_pause));
-        self.probe_pause = (self.probe_pause * 2).min(PROBE_PAUSE_MAX);
+        self.probe = None;
+        self.up_at = now.after(self.probe_backoff.next_delay());
     }
 }
 
