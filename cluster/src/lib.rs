@@ -18,7 +18,7 @@
 //! | 3 | `publication`, `raft`, `subscription` |
 //! | 2 | `fitness`, `liveness`, `mesh`, `path`, `placement` |
 //! | 1 | `identity`, `ownership`, `stream`, `topology` |
-//! | 0 | `backoff`, `clock`, `congestion`, `failpoints`, `limits`, `metrics`, `sys`, `task`, `trace` |
+//! | 0 | `backoff`, `clock`, `congestion`, `failpoints`, `limits`, `log_throttle`, `metrics`, `sys`, `task`, `trace` |
 #![deny(unsafe_code)]
 #![cfg_attr(not(windows), forbid(unsafe_code))]
 
@@ -32,6 +32,7 @@ pub mod fitness;
 pub mod identity;
 pub mod limits;
 pub mod liveness;
+mod log_throttle;
 pub mod membership;
 pub mod mesh;
 mod message_log;
@@ -64,6 +65,7 @@ pub use clock::Clock;
 pub use fabric::{
     Fabric, FabricConfig, NodeTraffic, Occupants, PathDescription, PathSample, SessionDescription, StandbyDescription,
 };
+pub use log_throttle::LogThrottle;
 pub use path::{Assignment, PathPolicy, Policy, PublishError, PulledSource, SubscribeError};
 pub use publication::Publication;
 /// Generates a random id for a new cluster.

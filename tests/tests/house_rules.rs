@@ -250,7 +250,7 @@ fn protocols_use_the_viewer_layer() {
 fn cluster_modules_use_only_lower_layers() {
     let layers = [
         "state_files",
-        "backoff clock congestion failpoints limits message_log metrics sys task trace",
+        "backoff clock congestion failpoints limits log_throttle message_log metrics sys task trace",
         "epochs",
         "identity ownership stream topology",
         "fitness liveness mesh path placement track_watch",

@@ -4,12 +4,14 @@
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use quinn::{ApplicationClose, Connection, ConnectionError, VarInt};
+use tokio::time::Instant;
 
 use crate::limits::REFUSALS_LOGGED_MAX;
+use crate::log_throttle::LogThrottle;
 
 /// Why a connection was refused or closed. The numbers are the close codes on the wire and never change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, thiserror::Error)]
@@ -164,10 +166,19 @@ impl CloseReason {
 }
 
 /// Counts refusals and logs them with a rate limit, so that a peer cannot flood the log.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct RefusalLog {
     counts: [AtomicU64; ConnectionRefusal::ALL.len()],
-    logged: Mutex<BTreeMap<(IpAddr, ConnectionRefusal), Instant>>,
+    logged: Mutex<LogThrottle<(IpAddr, ConnectionRefusal)>>,
+}
+
+impl Default for RefusalLog {
+    fn default() -> Self {
+        Self {
+            counts: std::array::from_fn(|_| AtomicU64::new(0)),
+            logged: Mutex::new(LogThrottle::keyed(LOG_EVERY, REFUSALS_LOGGED_MAX)),
+        }
+    }
 }
 
 impl RefusalLog {
@@ -188,13 +199,7 @@ impl RefusalLog {
     }
 
     fn may_log(&self, from: (IpAddr, ConnectionRefusal), now: Instant) -> bool {
-        let mut logged = self.logged.lock();
-        logged.retain(|_, at| now.duration_since(*at) < LOG_EVERY);
-        let is_new = !logged.contains_key(&from) && logged.len() < REFUSALS_LOGGED_MAX;
-        if is_new {
-            logged.insert(from, now);
-        }
-        is_new
+        self.logged.lock().record(from, now).is_some()
     }
 }
 

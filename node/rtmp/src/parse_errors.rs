@@ -4,18 +4,19 @@
 use std::fmt;
 use std::time::Duration;
 
+use tokio::time::Instant;
+use weft_cluster::LogThrottle;
 use weft_proto::rtmp::ReceiverError;
-use weft_proto::time::Now;
 
 /// Minimum interval between log lines for one publisher.
 const LOG_INTERVAL: Duration = Duration::from_secs(60);
 
 /// One publisher's errors that have not been logged yet.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct ParseErrorThrottle {
     last: Option<ReceiverError>,
     times: u32,
-    logged_at: Option<Now>,
+    throttle: LogThrottle,
 }
 
 /// The errors covered by one log line.
@@ -26,6 +27,12 @@ pub(super) struct ParseErrorSummary {
     times: u32,
 }
 
+impl Default for ParseErrorThrottle {
+    fn default() -> Self {
+        Self { last: None, times: 0, throttle: LogThrottle::new(LOG_INTERVAL) }
+    }
+}
+
 impl ParseErrorThrottle {
     pub(super) const fn add(&mut self, why: ReceiverError) {
         self.last = Some(why);
@@ -33,11 +40,10 @@ impl ParseErrorThrottle {
     }
 
     /// Returns the errors since the last summary, if the next one is due.
-    pub(super) fn take(&mut self, now: Now) -> Option<ParseErrorSummary> {
-        if self.last.is_none() || self.logged_at.is_some_and(|at| now.since(at) < LOG_INTERVAL) {
+    pub(super) fn take(&mut self, now: Instant) -> Option<ParseErrorSummary> {
+        if self.last.is_none() || !self.throttle.allows(now) {
             return None;
         }
-        self.logged_at = Some(now);
         Some(ParseErrorSummary { why: self.last.take()?, times: std::mem::take(&mut self.times) })
     }
 }
@@ -60,7 +66,8 @@ mod tests {
     #[test]
     fn logs_first_error_then_once_per_minute() {
         let (mut parse_errors, why) = (ParseErrorThrottle::default(), ReceiverError::Tag(TagError::Ended));
-        let at = |second: u64| Now::from_micros(second * 1_000_000);
+        let start = Instant::now();
+        let at = |second| start + Duration::from_secs(second);
         assert_eq!(parse_errors.take(at(0)), None);
         parse_errors.add(why);
         assert_eq!(parse_errors.take(at(1)), Some(ParseErrorSummary { why, times: 1 }));

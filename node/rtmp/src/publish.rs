@@ -3,6 +3,7 @@
 use std::num::NonZeroU8;
 use std::sync::Arc;
 
+use tokio::time::Instant;
 use weft_base::rate::note_input;
 use weft_cluster::path::SessionInfo;
 use weft_cluster::stream::Replaced;
@@ -108,8 +109,8 @@ impl Publisher {
     }
 
     /// Returns a summary of malformed messages when one is due to be logged.
-    pub(super) fn take_parse_errors(&mut self, now: Now) -> Option<ParseErrorSummary> {
-        self.parse_errors.take(now)
+    pub(super) fn take_parse_errors(&mut self) -> Option<ParseErrorSummary> {
+        self.parse_errors.take(Instant::now())
     }
 
     /// Returns the next unsupported codec. Each is reported once.

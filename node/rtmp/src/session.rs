@@ -146,7 +146,7 @@ impl Session {
         while let Some(codec) = publishing.take_foreign() {
             warn!(path = %publishing.path(), session = %self.record.id, %peer, codec, "skipping a track: its codec is not supported");
         }
-        if let Some(parse_errors) = publishing.take_parse_errors(now) {
+        if let Some(parse_errors) = publishing.take_parse_errors() {
             warn!(path = %publishing.path(), session = %self.record.id, %peer, protocol, "{parse_errors}");
         }
         match publishing.advance(now) {

@@ -101,7 +101,7 @@ impl Client {
         while let Some(codec) = publishing.take_foreign() {
             warn!(path = %pull.path, source = "rtmpSource", codec, "skipping a track: its codec is not supported");
         }
-        if let Some(parse_errors) = publishing.take_parse_errors(now) {
+        if let Some(parse_errors) = publishing.take_parse_errors() {
             warn!(path = %pull.path, source = "rtmpSource", "{parse_errors}");
         }
         while let Some(tracks) = publishing.advance(now).map_err(ended)? {

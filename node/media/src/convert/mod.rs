@@ -22,16 +22,15 @@ use std::time::Duration;
 use arc_swap::ArcSwap;
 use parking_lot::Mutex;
 use tokio::sync::watch;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 use tracing::{error, warn};
 use weft_cluster::stream::{Derivation, DerivedUnits, Stream, StreamKey};
-use weft_cluster::{Clock, Subscription};
+use weft_cluster::{Clock, LogThrottle, Subscription};
 use weft_config::Config;
 use weft_config::audio::{AudioChoice, AudioConfig, AudioTarget};
 use weft_proto::id::{PathName, Position};
 use weft_proto::media::{Track, Tracks};
 use weft_proto::query::parameter;
-use weft_proto::time::Now;
 
 pub use self::choice::{ConversionSpec, TrackMapper, audio_tracks, choose_target, converted_tracks, source_track};
 pub use self::codecs::{BlockEncoder, SpeechConverter};
@@ -56,8 +55,8 @@ pub struct Conversions {
     readers: Mutex<BTreeMap<(PathName, ConversionSpec), usize>>,
     damaged_frames: AtomicU64,
     turns: BacklogTurns,
-    /// When an unknown value of `?audio=` was last logged.
-    warned_at: Mutex<Option<Now>>,
+    /// Limits the warnings about an unknown value of `?audio=`.
+    choice_warnings: Mutex<LogThrottle>,
 }
 
 /// A running conversion. It ends some seconds after the last reference outside [`Conversions`] is dropped.
@@ -99,7 +98,7 @@ impl Conversions {
             readers,
             damaged_frames,
             turns: BacklogTurns::for_this_machine(),
-            warned_at: Mutex::default(),
+            choice_warnings: Mutex::new(LogThrottle::new(CHOICE_WARNING_INTERVAL)),
         })
     }
 
@@ -119,10 +118,7 @@ impl Conversions {
     }
 
     fn warn_of_unknown_choice(&self, path: &PathName) {
-        let now = self.clock.now();
-        let mut warned_at = self.warned_at.lock();
-        if warned_at.is_none_or(|at| now.since(at) >= CHOICE_WARNING_INTERVAL) {
-            *warned_at = Some(now);
+        if self.choice_warnings.lock().allows(Instant::now()) {
             warn!(%path, "a reader's `?audio=` is ignored: the valid values are automatic, original, aac, opus and none");
         }
     }

@@ -14,8 +14,8 @@ use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tracing::warn;
 use weft_base::text::count;
-use weft_cluster::Backoff;
 use weft_cluster::task::{spawn_blocking, spawn_local};
+use weft_cluster::{Backoff, LogThrottle};
 use weft_config::upload::UploadTarget;
 use weft_problems::{ProblemCode, ProblemFinding, SubjectKind};
 
@@ -46,7 +46,6 @@ pub(crate) struct Uploader {
 }
 
 /// The files for one storage.
-#[derive(Default)]
 struct UploadQueue {
     /// The waiting files by the time of their next attempt and their name, with the pauses after further failures.
     waiting: BTreeMap<(Instant, String), (UploadJob, Backoff)>,
@@ -58,7 +57,7 @@ struct UploadQueue {
     deferred: HashSet<String>,
     backlog: BacklogWatch,
     running: usize,
-    warned_at: Option<Instant>,
+    warnings: LogThrottle,
 }
 
 /// The end of an attempt.
@@ -114,7 +113,7 @@ impl Uploader {
 
     fn add(&mut self, job: UploadJob) {
         let Some(target) = self.worker.retention.upload_target(&job.path) else { return };
-        let queue = self.queues.entry(target).or_default();
+        let queue = self.queues.entry(target).or_insert_with(UploadQueue::new);
         let is_new = queue.pending.insert(job.file.clone());
         // A survey may have found a finished file first, and would let it wait.
         let is_found = |_: &_, (waiting, _): &mut (UploadJob, _)| waiting.file == job.file && !waiting.is_own;
@@ -143,8 +142,7 @@ impl Uploader {
                 context.metrics.upload_errors.inc();
                 queue.failing.insert(job.file.clone());
                 let message = format!("cannot upload a segment: {error}; it is kept, and retried");
-                if queue.warned_at.is_none_or(|at| at.elapsed() >= WARN_EVERY) {
-                    queue.warned_at = Some(Instant::now());
+                if queue.warnings.allows(Instant::now()) {
                     warn!(file = job.file, waiting = queue.pending.len(), "{message}");
                 }
                 // An outage is a problem of its own.
@@ -179,6 +177,18 @@ impl Uploader {
 }
 
 impl UploadQueue {
+    fn new() -> Self {
+        Self {
+            waiting: BTreeMap::new(),
+            pending: HashSet::new(),
+            failing: HashSet::new(),
+            deferred: HashSet::new(),
+            backlog: BacklogWatch::default(),
+            running: 0,
+            warnings: LogThrottle::new(WARN_EVERY),
+        }
+    }
+
     /// Returns a message if the queue does not shrink. Failing uploads are a problem of their own.
     fn describe_backlog(&mut self, segment: Duration) -> Option<String> {
         let length = if self.failing.is_empty() { self.pending.len() - self.deferred.len() } else { 0 };

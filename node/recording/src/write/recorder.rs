@@ -15,7 +15,7 @@ use tracing::{debug, error, info, warn};
 use uuid::Uuid;
 use weft_cluster::stream::{Entry, Start, WorkerWaker};
 use weft_cluster::task::spawn_blocking;
-use weft_cluster::{Fabric, Subscription};
+use weft_cluster::{Fabric, LogThrottle, Subscription};
 use weft_config::audio::AudioChoice;
 use weft_config::record::RecordConfig;
 use weft_media::convert::Conversions;
@@ -83,8 +83,8 @@ pub(super) struct Recorder {
     retry_at: Option<Instant>,
     /// `None` for a copy, whose owner reports that it is missing.
     stop: Option<StopReport>,
-    warned_slow_at: Option<Instant>,
-    warned_late_at: Option<Instant>,
+    slow_warnings: LogThrottle,
+    late_warnings: LogThrottle,
     /// Whether the publisher has been asked for the keyframe that the segmenter waits for.
     has_requested_keyframe: bool,
     event: SharedEvent,
@@ -134,8 +134,8 @@ impl Recorder {
             writer: Some(writer),
             left_out: None,
             retry_at: None,
-            warned_slow_at: None,
-            warned_late_at: None,
+            slow_warnings: LogThrottle::new(WARN_EVERY),
+            late_warnings: LogThrottle::new(WARN_EVERY),
             has_requested_keyframe: false,
             event,
             pre_roll,
@@ -478,14 +478,14 @@ impl Recorder {
 
     fn report_skipped(&mut self, skipped: u64) {
         self.context.metrics.skipped.inc_by(skipped);
-        if is_warning_due(&mut self.warned_slow_at) {
+        if self.slow_warnings.allows(Instant::now()) {
             let advice = "use a faster disk, or raise `logKeep` to bridge its pauses";
             warn!(path = %self.path, skipped, "the disk is too slow, the recording has a gap: {advice}");
         }
     }
 
     fn report_slow_conversion(&mut self) {
-        if is_warning_due(&mut self.warned_slow_at) {
+        if self.slow_warnings.allows(Instant::now()) {
             let advice = "free some CPU time, or set `recordAudio: original`";
             warn!(path = %self.path, "the audio conversion is too slow, the recording has a gap: {advice}");
         }
@@ -494,7 +494,7 @@ impl Recorder {
     fn report_late(&mut self) {
         let frames = self.segmenter.take_dropped();
         self.context.metrics.late.inc_by(frames);
-        if frames > 0 && is_warning_due(&mut self.warned_late_at) {
+        if frames > 0 && self.late_warnings.allows(Instant::now()) {
             let advice = "check the synchronization of the publisher's audio and video";
             warn!(path = %self.path, frames, "frames arrived too late for their segment and were not recorded: {advice}");
         }
@@ -524,14 +524,6 @@ impl Recorder {
 fn is_leading(entry: &Entry) -> bool {
     let is_media = || entry.tracks.get(entry.unit.track).is_some_and(|track| track.kind() != Kind::Data);
     entry.tracks.leading().map_or_else(is_media, |leading| leading == entry.unit.track)
-}
-
-fn is_warning_due(warned_at: &mut Option<Instant>) -> bool {
-    let is_due = warned_at.is_none_or(|at| at.elapsed() >= WARN_EVERY);
-    if is_due {
-        *warned_at = Some(Instant::now());
-    }
-    is_due
 }
 
 fn segmenter(config: &RecordConfig, publisher: &RecordedPublisher) -> RecordingSegmenter {

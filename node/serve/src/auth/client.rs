@@ -1,15 +1,17 @@
 //! Requests to the operator's authentication server.
 
 use std::fmt::Display;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use bytes::Bytes;
 use hyper::header::{CONTENT_TYPE, LOCATION};
 use hyper::{Method, Request, Response};
 use parking_lot::Mutex;
+use tokio::time::Instant;
 use tracing::warn;
 use url::Url;
 use weft_base::query::PeerQuery;
+use weft_cluster::LogThrottle;
 use weft_config::auth::AuthServerConfig;
 
 use super::AuthError;
@@ -24,14 +26,14 @@ pub(super) struct AuthServerClient {
     http: HttpClient,
     /// Set on an edge that does not know the URL.
     uplink: Option<Uplink>,
-    warned_at: Mutex<Option<Instant>>,
+    warnings: Mutex<LogThrottle>,
 }
 
 impl AuthServerClient {
     pub(super) fn new(config: &AuthServerConfig, uplink: &Uplink) -> Self {
         let http = HttpClient::new(config.fingerprint.into()).with_trust_setting(config.fingerprint_key);
         let uplink = config.is_at_core().then(|| uplink.clone());
-        Self { url: config.url.clone(), http, uplink, warned_at: Mutex::default() }
+        Self { url: config.url.clone(), http, uplink, warnings: Mutex::new(LogThrottle::new(WARN_INTERVAL)) }
     }
 
     /// Like [`Self::send`], but an edge may have to make a core node do it.
@@ -61,9 +63,7 @@ impl AuthServerClient {
 
     /// Logs the cause for the operator, and returns a generic error for the client.
     pub(super) fn failed(&self, why: impl Display) -> AuthError {
-        let mut warned_at = self.warned_at.lock();
-        if warned_at.is_none_or(|at| at.elapsed() >= WARN_INTERVAL) {
-            *warned_at = Some(Instant::now());
+        if self.warnings.lock().allows(Instant::now()) {
             warn!(server = self.origin(), "request to the authentication server failed: {why}");
         }
         AuthError::Unavailable

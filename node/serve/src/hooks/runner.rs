@@ -21,6 +21,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 use tracing::{debug, info, warn};
 use weft_base::sys::process::{INTERRUPT, ProcessGroup, ProcessGroupId};
+use weft_cluster::LogThrottle;
 use weft_config::Config;
 use weft_config::hooks::{HookConfig, HookKind};
 use weft_proto::id::PathName;
@@ -51,8 +52,8 @@ pub(super) struct CommandRunner {
     started: AtomicU64,
     failed: AtomicU64,
     dropped: AtomicU64,
-    /// When a warning about a client's command was last logged.
-    warned_at: Mutex<Option<Instant>>,
+    /// Limits the warnings about clients' commands.
+    client_warnings: Mutex<LogThrottle>,
 }
 
 /// Stops its command when it is dropped.
@@ -96,8 +97,19 @@ impl CommandRunner {
             running: Semaphore::new(size),
             admitted: Arc::new(Semaphore::new(size + COMMANDS_WAITING_MAX)),
         });
-        let (turns, started, failed, dropped, warned_at) = Default::default();
-        Self { config, thread, readers: LocalReaders::default(), pools, turns, started, failed, dropped, warned_at }
+        let (turns, started, failed, dropped) = Default::default();
+        let client_warnings = Mutex::new(LogThrottle::new(Duration::from_secs(1)));
+        Self {
+            config,
+            thread,
+            readers: LocalReaders::default(),
+            pools,
+            turns,
+            started,
+            failed,
+            dropped,
+            client_warnings,
+        }
     }
 
     /// Runs a hook's command until the handle is dropped. `None` if there is no command or the queue is full.
@@ -166,12 +178,8 @@ impl CommandRunner {
 
     /// Never logs arguments, which may contain credentials. Clients cause at most one line a second.
     fn warn(&self, subject: &HookSubject, hook: &str, what: impl Display) {
-        if subject.kind.is_per_client() {
-            let mut warned_at = self.warned_at.lock();
-            if warned_at.is_some_and(|at| at.elapsed() < Duration::from_secs(1)) {
-                return;
-            }
-            *warned_at = Some(Instant::now());
+        if subject.kind.is_per_client() && !self.client_warnings.lock().allows(Instant::now()) {
+            return;
         }
         warn!(hook, path = subject.path.as_ref().map(PathName::as_str), "command {what}");
     }

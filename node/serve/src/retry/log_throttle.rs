@@ -3,14 +3,14 @@
 use std::time::Duration;
 
 use tokio::time::Instant;
+use weft_cluster::LogThrottle;
 
 /// Throttles the failure messages of a source or forward. Performs no I/O.
 ///
 /// An offline camera would produce 17,000 lines a day, so each reason is logged at most once an hour.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct RetryLogThrottle {
-    /// Each reason and when it was last logged.
-    reasons: Vec<(String, Instant)>,
+    reasons: LogThrottle<String>,
     /// A failure has been logged, but no recovery yet.
     is_failing: bool,
     healthy_since: Option<Instant>,
@@ -25,19 +25,21 @@ const REASONS_MAX: usize = 8;
 /// A failure after this much uptime is new. An earlier one counts as flapping.
 const FLAP_WINDOW: Duration = Duration::from_secs(60);
 
+impl Default for RetryLogThrottle {
+    fn default() -> Self {
+        Self { reasons: LogThrottle::keyed(REPEAT_INTERVAL, REASONS_MAX), is_failing: false, healthy_since: None }
+    }
+}
+
 impl RetryLogThrottle {
     /// Whether to log this failure.
     pub(crate) fn should_log_failure(&mut self, reason: &str, now: Instant) -> bool {
         if self.healthy_since.take().is_some_and(|since| now - since >= FLAP_WINDOW) {
             self.reasons.clear();
         }
-        self.reasons.retain(|(_, logged_at)| now - *logged_at < REPEAT_INTERVAL);
-        if self.reasons.len() == REASONS_MAX || self.reasons.iter().any(|(known, _)| known == reason) {
-            return false;
-        }
-        self.reasons.push((reason.to_owned(), now));
-        self.is_failing = true;
-        true
+        let is_due = self.reasons.record(reason.to_owned(), now).is_some();
+        self.is_failing |= is_due;
+        is_due
     }
 
     /// Records a recovery and returns whether to log it.

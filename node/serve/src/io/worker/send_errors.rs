@@ -1,11 +1,13 @@
 //! Counts datagrams that the OS refused to send, and logs them at a limited rate.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::io;
 use std::net::SocketAddr;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
+use tokio::time::Instant;
 use tracing::{debug, warn};
+use weft_cluster::LogThrottle;
 
 /// Minimum interval between log lines for one port.
 const LOG_INTERVAL: Duration = Duration::from_secs(10);
@@ -16,12 +18,12 @@ pub(super) struct SendErrors {
     port: SocketAddr,
     /// Datagrams lost since the last log line.
     count: Cell<usize>,
-    logged_at: Cell<Option<Instant>>,
+    throttle: RefCell<LogThrottle>,
 }
 
 impl SendErrors {
     pub(super) const fn of(port: SocketAddr) -> Self {
-        Self { port, count: Cell::new(0), logged_at: Cell::new(None) }
+        Self { port, count: Cell::new(0), throttle: RefCell::new(LogThrottle::new(LOG_INTERVAL)) }
     }
 
     /// Counts lost datagrams, and logs the error unless one was logged recently.
@@ -32,8 +34,7 @@ impl SendErrors {
             return;
         }
         self.count.set(self.count.get() + datagrams);
-        if self.logged_at.get().is_none_or(|logged| logged.elapsed() >= LOG_INTERVAL) {
-            self.logged_at.set(Some(Instant::now()));
+        if self.throttle.borrow_mut().allows(Instant::now()) {
             let lost = self.count.replace(0);
             warn!(port = %self.port, %to, lost, "datagrams cannot be sent: {error}");
         }

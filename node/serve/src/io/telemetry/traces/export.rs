@@ -4,16 +4,16 @@
 //! while the collector is down.
 
 use std::pin::pin;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use opentelemetry::Context;
 use opentelemetry_sdk::error::OTelSdkResult;
 use opentelemetry_sdk::trace::{Span, SpanData, SpanProcessor};
 use tokio::sync::{mpsc, watch};
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 use tracing::{info, warn};
 use weft_cluster::raft::SharedState;
-use weft_cluster::trace;
+use weft_cluster::{LogThrottle, trace};
 
 use super::ids;
 use super::rejection::Rejection;
@@ -27,7 +27,7 @@ const PATH_CREATION_WAIT: Duration = Duration::from_millis(500);
 const FAILURE_PAUSE: Duration = Duration::from_secs(5);
 
 /// A collector may object to every batch, so that is logged only this often.
-const REJECTION_LOG_INTERVAL: Duration = Duration::from_secs(600);
+pub(super) const REJECTION_LOG_INTERVAL: Duration = Duration::from_secs(600);
 
 const OVERDUE_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -63,7 +63,7 @@ pub(super) struct ExportLoop {
     pub(super) stopping: watch::Receiver<bool>,
     /// The last export failed, and the failure has been logged.
     pub(super) is_failing: bool,
-    pub(super) rejection_logged_at: Option<Instant>,
+    pub(super) rejections: LogThrottle,
 }
 
 impl ExportLoop {
@@ -140,8 +140,7 @@ impl ExportLoop {
     fn report_rejection(&mut self, rejection: &Rejection, sent: usize) {
         let rejected = rejection.spans.min(sent);
         trace::count_dropped(rejected);
-        if self.rejection_logged_at.is_none_or(|at| at.elapsed() >= REJECTION_LOG_INTERVAL) {
-            self.rejection_logged_at = Some(Instant::now());
+        if self.rejections.allows(Instant::now()) {
             let reason = self.settings.redact(&rejection.message);
             warn!(collector = self.settings.collector(), rejected, sent, reason, "the collector objects to spans");
         }

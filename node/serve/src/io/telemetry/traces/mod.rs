@@ -21,9 +21,10 @@ use opentelemetry_sdk::trace::{Sampler, SdkTracerProvider};
 use tokio::sync::{mpsc, watch};
 use tracing::{info, warn};
 use tracing_subscriber::layer::SubscriberExt as _;
+use weft_cluster::LogThrottle;
 use weft_cluster::membership::Cluster;
 
-use self::export::{ExportLoop, SpanQueue};
+use self::export::{ExportLoop, REJECTION_LOG_INTERVAL, SpanQueue};
 use self::settings::TraceSettings;
 use self::transport::OtlpTransport;
 
@@ -85,7 +86,7 @@ fn spawn(
         state: cluster.state().clone(),
         stopping,
         is_failing: false,
-        rejection_logged_at: None,
+        rejections: LogThrottle::new(REJECTION_LOG_INTERVAL),
     };
     std::thread::Builder::new().name("traces".into()).spawn(move || runtime.block_on(export.run()))?;
 
