@@ -1,28 +1,24 @@
-//! The HTTP client of all sources and forwards, using hyper on top of a [`Dialer`].
+//! HTTP for all sources and forwards: one connection from a [`Dialer`], with redirects, logins and streamed bodies.
 
 use std::future::poll_fn;
 use std::net::SocketAddr;
 use std::pin::Pin;
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use hyper::body::{Body as _, Incoming};
-use hyper::client::conn::http1::{self, SendRequest};
 use hyper::header::{HOST, HeaderMap, HeaderValue, LOCATION, USER_AGENT, WWW_AUTHENTICATE};
 use hyper::http::request::Builder;
 use hyper::{Method, Request, Response};
-use hyper_util::rt::TokioIo;
 use tokio::task::JoinHandle;
-use url::{Origin, Position, Url};
+use url::Url;
 use uuid::Uuid;
 use weft_cluster::task::spawn_local;
 use weft_proto::challenge::HttpChallenge;
 
 use super::{Dialer, SourceEnd, login};
 pub use crate::io::client::AGENT;
+use crate::io::client::http_connection::{HttpClientConnection, HttpQuirks, basic_credentials, host, target};
 use crate::io::worker::tcp::MaybeTlsStream;
-use crate::limits::HTTP_HEAD_BYTES_MAX;
 
 /// The most redirects for one request, as in MediaMTX's Go client.
 pub const REDIRECTS_MAX: usize = 10;
@@ -30,14 +26,13 @@ pub const REDIRECTS_MAX: usize = 10;
 /// Sends requests one after the other, on one connection for as long as that lasts.
 #[derive(Default)]
 pub struct SourceHttpClient {
-    connection: Option<HttpClientConnection>,
+    connection: Option<SourceConnection>,
     has_title_case: bool,
 }
 
-struct HttpClientConnection {
-    origin: Origin,
+struct SourceConnection {
+    http: HttpClientConnection,
     addresses: (SocketAddr, SocketAddr),
-    sender: SendRequest<String>,
     driver: JoinHandle<()>,
 }
 
@@ -55,18 +50,19 @@ impl SourceHttpClient {
         head: Builder,
         body: String,
     ) -> Result<Response<Incoming>, SourceEnd> {
-        let request =
-            head.body(body).map_err(|error| SourceEnd::Server(format!("cannot build the request: {error}")))?;
+        let request = head
+            .body(Bytes::from(body))
+            .map_err(|error| SourceEnd::Server(format!("cannot build the request: {error}")))?;
         // The server may have closed the idle connection, which only shows on the next request.
-        if let Some(mut kept) = self.connection.take().filter(|kept| kept.origin == url.origin())
-            && kept.sender.ready().await.is_ok()
-            && let Ok(response) = kept.sender.send_request(request.clone()).await
+        if let Some(mut kept) = self.connection.take().filter(|kept| kept.http.serves(url))
+            && kept.http.ready().await.is_ok()
+            && let Ok(response) = kept.http.send(request.clone()).await
         {
             self.connection = Some(kept);
             return Ok(response);
         }
         let connection = self.connect(dialer, url).await?;
-        self.connection.insert(connection).sender.send_request(request).await.map_err(broken)
+        self.connection.insert(connection).http.send(request).await.map_err(broken)
     }
 
     /// Closes the connection.
@@ -91,29 +87,22 @@ impl SourceHttpClient {
             .ok_or_else(|| SourceEnd::Server("invalid redirect from the server".into()))
     }
 
-    async fn connect(&self, dialer: Dialer<'_>, url: &Url) -> Result<HttpClientConnection, SourceEnd> {
+    async fn connect(&self, dialer: Dialer<'_>, url: &Url) -> Result<SourceConnection, SourceEnd> {
         let is_encrypted = url.scheme() == "https";
         let socket = dialer.connect(url, if is_encrypted { 443 } else { 80 }, is_encrypted).await?;
         let addresses = socket.addresses()?;
-        let mut builder = http1::Builder::new();
-        builder.max_buf_size(HTTP_HEAD_BYTES_MAX * 4).title_case_headers(self.has_title_case);
         // Cameras write their responses by hand.
-        builder.allow_spaces_after_header_name_in_responses(true).ignore_invalid_headers_in_responses(true);
-        let (sender, driver) = match socket {
-            MaybeTlsStream::Plain(stream) => {
-                let (sender, connection) = builder.handshake(TokioIo::new(stream)).await.map_err(broken)?;
-                (sender, spawn_local(async move { drop(connection.await) }))
-            }
-            MaybeTlsStream::Tls(stream) => {
-                let (sender, connection) = builder.handshake(TokioIo::new(*stream)).await.map_err(broken)?;
-                (sender, spawn_local(async move { drop(connection.await) }))
-            }
+        let quirks = HttpQuirks { sends_title_case: self.has_title_case, tolerates_bad_headers: true };
+        let opened = match socket {
+            MaybeTlsStream::Plain(stream) => HttpClientConnection::open(stream, url, quirks).await,
+            MaybeTlsStream::Tls(stream) => HttpClientConnection::open(*stream, url, quirks).await,
         };
-        Ok(HttpClientConnection { origin: url.origin(), addresses, sender, driver })
+        let (http, driver) = opened.map_err(broken)?;
+        Ok(SourceConnection { http, addresses, driver: spawn_local(driver) })
     }
 }
 
-impl Drop for HttpClientConnection {
+impl Drop for SourceConnection {
     fn drop(&mut self) {
         self.driver.abort();
     }
@@ -121,8 +110,7 @@ impl Drop for HttpClientConnection {
 
 /// Begins a request for a URL.
 pub fn request(method: &Method, url: &Url) -> Builder {
-    let host = &url[Position::BeforeHost..Position::AfterPort];
-    Request::builder().method(method).uri(target(url)).header(HOST, host).header(USER_AGENT, AGENT)
+    Request::builder().method(method).uri(target(url)).header(HOST, host(url)).header(USER_AGENT, AGENT)
 }
 
 /// The HTTP URL in the `Location` of the response to `url`.
@@ -170,7 +158,7 @@ pub fn answer(
 /// Builds Basic credentials (RFC 7617) from a URL's user and password, if present.
 pub fn basic(url: &Url) -> Option<HeaderValue> {
     let (user, password) = login(url)?;
-    secret(&format!("Basic {}", STANDARD.encode(format!("{user}:{password}"))))
+    secret(&basic_credentials(format!("{user}:{password}").as_bytes()))
 }
 
 /// Builds a header value that is marked as sensitive.
@@ -178,10 +166,6 @@ pub fn secret(text: &str) -> Option<HeaderValue> {
     let mut value = HeaderValue::try_from(text).ok()?;
     value.set_sensitive(true);
     Some(value)
-}
-
-fn target(url: &Url) -> &str {
-    &url[Position::BeforePath..Position::AfterQuery]
 }
 
 fn broken(error: hyper::Error) -> SourceEnd {

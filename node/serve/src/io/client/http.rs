@@ -4,24 +4,16 @@ use std::io;
 use std::time::{Duration, Instant};
 
 use axum::body::{Body, to_bytes};
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
-use hyper::client::conn::http1::{self, SendRequest};
 use hyper::header::{AUTHORIZATION, HOST, HeaderValue, USER_AGENT};
 use hyper::{Request, Response};
-use hyper_util::rt::TokioIo;
 use parking_lot::Mutex;
 use percent_encoding::percent_decode_str;
-use tokio::io::{AsyncRead, AsyncWrite};
-use url::{Origin, Position, Url};
+use url::Url;
 use weft_cluster::task::spawn;
 
+use super::http_connection::{AGENT, HttpClientConnection, HttpQuirks, basic_credentials, host, target};
 use super::tls::{self, TlsClientError, Trust};
-use crate::limits::HTTP_HEAD_BYTES_MAX;
-
-/// The `User-Agent` of outgoing requests.
-pub const AGENT: &str = concat!("weft/", env!("CARGO_PKG_VERSION"));
 
 /// Sends requests from any thread that has a runtime.
 #[derive(Debug, Default)]
@@ -33,9 +25,8 @@ pub struct HttpClient {
 
 #[derive(Debug)]
 struct IdleConnection {
-    origin: Origin,
     since: Instant,
-    sender: SendRequest<Body>,
+    connection: HttpClientConnection,
 }
 
 /// A failed request. Messages never contain the URL's credentials, path or query.
@@ -94,7 +85,7 @@ impl HttpClient {
     /// Like [`Self::send`], for a body that is read as it arrives. It uses a connection of its own.
     pub async fn open(&self, mut request: Request<Bytes>) -> Result<Response<Body>, HttpClientError> {
         let url = to_origin_form(&mut request).ok_or(HttpClientError::Url)?;
-        Ok(self.connect(&url).await?.send_request(request.map(Body::from)).await?.map(Body::new))
+        Ok(self.connect(&url).await?.send(request).await?.map(Body::new))
     }
 
     async fn exchange(
@@ -103,66 +94,62 @@ impl HttpClient {
         body_max: usize,
     ) -> Result<Response<Option<Bytes>>, HttpClientError> {
         let url = to_origin_form(&mut request).ok_or(HttpClientError::Url)?;
-        let mut sender = match self.take_idle(&url.origin()) {
-            Some(sender) => sender,
+        let mut connection = match self.take_idle(&url) {
+            Some(connection) => connection,
             None => self.connect(&url).await?,
         };
-        let (head, body) = sender.send_request(request.map(Body::from)).await?.into_parts();
+        let (head, body) = connection.send(request).await?.into_parts();
         let body = to_bytes(Body::new(body), body_max).await.ok();
         let mut idle = self.idle.lock();
         if body.is_some() && idle.len() < IDLE_MAX {
-            idle.push(IdleConnection { origin: url.origin(), since: Instant::now(), sender });
+            idle.push(IdleConnection { since: Instant::now(), connection });
         }
         Ok(Response::from_parts(head, body))
     }
 
-    fn take_idle(&self, origin: &Origin) -> Option<SendRequest<Body>> {
+    fn take_idle(&self, url: &Url) -> Option<HttpClientConnection> {
         let mut idle = self.idle.lock();
-        idle.retain(|connection| connection.since.elapsed() < REUSE_WITHIN && !connection.sender.is_closed());
-        let index = idle.iter().rposition(|connection| connection.origin == *origin && connection.sender.is_ready())?;
-        Some(idle.remove(index).sender)
+        idle.retain(|kept| kept.since.elapsed() < REUSE_WITHIN && !kept.connection.is_closed());
+        let index = idle.iter().rposition(|kept| kept.connection.serves(url) && kept.connection.is_ready())?;
+        Some(idle.remove(index).connection)
     }
 
-    async fn connect(&self, url: &Url) -> Result<SendRequest<Body>, HttpClientError> {
+    async fn connect(&self, url: &Url) -> Result<HttpClientConnection, HttpClientError> {
         let (name, port) = url.host_str().zip(url.port_or_known_default()).ok_or(HttpClientError::Url)?;
         let dial = || async move {
             let stream = super::dial(name, port).await;
             stream.map_err(|error| HttpClientError::Connect { host: format!("{name}:{port}"), error })
         };
-        match url.scheme() {
-            "http" => handshake(dial().await?).await,
-            "https" => handshake(tls::connect(name, &self.trust, self.trust_setting, dial).await?).await,
-            _ => Err(HttpClientError::Url),
-        }
+        let (connection, driver) = match url.scheme() {
+            "http" => HttpClientConnection::open(dial().await?, url, QUIRKS).await?,
+            "https" => {
+                let stream = tls::connect(name, &self.trust, self.trust_setting, dial).await?;
+                HttpClientConnection::open(stream, url, QUIRKS).await?
+            }
+            _ => return Err(HttpClientError::Url),
+        };
+        spawn(driver);
+        Ok(connection)
     }
 }
 
 /// Moves host and credentials from the URI to headers (RFC 9112 section 3.2.1), and returns the URL.
 fn to_origin_form(request: &mut Request<Bytes>) -> Option<Url> {
     let url = Url::parse(&request.uri().to_string()).ok()?;
-    *request.uri_mut() = url[Position::BeforePath..Position::AfterQuery].parse().ok()?;
+    *request.uri_mut() = target(&url).parse().ok()?;
     let headers = request.headers_mut();
-    headers.entry(HOST).or_insert(url[Position::BeforeHost..Position::AfterPort].parse().ok()?);
+    headers.entry(HOST).or_insert(host(&url).parse().ok()?);
     headers.entry(USER_AGENT).or_insert(HeaderValue::from_static(AGENT));
     if !url.username().is_empty() {
         let login = format!("{}:{}", url.username(), url.password().unwrap_or_default());
-        let basic = STANDARD.encode(percent_decode_str(&login).collect::<Vec<_>>());
-        headers.entry(AUTHORIZATION).or_insert(format!("Basic {basic}").parse().ok()?);
+        let basic = basic_credentials(&percent_decode_str(&login).collect::<Vec<_>>());
+        headers.entry(AUTHORIZATION).or_insert(basic.parse().ok()?);
     }
     Some(url)
 }
 
-async fn handshake(
-    stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'static,
-) -> Result<SendRequest<Body>, HttpClientError> {
-    let mut builder = http1::Builder::new();
-    // Hand-written servers look for `Content-Length` in this spelling.
-    builder.max_buf_size(HTTP_HEAD_BYTES_MAX * 4).title_case_headers(true);
-    let (sender, connection) = builder.handshake(TokioIo::new(stream)).await?;
-    // Ends when the sender is dropped.
-    spawn(connection);
-    Ok(sender)
-}
+/// Hand-written servers look for `Content-Length` in this spelling.
+const QUIRKS: HttpQuirks = HttpQuirks { sends_title_case: true, tolerates_bad_headers: false };
 
 /// The maximum number of idle connections.
 const IDLE_MAX: usize = 32;

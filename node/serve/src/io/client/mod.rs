@@ -1,10 +1,12 @@
-//! Connections that a node opens to other servers: dialing, TLS trust, and an HTTP client for small requests.
+//! Connections that a node opens to other servers: dialing, TLS trust, HTTP connections, and a pool of them for small requests.
 
 mod dial;
 mod fingerprint;
 mod http;
+pub(crate) mod http_connection;
 pub mod tls;
 
 pub use self::dial::dial;
-pub use self::http::{AGENT, HttpClient, HttpClientError};
+pub use self::http::{HttpClient, HttpClientError};
+pub use self::http_connection::AGENT;
 pub use self::tls::Trust;
