@@ -11,11 +11,11 @@ use serde_json::Value as Json;
 
 use super::names::clear_reused_names;
 use super::user_merge::EditedUsers;
-use super::users::{self, USERS};
-use crate::keys::ADDED_IN;
+use super::users;
 use crate::keys::place::KeyPlace;
 use crate::keys::shared::{Difference, KeyValues, SharedConfig};
 use crate::keys::stored_keys::{self, PathMap, StoredKeys};
+use crate::keys::{ADDED_IN, USERS};
 use crate::records::{Contents, Records};
 
 /// The content of one revision.

@@ -6,14 +6,14 @@ use serde_json::Value as Json;
 
 use super::effective::EffectiveConfig;
 use super::supplied::{SuppliedSetting, Supplier};
-use super::users::{self, USERS, name_of};
+use super::users::{self, name_of};
 use super::{edit, names};
 use crate::keys::catch_all::ALL_OTHERS;
 use crate::keys::key_set::default_value;
 use crate::keys::place::KeyPlace;
 use crate::keys::shared::{self, KeyValues, SharedConfig};
 use crate::keys::stored_keys::StoredKeys;
-use crate::keys::{GLOBAL, json};
+use crate::keys::{GLOBAL, USERS, json};
 use crate::limits::PROBLEMS_LISTED;
 use crate::load;
 use crate::records::Contents;

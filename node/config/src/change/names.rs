@@ -9,10 +9,10 @@ use serde_json::Value as Json;
 use weft_proto::id::PathName;
 
 use super::edit::Edit;
-use super::users::{self, USERS};
-use crate::keys::ADDED_IN;
+use super::users;
 use crate::keys::shared::{KeyValues, SharedConfig};
 use crate::keys::stored_keys::StoredKeys;
+use crate::keys::{ADDED_IN, USERS};
 use crate::records::Contents;
 use crate::settings::auth::Action;
 use crate::settings::paths::plain_name;

@@ -6,7 +6,8 @@ use serde_json::Value as Json;
 use super::edit::Edit;
 use super::effective::{EffectiveConfig, LocalConfig};
 use super::user_merge::EditedUsers;
-use super::users::{USERS, name_of};
+use super::users::name_of;
+use crate::keys::USERS;
 use crate::keys::place::KeyPlace;
 use crate::keys::shared::{Difference, KeyValues, SharedConfig};
 

@@ -7,12 +7,11 @@ use std::collections::BTreeSet;
 
 use serde_json::Value as Json;
 
-use super::users::USERS;
 pub use crate::keys::PRIVILEGED_IPS;
 use crate::keys::key_set::default_value;
 use crate::keys::shared::{KeyValues, SharedConfig};
 use crate::keys::stored_keys::StoredKeys;
-use crate::keys::{GLOBAL, KeyTable, PATH, json};
+use crate::keys::{GLOBAL, KeyTable, PATH, USERS, json};
 
 /// Whether a key could make a caller, or a web page, pass for one of [`PRIVILEGED_IPS`]. Such keys are protected while
 /// that list has entries.

@@ -6,11 +6,11 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value as Json};
 
-use super::users::{self, USERS, name_of};
-use crate::keys::json;
+use super::users::{self, name_of};
 use crate::keys::layers::{KeyLevel, Layers};
 use crate::keys::place::KeyPlace;
 use crate::keys::shared::{KeyValues, SharedConfig, is_shared};
+use crate::keys::{USERS, json};
 use crate::syntax::error::Origin;
 
 /// A shared setting that comes from a variable or a flag.

@@ -9,7 +9,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 
 use super::protected::normalized;
-use super::users::{USERS, name_of, stored};
+use super::users::{name_of, stored};
+use crate::keys::USERS;
 use crate::keys::compatibility::mediamtx_users;
 use crate::keys::shared::KeyValues;
 use crate::settings::auth::Action;
@@ -46,6 +47,13 @@ fn by_name(records: &[Json]) -> BTreeMap<&str, Vec<Json>> {
     users
 }
 
+/// Whether these normalized entries are a default list.
+fn is_default(entries: &[Json]) -> bool {
+    // The list may have been stored under the other default: with `compatibility`, or by release 0.5.0.
+    let defaults = [stored(&KeyValues::new()), mediamtx_users().as_array().cloned().unwrap_or_default()];
+    defaults.iter().any(|default| default.iter().map(normalized).eq(entries.iter().cloned()))
+}
+
 impl EditedUsers {
     /// For a list that has replaced the file's users as a whole. Merging it gives the same list.
     pub(crate) fn of_whole_list(list: &[Json], file: &KeyValues) -> Self {
@@ -63,11 +71,6 @@ impl EditedUsers {
         let in_list = by_name(list);
         // The default entries need no login, so they can stay but never return.
         let has_list = file.contains_key(USERS);
-        // The list may have been stored under the other default: with `compatibility`, or by release 0.5.0.
-        let defaults = [stored(&KeyValues::new()), mediamtx_users().as_array().cloned().unwrap_or_default()];
-        let is_default = |entries: &[Json]| {
-            defaults.iter().any(|default| default.iter().map(normalized).eq(entries.iter().cloned()))
-        };
         let mut replaced = BTreeMap::new();
         for name in in_list.keys().chain(in_file.keys()) {
             let [ours, theirs] = [&in_list, &in_file].map(|users| users.get(name).map_or(&[][..], Vec::as_slice));

@@ -18,15 +18,12 @@ use crate::keys::json::{self, EditFields};
 use crate::keys::key_set::default_value;
 use crate::keys::layers::KeyLevel;
 use crate::keys::shared::KeyValues;
-use crate::keys::{GLOBAL, compatibility};
+use crate::keys::{GLOBAL, USERS, compatibility};
 use crate::limits::LOGIN_BYTES_MAX;
 use crate::records::{Contents, Records};
 use crate::settings::auth::{UserConfig, login_revision};
 use crate::syntax::error::EditError;
 use crate::syntax::url_secrets::REDACTED;
-
-/// The key.
-pub const USERS: &str = "authInternalUsers";
 
 /// A change of one user.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]

@@ -11,14 +11,13 @@ use super::check::check;
 use super::key_set::KeySet;
 use super::layers::{Layers, Setting, Values};
 use super::shared::{self, KeyValues, SharedConfig};
-use super::{GLOBAL, KeyTable, PATH};
+use super::{GLOBAL, KeyTable, PATH, USERS};
 use crate::syntax::error::Origin;
 use crate::syntax::tree::YamlNode;
 use crate::syntax::value::Value;
 
 const KEY: &str = "compatibility";
 const MEDIAMTX: &str = "mediamtx";
-const USERS: &str = "authInternalUsers";
 
 /// MediaMTX's default, which its sample file spells out. It admits every address.
 const MEDIAMTX_USERS: &str = "[{user: any, permissions: [{action: publish}, {action: read}, {action: playback}]}, \

@@ -232,6 +232,9 @@ const fn group(title: &'static str, keys: &'static [Key]) -> KeyGroup {
     KeyGroup { title, keys }
 }
 
+/// The key that lists the internal users.
+pub const USERS: &str = "authInternalUsers";
+
 /// The key that lists the networks whose callers count as having credentials.
 pub const PRIVILEGED_IPS: &str = "apiPrivilegedIPs";
 

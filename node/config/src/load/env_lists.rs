@@ -11,10 +11,8 @@ use serde_json::{Map, Value as Json};
 use super::env;
 use crate::keys::key_set::default_value;
 use crate::keys::layers::{KeyLevel, Layers};
-use crate::keys::{self, Kind, compatibility, json};
+use crate::keys::{self, Kind, USERS, compatibility, json};
 use crate::syntax::error::{Origin, Problem};
-
-const USERS: &str = "authInternalUsers";
 
 /// One step of a path into a list, such as `0`, `permissions`, `1`, `action`.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -2,8 +2,9 @@
 
 use weft_admin::problems::{ProblemCode, ProblemFinding, SubjectKind};
 use weft_config::auth::{Action, AuthConfig, AuthMethod, IncompleteEntries};
+use weft_config::keys::USERS;
 use weft_config::network::{IpRange, UNKNOWN_CLIENT};
-use weft_config::users::{USERS, describe};
+use weft_config::users::describe;
 
 use super::settings::{NAMED_MAX, some_of};
 

@@ -11,9 +11,8 @@ use serde_json::Value;
 use uuid::Uuid;
 use weft_config::KeyValues;
 use weft_config::formation::is_access_key;
+use weft_config::keys::USERS;
 use weft_config::users::{describe, id_of, name_of};
-
-const USERS: &str = "authInternalUsers";
 
 /// A fingerprint of each user and access key of the file, as of the last time that it was in effect.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

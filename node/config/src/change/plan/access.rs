@@ -12,9 +12,9 @@ use crate::change::names::name_before;
 use crate::change::users::{self, name_of};
 use crate::keys::shared::{KeyValues, SharedConfig};
 use crate::keys::{self, compatibility, json, key_set};
-use crate::settings::auth::{Action, Permission};
+use crate::settings::auth::{AccessRule, Action, Permission, parse_networks};
 use crate::settings::paths::plain_name;
-use crate::syntax::network::{IpRange, PRIVATE_NETWORKS, lists_private_networks};
+use crate::syntax::network::PRIVATE_NETWORKS;
 
 const ANYBODY: &str = "any";
 
@@ -24,9 +24,17 @@ struct UserPermission {
     user: String,
     /// Empty for all paths; `None` if the action has no path.
     path: Option<String>,
-    /// Empty for all addresses.
-    networks: String,
+    networks: UserNetworks,
     action: String,
+}
+
+/// The `ips` of one user.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+struct UserNetworks {
+    /// Empty for all addresses.
+    written: String,
+    /// Whether they are exactly those of the default user.
+    are_private: bool,
 }
 
 pub(super) fn effects(before: &SharedConfig, after: &SharedConfig, edit: Option<&Edit>) -> Vec<ChangeEffect> {
@@ -83,25 +91,26 @@ fn entries_in_effect(global: &KeyValues) -> Vec<Json> {
         _ => return entries,
     };
     let has_users = global.get("authInternalUsersFirst").is_some_and(|value| value == true);
-    let is_default_or_wider = |entry: &Json| {
-        let networks = networks(entry);
-        name_of(entry) == ANYBODY && (networks.is_empty() || lists_private_networks(&ranges(&networks)))
-    };
     entries.retain(|entry| has_users && !is_default_or_wider(entry));
     let default = || key_set::default_value(&keys::GLOBAL, key).as_ref().map(json::of);
     entries.push(json!({"user": ANYBODY, "permissions": global.get(key).cloned().or_else(default)}));
     entries
 }
 
-fn networks(entry: &Json) -> String {
-    match &entry["ips"] {
-        Json::Array(networks) => networks.iter().map(text).collect::<Vec<_>>().join(", "),
-        other => text(other).to_owned(),
-    }
+/// Whether the entry admits anybody, from at least the networks of the default user.
+fn is_default_or_wider(entry: &Json) -> bool {
+    let Ok(networks) = parse_networks(&entry["ips"]) else { return false };
+    let rule = AccessRule { networks, permissions: Vec::new() };
+    name_of(entry) == ANYBODY && rule.is_default_or_wider()
 }
 
-fn ranges(networks: &str) -> Vec<IpRange> {
-    networks.split(',').filter_map(IpRange::parse).collect()
+fn networks(entry: &Json) -> UserNetworks {
+    let written = match &entry["ips"] {
+        Json::Array(networks) => networks.iter().map(text).collect::<Vec<_>>().join(", "),
+        other => text(other).to_owned(),
+    };
+    let are_private = parse_networks(&entry["ips"]).is_ok_and(|ranges| ranges == PRIVATE_NETWORKS);
+    UserNetworks { written, are_private }
 }
 
 fn text(value: &Json) -> &str {
@@ -169,10 +178,10 @@ fn describe(kind: EffectKind, permissions: BTreeSet<UserPermission>) -> Vec<Chan
             Some("") => " on all paths".to_owned(),
             Some(path) => format!(" on `{path}`"),
         };
-        let ips = Some(networks).filter(|networks| !networks.is_empty());
+        let ips = Some(networks.written).filter(|written| !written.is_empty());
         let origin = match &ips {
             None => String::new(),
-            Some(ips) if ranges(ips) == PRIVATE_NETWORKS => " from private networks".to_owned(),
+            Some(_) if networks.are_private => " from private networks".to_owned(),
             Some(ips) => format!(" from {ips}"),
         };
         let access = format!("{}{target}{origin}", actions.join(", "));

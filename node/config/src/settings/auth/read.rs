@@ -308,7 +308,7 @@ impl UserEntry {
     }
 
     fn with_permissions(record: &Json, permissions: Vec<Permission>) -> Result<Self, String> {
-        let rule = AccessRule { networks: networks(&record["ips"])?, permissions };
+        let rule = AccessRule { networks: parse_networks(&record["ips"])?, permissions };
         match (text(record, "user")?.as_str(), text(record, "pass")?.as_str()) {
             ("", _) => Err("`user` is missing; write `any` for everybody".into()),
             (ANY_USER, "") => Ok(Self::Anybody(rule)),
@@ -325,7 +325,8 @@ impl UserEntry {
     }
 }
 
-fn networks(ips: &Json) -> Result<Vec<IpRange>, String> {
+/// Parses the `ips` of a user.
+pub(crate) fn parse_networks(ips: &Json) -> Result<Vec<IpRange>, String> {
     let expected = "expected a list of addresses like `10.0.0.1` or blocks like `10.0.0.0/8`";
     let parse = |text: &str| IpRange::parse(text).ok_or_else(|| format!("{expected}, found `{}`", sanitize(text)));
     match ips {
