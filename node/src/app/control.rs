@@ -153,7 +153,6 @@ fn serve(config: &Config, answers: &ApiBackends, console: &Arc<Console>, sockets
         hosts: hosts(config),
         privileged_networks: config.privileged_networks.clone().unwrap_or_default(),
         trusted_proxies: sockets.trusted_proxies().to_vec(),
-        client_address_header: config.client_address_header.clone(),
         listeners: config.listeners().iter().map(|listener| listener.key).collect(),
     };
     let router = router(answers.node.clone(), access);

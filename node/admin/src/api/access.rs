@@ -68,7 +68,6 @@ pub(super) struct AccessRules {
     pub(super) hosts: Vec<String>,
     pub(super) privileged_networks: Vec<IpRange>,
     pub(super) trusted_proxies: Vec<IpRange>,
-    pub(super) client_address_header: Option<HeaderName>,
     pub(super) services: Option<Arc<Services>>,
 }
 
@@ -228,11 +227,10 @@ impl AccessRules {
 
     /// Identifies the client. Every route on this port uses this, also those that pass requests on.
     pub(super) fn arrival(&self, request: &Request) -> Arrival {
-        let admits_by_address = |services: &Arc<Services>| services.config.load().auth.admits_by_address();
-        let trust = ProxyTrust {
-            proxies: &self.trusted_proxies,
-            header: self.client_address_header.as_ref(),
-            admits_private: self.services.as_ref().is_some_and(admits_by_address),
+        let config = self.services.as_ref().map(|services| services.config.load());
+        let trust = match &config {
+            Some(config) => ProxyTrust::new(&self.trusted_proxies, config),
+            None => ProxyTrust::of_proxies(&self.trusted_proxies),
         };
         Arrival::at_api_port(trust, socket_peer(request), request)
     }

@@ -140,8 +140,6 @@ pub struct RouterOptions {
     pub privileged_networks: Vec<IpRange>,
     /// Proxies that are trusted to report the client's address.
     pub trusted_proxies: Vec<IpRange>,
-    /// The only header in which they report it, if one is configured.
-    pub client_address_header: Option<axum::http::HeaderName>,
     /// Enables `/cluster`.
     pub cluster: Option<Arc<dyn ClusterSource>>,
     /// Enables `/cluster/problems`.
@@ -182,7 +180,6 @@ impl Default for RouterOptions {
             hosts: Vec::new(),
             privileged_networks: Vec::new(),
             trusted_proxies: Vec::new(),
-            client_address_header: None,
             auth: None,
             cluster: None,
             problems: None,
@@ -208,7 +205,6 @@ pub fn router(source: Arc<dyn ApiSource>, options: RouterOptions) -> Router {
         hosts: options.hosts.clone(),
         privileged_networks: options.privileged_networks.clone(),
         trusted_proxies: options.trusted_proxies.clone(),
-        client_address_header: options.client_address_header.clone(),
         services: options.services.clone(),
     });
     let mut open = probes().merge(routes_for_others(&source, &options, &rules).unwrap_or_default());

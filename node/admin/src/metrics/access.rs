@@ -47,7 +47,7 @@ impl ScrapeRules {
         let shown = ClientCredentials::from_header(authorization);
         // The default user has no metrics.
         let header = self.client_address_header.as_ref();
-        let trust = http::ProxyTrust { proxies: &self.trusted_proxies, header, admits_private: false };
+        let trust = http::ProxyTrust { proxies: &self.trusted_proxies, header, admits_by_address: false };
         let peer = trust.admin_client(peer, request.version, &request.headers);
         let question = AuthRequest {
             action: Action::Metrics,

@@ -94,7 +94,7 @@ mod tests {
     use super::Exposure::{Closed, LoginOnly, Open};
     use super::*;
 
-    const NO_PROXIES: ProxyTrust<'static> = ProxyTrust { proxies: &[], header: None, admits_private: false };
+    const NO_PROXIES: ProxyTrust<'static> = ProxyTrust { proxies: &[], header: None, admits_by_address: false };
 
     fn ip(text: &str) -> IpAddr {
         text.parse().unwrap()

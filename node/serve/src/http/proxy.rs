@@ -20,13 +20,22 @@ pub struct ProxyTrust<'a> {
     /// `clientAddressHeader`.
     pub header: Option<&'a HeaderName>,
     /// Whether an address is enough to get in, as it is by default.
-    pub admits_private: bool,
+    pub admits_by_address: bool,
 }
 
 impl<'a> ProxyTrust<'a> {
     /// For a server with these trusted proxies.
     pub fn new(proxies: &'a [IpRange], config: &'a Config) -> Self {
-        Self { proxies, header: config.client_address_header.as_ref(), admits_private: config.auth.admits_by_address() }
+        Self {
+            proxies,
+            header: config.client_address_header.as_ref(),
+            admits_by_address: config.auth.admits_by_address(),
+        }
+    }
+
+    /// For a server without a configuration, which names no header and admits nobody by address.
+    pub const fn of_proxies(proxies: &'a [IpRange]) -> Self {
+        Self { proxies, header: None, admits_by_address: false }
     }
 
     /// The client of a media request, and whether a trusted proxy or another port of this node stands before it.
@@ -41,7 +50,7 @@ impl<'a> ProxyTrust<'a> {
     pub fn client(&self, peer: SocketAddr, version: Version, headers: &HeaderMap) -> SocketAddr {
         let client = self.vouched_client(peer.ip(), version, headers);
         // An untrusted header cannot say who the client is, but it is enough to show that the address is a proxy's.
-        if self.admits_private && is_private(client) && !self.named_addresses(headers).all(is_private) {
+        if self.admits_by_address && is_private(client) && !self.named_addresses(headers).all(is_private) {
             return SocketAddr::new(UNKNOWN_CLIENT, peer.port());
         }
         SocketAddr::new(client, peer.port())
@@ -58,7 +67,7 @@ impl<'a> ProxyTrust<'a> {
         }
         // This port also serves media, to the same private clients as the media's own ports.
         let mut named = self.named_addresses(headers).peekable();
-        let is_known_private = self.admits_private && named.peek().is_some() && named.all(is_private);
+        let is_known_private = self.admits_by_address && named.peek().is_some() && named.all(is_private);
         SocketAddr::new(if is_known_private { PRIVATE_CLIENT } else { UNKNOWN_CLIENT }, peer.port())
     }
 
@@ -167,10 +176,10 @@ mod tests {
         clients_with(false, header, peer, lines)
     }
 
-    fn clients_with(admits_private: bool, header: Option<&str>, peer: &str, lines: &[&str]) -> [String; 2] {
+    fn clients_with(admits_by_address: bool, header: Option<&str>, peer: &str, lines: &[&str]) -> [String; 2] {
         let proxies = ["10.0.0.0/8", "127.0.0.1"].map(|range| IpRange::parse(range).unwrap());
         let header = header.map(|name| name.parse().unwrap());
-        let trust = ProxyTrust { proxies: &proxies, header: header.as_ref(), admits_private };
+        let trust = ProxyTrust { proxies: &proxies, header: header.as_ref(), admits_by_address };
         let lines = lines.iter().map(|line| line.split_once(": ").unwrap());
         let headers = lines.map(|(name, value)| (name.parse().unwrap(), value.parse().unwrap())).collect();
         let peer = SocketAddr::new(peer.parse().unwrap(), 1);
