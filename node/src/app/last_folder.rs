@@ -26,9 +26,12 @@ pub(super) struct LastFolder {
 impl LastFolder {
     /// Blocks.
     pub(super) fn of(loaded: &LoadedConfig, folder: &DataFolder) -> Self {
-        let file = loaded.file.as_deref().filter(|_| folder.path().is_some());
+        let record = match &loaded.file {
+            Some(file) if folder.path().is_some() => record_of(file),
+            _ => None,
+        };
         Self {
-            record: file.and_then(record_of),
+            record,
             folder: folder.clone(),
             is_named: matches!(loaded.place("dataDir"), Origin::CommandLine(_) | Origin::Environment(_)),
             has_users: None,

@@ -67,7 +67,11 @@ impl Node {
 
     /// Reloads and applies the configuration, or logs why it cannot and schedules a retry.
     pub(super) async fn reload(&mut self, trigger: ReloadTrigger) {
-        let earlier = self.failed_reload.take().filter(|_| trigger == ReloadTrigger::Retry);
+        if trigger != ReloadTrigger::Retry {
+            // Only a retry continues an earlier failure.
+            self.failed_reload = None;
+        }
+        let earlier = self.failed_reload.take();
         let span = earlier.is_none().then(|| Trace::Local(SpanKey::random()).root("reload configuration"));
         let span = span.map(|span| span.fail("not reloaded: see the log"));
         let Err(mut errors) = self.try_reload().await else {
