@@ -105,7 +105,7 @@ fn without_effect(page: &mut String) {
          | Key | Level | Takes | Default | |\n|---|---|---|---|---|\n",
     );
     for (table, level) in [(&keys::GLOBAL, "top"), (&keys::PATH, "path")] {
-        for key in table.keys().filter(|key| key.since.is_none()) {
+        for key in table.keys().filter(|key| !key.is_served) {
             let _ = writeln!(
                 page,
                 "| `{}` | {level} | {} | {} | {} |",
@@ -119,8 +119,7 @@ fn without_effect(page: &mut String) {
 }
 
 fn table(page: &mut String, table: &KeyTable) {
-    for KeyGroup { title, keys } in table.groups.iter().filter(|group| group.keys.iter().any(|key| key.since.is_some()))
-    {
+    for KeyGroup { title, keys } in table.groups.iter().filter(|group| group.keys.iter().any(|key| key.is_served)) {
         let _ = write!(page, "\n### {title}\n\n");
         rows(page, keys, None);
     }
@@ -133,9 +132,8 @@ fn section(page: &mut String, name: &str, keys: &[Key]) {
 
 /// Keys inside a map are reloaded together with `parent`, the top-level key that contains them.
 fn rows(page: &mut String, keys: &[Key], parent: Option<&Key>) {
-    page.push_str("| Key | Takes | Default | Scope | Reload | Served since | |\n|---|---|---|---|---|---|---|\n");
-    for key in keys {
-        let Some(since) = key.since else { continue };
+    page.push_str("| Key | Takes | Default | Scope | Reload | |\n|---|---|---|---|---|---|\n");
+    for key in keys.iter().filter(|key| key.is_served) {
         let scope = match key.scope {
             Scope::Node => "node",
             Scope::SameOnAllNodes => "node, same on all",
@@ -149,7 +147,7 @@ fn rows(page: &mut String, keys: &[Key], parent: Option<&Key>) {
         let Key { name, doc, .. } = key;
         let takes = key.kind.expected();
         let default = default(key);
-        let _ = writeln!(page, "| `{name}` | {takes} | {default} | {scope} | {reload} | {since} | {doc} |");
+        let _ = writeln!(page, "| `{name}` | {takes} | {default} | {scope} | {reload} | {doc} |");
     }
 }
 

@@ -65,7 +65,7 @@ impl KeySet {
     pub(crate) fn only(&self, keys: impl IntoIterator<Item = &'static Key>) -> Self {
         let changed = |key: &Key| {
             let value = self.set.get(key.name)?;
-            (key.since.is_some() && default_of(key).as_ref() != Some(value)).then(|| (key.name, value.clone()))
+            (key.is_served && default_of(key).as_ref() != Some(value)).then(|| (key.name, value.clone()))
         };
         Self { defaults: self.defaults, set: keys.into_iter().filter_map(changed).collect() }
     }

@@ -352,7 +352,7 @@ impl Layers {
 fn needs_advice(level: KeyLevel<'_>, old: &DeprecatedKey, node: &YamlNode) -> bool {
     let read = |kind: &Kind| check(node, old.name, kind, &mut Vec::new());
     let differs = |table: &KeyTable, new: &str, read: &dyn Fn(&Kind) -> Option<Value>| {
-        table.find(new).is_some_and(|key| key.since.is_some() && read(&key.kind) != default_value(table, new))
+        table.find(new).is_some_and(|key| key.is_served && read(&key.kind) != default_value(table, new))
     };
     let table = level.table();
     match old.now {

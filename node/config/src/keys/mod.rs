@@ -1,7 +1,7 @@
-//! The table of keys: name, kind, default, scope, first supporting version, and a one-line description.
+//! The table of keys: name, kind, default, scope, and a one-line description.
 //!
-//! The loader, the documentation and the defaults all use this table, so they cannot diverge. A key without `since` is
-//! accepted, but has no effect.
+//! The loader, the documentation and the defaults all use this table, so they cannot diverge. A key that is not
+//! served is accepted, but has no effect.
 //!
 //! `check` validates one value, and `layers` collects the values with their origins. `json`, `shared` and `stored_keys` hold
 //! them as the API and the cluster do.
@@ -53,8 +53,8 @@ pub struct Key {
     pub scope: Scope,
     /// When a changed value takes effect in a running node.
     pub reload: Reload,
-    /// The first version that supports the key; `None` if it is accepted but has no effect yet.
-    pub since: Option<&'static str>,
+    /// Whether the key has an effect. Other keys are only accepted.
+    pub is_served: bool,
     /// The description for the reference and the sample file.
     pub doc: &'static str,
 }
@@ -264,7 +264,7 @@ pub(crate) enum Precondition {
 
 /// Declares a node-local key that is accepted but not served yet.
 pub(crate) const fn key(name: &'static str, kind: Kind, default: &'static str, doc: &'static str) -> Key {
-    Key { name, kind, default, scope: Scope::Node, reload: Reload::Now, since: None, doc }
+    Key { name, kind, default, scope: Scope::Node, reload: Reload::Now, is_served: false, doc }
 }
 
 impl Key {
@@ -283,15 +283,9 @@ impl Key {
         group.first().filter(|switch| switch.name != self.name).map(|switch| Precondition::Server(switch.name))
     }
 
-    /// Marks the key as served since the first version.
+    /// Marks the key as having an effect.
     pub(crate) const fn served(mut self) -> Self {
-        self.since = Some("0.1.0");
-        self
-    }
-
-    /// Marks the key as served since a later version.
-    pub const fn since(mut self, version: &'static str) -> Self {
-        self.since = Some(version);
+        self.is_served = true;
         self
     }
 

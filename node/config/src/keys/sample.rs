@@ -57,7 +57,7 @@ fn heading(file: &mut String, indent: &str, title: &str) {
 }
 
 fn entry(file: &mut String, indent: &str, key: &Key) {
-    let not_yet = if key.since.is_none() { " (not yet)" } else { "" };
+    let not_yet = if key.is_served { "" } else { " (not yet)" };
     let _ = writeln!(file, "{indent}# {}{not_yet}", key.doc);
     match key.kind {
         // A section is commented out, as a template for the user.

@@ -165,7 +165,7 @@ impl ProxyHeader {
     /// Declares a server's key for this setting.
     pub(crate) const fn key(name: &'static str) -> Key {
         let doc = "Whether those proxies send a PROXY header. With `optional`, it is read if it is there.";
-        keys::key(name, Kind::Choice(&["optional", "required", "never"]), "optional", doc).since("0.3.0")
+        keys::key(name, Kind::Choice(&["optional", "required", "never"]), "optional", doc).served()
     }
 }
 

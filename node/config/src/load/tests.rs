@@ -419,7 +419,7 @@ fn alias_expansion_is_limited() {
 
 #[test]
 fn every_served_list_of_proxies_is_checked() {
-    let lists = keys::GLOBAL.keys().filter(|key| key.name.ends_with("TrustedProxies") && key.since.is_some());
+    let lists = keys::GLOBAL.keys().filter(|key| key.name.ends_with("TrustedProxies") && key.is_served);
     let lists: Vec<_> = lists.map(|key| key.name).collect();
     assert!(lists.contains(&"webrtcTrustedProxies"));
     for key in lists {
@@ -437,7 +437,7 @@ fn every_served_address_is_a_declared_listener() {
     let config =
         case(&format!("{optional}metrics: yes\nplayback: yes\nacme: yes\nacmeDomains: [a.test]\n")).load().config;
     let declared: Vec<_> = config.listeners().iter().map(|listener| listener.key).collect();
-    for key in keys::GLOBAL.keys().filter(|key| key.since.is_some()) {
+    for key in keys::GLOBAL.keys().filter(|key| key.is_served) {
         let is_address = matches!(key.kind, keys::Kind::Address | keys::Kind::OptionalAddress);
         assert_eq!(declared.contains(&key.name), is_address, "{}", key.name);
     }

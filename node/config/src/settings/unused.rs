@@ -70,7 +70,7 @@ pub(crate) fn warn_of_unserved_keys(layers: &mut Layers, config: &Config) {
     let levels = [(&keys::GLOBAL, None, &layers.global), (&keys::PATH, None, &layers.path_defaults)];
     for (table, path, values) in levels.into_iter().chain(paths) {
         for (name, setting) in values {
-            let Some(key) = table.find(name).filter(|key| key.since.is_none()) else { continue };
+            let Some(key) = table.find(name).filter(|key| !key.is_served) else { continue };
             // Disabling an unsupported feature already has the intended effect.
             let is_harmless = setting.value == Value::Bool(false)
                 || default_value(table, name).as_ref() == Some(&setting.value)

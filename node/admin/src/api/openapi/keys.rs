@@ -68,7 +68,7 @@ fn property(key: &Key) -> Option<Value> {
         schema["type"] = json!([schema["type"], "null"]);
         schema.get_mut("enum").and_then(Value::as_array_mut).into_iter().for_each(|words| words.push(Value::Null));
     }
-    let unserved = if key.since.is_none() { " It has no effect yet." } else { "" };
+    let unserved = if key.is_served { "" } else { " It has no effect yet." };
     let protected = if is_protected(key.name) { " Changing it needs credentials." } else { "" };
     schema["description"] = format!("{} Takes {}.{unserved}{protected}", key.doc, key.kind.expected()).into();
     Some(schema)

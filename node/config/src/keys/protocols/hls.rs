@@ -54,13 +54,13 @@ static KEYS: &[Key] = &[
     key("hlsSegmentMaxSize", Size, "50M", "Maximum segment size.").shared().for_new_streams().served(),
     key("hlsDirectory", Text, "", "Also write each running muxer's playlists and segments to this folder.")
         .for_new_streams()
-        .since("0.2.0"),
+        .served(),
     key("hlsMuxerCloseAfter", Duration(0, CENTURY), "60s", "Stop the muxer this long after the last request.")
         .shared()
         .served(),
     key("hlsCDNSecret", Secret, "", "Secret with which a CDN authenticates.").shared().served(),
     key("hlsPlayback", Bool, "yes", "With `playback`, also serve recordings on this port, for the page's timeline.")
-        .since("0.2.0"),
+        .served(),
 ];
 
 fn declare(keys: &KeySet) -> Declaration {

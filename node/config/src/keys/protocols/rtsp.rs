@@ -42,8 +42,8 @@ static KEYS: &[Key] = &[
     key("multicastIPRange", MulticastRange, "224.1.0.0/16", "Addresses for multicast.").served(),
     key("multicastRTPPort", Port, "8002", "RTP over multicast; an even port.").served(),
     key("multicastRTCPPort", Port, "8003", "RTCP over multicast; the port after RTP's.").served(),
-    key("srtpAddress", Address, ":8004", "SRTP over UDP; an even port.").since("0.2.0"),
-    key("srtcpAddress", Address, ":8005", "SRTCP over UDP; the port after SRTP's.").since("0.2.0"),
+    key("srtpAddress", Address, ":8004", "SRTP over UDP; an even port.").served(),
+    key("srtcpAddress", Address, ":8005", "SRTCP over UDP; the port after SRTP's.").served(),
     key("multicastSRTPPort", Port, "8006", "SRTP over multicast; an even port."),
     key("multicastSRTCPPort", Port, "8007", "SRTCP over multicast; the port after SRTP's."),
     key("rtspServerKey", Text, "server.key", "File with the private key, for RTSPS.").served(),
@@ -53,7 +53,7 @@ static KEYS: &[Key] = &[
     key("rtspTrustedProxies", Texts, "[]", "Proxies trusted to report the client's address (PROXY protocol).").served(),
     ProxyHeader::key("rtspProxyHeader"),
     key("onvifEventAddress", OptionalAddress, "", "Listen address for ONVIF cameras that can only push their events.")
-        .since("0.4.0"),
+        .served(),
 ];
 
 fn declare(keys: &KeySet) -> Declaration {

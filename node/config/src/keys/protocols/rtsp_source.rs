@@ -16,7 +16,7 @@ pub(super) const KIND: SourceKind = SourceKind {
 pub(super) static KEYS: &[Key] = &[
     key("rtspDemuxMpegts", Bool, "no", "Split an RTSP publisher's or source's single MPEG-TS track into its tracks.")
         .shared()
-        .since("0.2.0"),
+        .served(),
     key(
         "rtspTransport",
         Choice(&["automatic", "udp", "multicast", "tcp"]),
@@ -32,7 +32,7 @@ pub(super) static KEYS: &[Key] = &[
         "Client for pulling RTSP; `auto` tries `weft`, then `retina` after a protocol error.",
     )
     .shared()
-    .since("0.2.0"),
+    .served(),
     key("rtspAnyPort", Bool, "no", "Accept RTP from ports that the server did not announce.").shared().served(),
     key("rtspRangeType", Choice(&["", "clock", "npt", "smpte"]), "", "Type of the Range header.").shared().served(),
     key("rtspRangeStart", Text, "", "Start of the range.").shared().served(),
@@ -45,7 +45,7 @@ pub(super) static KEYS: &[Key] = &[
         "The events of an `onvif://` source that start clips and reach webhooks. With `[]`, Weft does not subscribe.",
     )
     .shared()
-    .since("0.3.0"),
+    .served(),
     key(
         "onvifRecordFallback",
         Bool,
@@ -53,7 +53,7 @@ pub(super) static KEYS: &[Key] = &[
         "Record a path with `recordPreRoll` all the time while its camera's events, which once worked, are down.",
     )
     .shared()
-    .since("0.4.0"),
+    .served(),
 ];
 
 /// How one source is pulled.

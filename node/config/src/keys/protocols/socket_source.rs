@@ -31,7 +31,7 @@ pub const MPEGTS: ProtocolSection = ProtocolSection {
 /// RTP on a UDP port or a Unix socket.
 pub const RTP: ProtocolSection = ProtocolSection {
     title: "RTP sources",
-    path_keys: &[key("rtpSDP", Text, "", "The SDP of a plain RTP source.").shared().since("0.2.0")],
+    path_keys: &[key("rtpSDP", Text, "", "The SDP of a plain RTP source.").shared().served()],
     source: Some(SourceKind {
         name: "rtpSource",
         schemes: &["udp+rtp", "unix+rtp"],

@@ -33,34 +33,32 @@ pub const PATH_PORTS: &str = "srtPathPorts";
 pub const DEFAULT_ACTION: &str = "srtDefaultAction";
 
 static KEYS: &[Key] = &[
-    key("srt", Bool, "yes", "The SRT server.").since("0.2.0"),
+    key("srt", Bool, "yes", "The SRT server.").served(),
     key(ADDRESS, Kind::Address, ":8890", "SRT over UDP. If the default port is taken, the node runs without it.")
-        .since("0.2.0"),
+        .served(),
     key(
         PATH_PORTS,
         Records(&["address", "path", "action", "query"]),
         "[]",
         "Ports that each serve one path, for devices that send no stream id. `action` is `publish` (default) or `read`.",
     )
-    .since("0.2.0"),
+    .served(),
     key(DEFAULT_ACTION, Choice(&["read", "publish"]), "read", "What a caller does whose stream id is only a path.")
-        .since("0.3.0"),
+        .served(),
 ];
 
 static PATH_KEYS: &[Key] = &[
-    key("srtPublishPassphrase", Secret, "", "Passphrase for SRT publishers; 10 to 79 characters.")
-        .shared()
-        .since("0.2.0"),
-    key("srtReadPassphrase", Secret, "", "Passphrase for SRT readers; 10 to 79 characters.").shared().since("0.2.0"),
+    key("srtPublishPassphrase", Secret, "", "Passphrase for SRT publishers; 10 to 79 characters.").shared().served(),
+    key("srtReadPassphrase", Secret, "", "Passphrase for SRT readers; 10 to 79 characters.").shared().served(),
     key("srtLatency", Kind::Duration(0, 65_535), "120ms", "Minimum time for repairing loss. A peer may ask for more.")
         .shared()
-        .since("0.2.0"),
+        .served(),
     key("srtOverhead", Int(5, 1_000), "25", "Percentage by which an SRT sender may exceed the stream's rate.")
         .shared()
-        .since("0.3.0"),
+        .served(),
     key("srtIdleTimeout", Kind::Duration(0, DAY), "0s", "How long an SRT peer may be silent; 0 uses `readTimeout`.")
         .shared()
-        .since("0.2.0"),
+        .served(),
 ];
 
 /// An entry of `srtPathPorts`.

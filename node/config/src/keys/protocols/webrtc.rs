@@ -33,7 +33,7 @@ static KEYS: &[Key] = &[
     key("webrtcLocalTCPAddress", OptionalAddress, "", "ICE over TCP.").served(),
     key("webrtcIPsFromInterfaces", Bool, "yes", "Advertise the interfaces' addresses as ICE candidates.").served(),
     key("webrtcIPsFromInterfacesList", Texts, "[]", "Advertise only these interfaces.").served(),
-    key("webrtcIPsFromInterfacesExcludeList", Texts, "[]", "Do not advertise these interfaces.").since("0.3.0"),
+    key("webrtcIPsFromInterfacesExcludeList", Texts, "[]", "Do not advertise these interfaces.").served(),
     key("webrtcAdditionalHosts", Texts, "[]", "More hosts and addresses to advertise to clients.").served(),
     key(
         "webrtcICEServers2",

@@ -25,7 +25,7 @@ pub(crate) static AUTH: &[Key] = &[
         "no",
         "With `http` or `jwt`, let `authInternalUsers` decide for the names and networks that it lists.",
     )
-    .since("0.2.0"),
+    .served(),
     shared("authHTTPAddress", Secret, "", "URL of the authentication server, for `http`."),
     shared("authHTTPFingerprint", Text, "", "Fingerprint of that server's certificate."),
     shared("authHTTPExclude", PERMISSIONS, "[]", "Actions that skip HTTP authentication."),
@@ -37,16 +37,16 @@ pub(crate) static AUTH: &[Key] = &[
         "100",
         "How many paths the server is asked about at a login to the console, unless its response lists `paths`.",
     )
-    .since("0.4.0"),
+    .served(),
     shared(
         "authHTTPStreamKeys",
         Bool,
         "no",
         "Treat a publisher's path as a secret stream key. The server's response gives the public `path` and `user`.",
     )
-    .since("0.2.0"),
+    .served(),
     shared("authHTTPCameraActions", Bool, "no", "Ask the server about `ptz` and `talk`, instead of refusing them.")
-        .since("0.3.0"),
+        .served(),
     shared("authJWTJWKS", Text, "", "URL of the JWKS, for `jwt`."),
     shared("authJWTJWKSFingerprint", Text, "", "Fingerprint of that server's certificate."),
     shared("authJWTJWKSRefresh", Duration(1_000, DAY), "1h", "Fetch the keys again when they are this old."),
@@ -58,7 +58,7 @@ pub(crate) static AUTH: &[Key] = &[
         "disconnect",
         "What happens to a running session when its token expires.",
     )
-    .since("0.2.0"),
+    .served(),
     shared("authJWTIssuer", Text, "", "Required issuer of tokens."),
     shared("authJWTAudience", Text, "", "Required audience of tokens."),
     shared(

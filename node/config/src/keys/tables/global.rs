@@ -28,14 +28,14 @@ pub(crate) static GENERAL: &[Key] = &[
         "0s",
         "Delay media for RTSP, RTMP and SRT readers by up to this long, at most 300 ms, and send it in fewer writes. Saves CPU.",
     )
-    .since("0.2.0"),
+    .served(),
     key(
         "drainDelay",
         Duration(0, 600_000),
         "5s",
         "How long a draining node fails its readiness checks before it refuses clients; at most half the drain's deadline.",
     )
-    .since("0.2.0"),
+    .served(),
     key(
         "writeQueueSize",
         PowerOfTwo,
@@ -63,7 +63,7 @@ pub(crate) static WEFT: &[Key] = &[
         "With `mediamtx`, use MediaMTX's defaults where they differ, and report its version in `/v3/info`.",
     )
     .shared()
-    .since("0.3.0"),
+    .served(),
     key(
         "mode",
         Choice(&["standalone", "cluster", "witness", "edge", "pool"]),
@@ -80,18 +80,18 @@ pub(crate) static WEFT: &[Key] = &[
         "How long a pool node, or a cluster node that runs as a service, drains before it stops; 0s stops it at once.",
     )
     .served()
-    .since("0.2.0"),
+    .served(),
     key("workers", Int(0, 1024), "0", "Worker threads; 0 is one for each core.").served().at_restart(),
-    key("ffmpegPath", Text, "ffmpeg", "The program that transcodes. A bare name is looked up in `PATH`.").since("0.3.0"),
+    key("ffmpegPath", Text, "ffmpeg", "The program that transcodes. A bare name is looked up in `PATH`.").served(),
     key(
         "transcodeEncoder",
         Choice(&["auto", "nvenc", "qsv", "vaapi", "v4l2", "videotoolbox", "software", "none"]),
         "auto",
         "The encoder to try first; software stands in if it fails. With `none`, this node does not transcode.",
     )
-    .since("0.3.0"),
-    key("transcodeGpu", Int(0, 63), "0", "The GPU that encodes. 1 is `/dev/dri/renderD129`, or NVIDIA's second.").since("0.4.0"),
-    key("transcodeSlots", Int(0, 1024), "0", "How many outputs this node transcodes at once; 0 is one for each core.").since("0.3.0"),
+    .served(),
+    key("transcodeGpu", Int(0, 63), "0", "The GPU that encodes. 1 is `/dev/dri/renderD129`, or NVIDIA's second.").served(),
+    key("transcodeSlots", Int(0, 1024), "0", "How many outputs this node transcodes at once; 0 is one for each core.").served(),
     key("logBudget", Budget, "25%", "Total memory for all stream logs and their HLS segments.").served().at_restart(),
     key("groupMaxBytes", Size, "32M", "A group of pictures that grows beyond this is cut.").served(),
     key("groupMaxAge", Duration(100, DAY), "20s", "A group of pictures that lasts longer than this is cut.").served(),
@@ -118,14 +118,14 @@ pub(crate) static WEFT: &[Key] = &[
         "",
         "The only header in which trusted HTTP proxies report the client; empty for `X-Forwarded-For` or `X-Real-IP`.",
     )
-    .since("0.2.0"),
+    .served(),
     key(
         "apiPrivilegedIPs",
         Texts,
         "[]",
         "Networks whose API clients may change protected keys and see secrets without credentials. They still need `api`.",
     )
-    .since("0.3.0"),
+    .served(),
     key(
         "apiPatchNull",
         Choice(&["remove", "ignore"]),
@@ -133,7 +133,7 @@ pub(crate) static WEFT: &[Key] = &[
         "What `null` in a PATCH means: reset the key, or leave it as it is. In a JSON merge patch, it always resets.",
     )
     .shared()
-    .since("0.2.0"),
+    .served(),
     key("cluster", Section(CLUSTER), "", "Cluster settings of this node.").at_restart().served(),
 ];
 
@@ -214,7 +214,7 @@ pub(crate) static CLUSTER: &[Key] = &[
     .same_on_all_nodes()
     .served(),
     key("metered", Bool, "no", "On an edge, save traffic on its uplink. Its failure is then noticed after 72 s.")
-        .since("0.3.0"),
+        .served(),
     key("join", Secret, "", "A join token from `weft cluster token`; used if the node is not in a cluster yet.")
         .served(),
     key("bootstrap", Section(BOOTSTRAP), "", "How a new cluster forms.").served(),

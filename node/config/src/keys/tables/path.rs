@@ -45,8 +45,8 @@ pub(crate) static SOURCE: &[Key] = &[
         "Disconnect a publisher that keeps sending more bits per second; 0 is no limit. Applies to new publishers.",
     )
     .shared()
-    .since("0.3.0"),
-    key("useAbsoluteTimestamp", Bool, "no", "Date HLS segments and recordings by the publisher's clock instead of the node's.").shared().since("0.2.0"),
+    .served(),
+    key("useAbsoluteTimestamp", Bool, "no", "Date HLS segments and recordings by the publisher's clock instead of the node's.").shared().served(),
     key("overridePublisher", Bool, "yes", "A new publisher replaces the current one.").shared().served(),
     key("alwaysAvailable", Bool, "no", "The path can be read even without a publisher.").shared().served(),
     key(
@@ -57,7 +57,7 @@ pub(crate) static SOURCE: &[Key] = &[
     )
     .shared().served(),
     key("alwaysAvailableFile", Text, "", "MP4 file to repeat while the path has no publisher.").shared().served(),
-    key("alwaysAvailableRecorded", Bool, "no", "Also record what plays while the path has no publisher.").shared().since("0.3.0"),
+    key("alwaysAvailableRecorded", Bool, "no", "Also record what plays while the path has no publisher.").shared().served(),
     key("fallback", Text, "", "Where readers are sent if there is no publisher: `/path` or a URL.").shared().served(),
     key(
         "renditions",
@@ -66,7 +66,7 @@ pub(crate) static SOURCE: &[Key] = &[
         "Other versions of the video, best first: paths such as `[door-sub]`, or video tracks such as `[{name: low, track: 2}]`. An `onvif://` source has `[{name: sub, profile: 2}]` by default.",
     )
     .shared()
-    .since("0.3.0"),
+    .served(),
     key(
         "transcode",
         Records(&["name", "codec", "height", "bitrate", "frameRate"]),
@@ -74,8 +74,8 @@ pub(crate) static SOURCE: &[Key] = &[
         "Renditions that ffmpeg makes while they are read: `[720p, 360p]`, or `[h264]` for readers that cannot take the original.",
     )
     .shared()
-    .since("0.3.0"),
-    key("transcodeNodes", Texts, "[]", "The nodes that may transcode the path; empty for any but edges.").shared().since("0.3.0"),
+    .served(),
+    key("transcodeNodes", Texts, "[]", "The nodes that may transcode the path; empty for any but edges.").shared().served(),
     key(
         "forward",
         Records(&["dest", "destFingerprint", "whipBearerToken", "audioTrack", "rendition", "disabled"]),
@@ -83,15 +83,15 @@ pub(crate) static SOURCE: &[Key] = &[
         "Servers that the path's owner sends the stream to: `rtmp(s)://`, `rtsp(s)://`, `srt://`, `udp://` or `whip(s)://`.",
     )
     .shared()
-    .since("0.2.0"),
+    .served(),
 ];
 
 pub(crate) static WEFT: &[Key] = &[
-key("title", Text, "", "The name that the console shows for a named path, in any script.").shared().since("0.4.0"),
-key("addedInRevision", Int(0, i64::MAX), "0", "Maintained by the API: tells a recorded path from an earlier one of its name.").shared().since("0.4.0"),
+key("title", Text, "", "The name that the console shows for a named path, in any script.").shared().served(),
+key("addedInRevision", Int(0, i64::MAX), "0", "Maintained by the API: tells a recorded path from an earlier one of its name.").shared().served(),
     key("disabled", Bool, "no", "Keep the path's settings and recordings, but end its stream and refuse its clients.")
         .shared()
-        .since("0.2.0"),
+        .served(),
     key(
         "sourceZone",
         Text,
@@ -99,7 +99,7 @@ key("addedInRevision", Int(0, i64::MAX), "0", "Maintained by the API: tells a re
         "Only nodes of this `cluster.zone` pull the source, or run the path's `runOnInit`, `runOnDemand` or filler.",
     )
     .shared()
-    .since("0.2.0"),
+    .served(),
     key(
         "sourceNodes",
         Texts,
@@ -107,7 +107,7 @@ key("addedInRevision", Int(0, i64::MAX), "0", "Maintained by the API: tells a re
         "Only nodes with these names do. An edge gets a source only through this key or `sourceZone`.",
     )
     .shared()
-    .since("0.2.0"),
+    .served(),
     key(
         "sourceExclusive",
         Bool,
@@ -123,7 +123,7 @@ key("addedInRevision", Int(0, i64::MAX), "0", "Maintained by the API: tells a re
         "A second node pulls the source too, so that no frame is lost when the first one fails.",
     )
     .shared()
-    .since("0.5.0"),
+    .served(),
     key(
         "forwardExclusive",
         Bool,
@@ -131,7 +131,7 @@ key("addedInRevision", Int(0, i64::MAX), "0", "Maintained by the API: tells a re
         "Stop forwarding while the node is cut off from its cluster, so that two nodes never forward at once.",
     )
     .shared()
-    .since("0.2.0"),
+    .served(),
     key("readerHold", Duration(0, DAY), "10s", "How long readers wait for the publisher to come back.")
         .shared()
         .served(),
@@ -144,7 +144,7 @@ key("addedInRevision", Int(0, i64::MAX), "0", "Maintained by the API: tells a re
     .shared()
     .served(),
     key("convertAudio", Bool, "yes", "Convert audio to AAC or Opus for readers that cannot take the original.")
-        .since("0.2.0")
+        .served()
         .shared(),
     key(
         "readerAudio",
@@ -152,16 +152,16 @@ key("addedInRevision", Int(0, i64::MAX), "0", "Maintained by the API: tells a re
         "automatic",
         "The audio codec for readers that can take it. `?audio=` in a reader's URL overrides it, except for `none`.",
     )
-    .since("0.2.0")
+    .served()
     .shared(),
-    key("recordRendition", Text, "", "The only video track to record, by its name in `renditions`. A change applies when the next recording starts.").shared().since("0.3.0"),
+    key("recordRendition", Text, "", "The only video track to record, by its name in `renditions`. A change applies when the next recording starts.").shared().served(),
     key(
         "recordAudio",
         Choice(&["original", "aac", "opus", "none"]),
         "original",
         "The audio codec of recordings. `none` applies at the next keyframe, and a codec when the next recording starts.",
     )
-    .since("0.2.0")
+    .served()
     .shared(),
     key("standby", Bool, "no", "A second publisher waits until the active one fails, instead of replacing it.")
         .shared()
@@ -197,7 +197,7 @@ pub(crate) static RECORD: &[Key] = &[
         "The users that may read new files, on Linux.",
     )
     .shared()
-    .since("0.2.0"),
+    .served(),
     key("recordPartDuration", Duration(1, DAY), "1s", "Duration of a part: the most that is lost in a crash.")
         .shared()
         .served(),
@@ -208,7 +208,7 @@ pub(crate) static RECORD: &[Key] = &[
         .served(),
     key("recordCopies", Int(1, 2), "1", "With 2, a second node of the cluster records the stream too.")
         .shared()
-        .since("0.2.0"),
+        .served(),
     key(
         "recordUploadPath",
         Text,
@@ -216,7 +216,7 @@ pub(crate) static RECORD: &[Key] = &[
         "Second storage for finished recordings: `s3://BUCKET/PREFIX`, or a folder. Empty is none.",
     )
     .shared()
-    .since("0.2.0"),
+    .served(),
     key(
         "recordUploadDeleteAfter",
         Duration(0, CENTURY),
@@ -224,7 +224,7 @@ pub(crate) static RECORD: &[Key] = &[
         "Delete recordings from the second storage after this time; 0s is never.",
     )
     .shared()
-    .since("0.2.0"),
+    .served(),
     key(
         "recordPreRoll",
         Duration(0, DAY),
@@ -232,7 +232,7 @@ pub(crate) static RECORD: &[Key] = &[
         "With `record: no`, how much is kept in memory for the start of an event's clip.",
     )
     .shared()
-    .since("0.2.0"),
+    .served(),
     key(
         "recordDeleteWhenOff",
         Bool,
@@ -240,10 +240,10 @@ pub(crate) static RECORD: &[Key] = &[
         "With `record: no`, apply `recordDeleteAfter` even if it is `1d`, its default.",
     )
     .shared()
-    .since("0.2.0"),
+    .served(),
     key("recordDeleteThroughLinks", Bool, "no", "Also delete recordings that are reached through a symbolic link.")
         .shared()
-        .since("0.2.0"),
+        .served(),
     key(
         "recordMinFree",
         Text,
@@ -251,7 +251,7 @@ pub(crate) static RECORD: &[Key] = &[
         "Disk space that recording leaves free: a size like `5G`, a share like `10%`, or `auto` (10%, at most 1G).",
     )
     .shared()
-    .since("0.2.0"),
+    .served(),
     key(
         "recordWhenFull",
         Choice(&["stop", "deleteOldest"]),
@@ -259,7 +259,7 @@ pub(crate) static RECORD: &[Key] = &[
         "At `recordMinFree`, stop until space is free, or delete the oldest recordings.",
     )
     .shared()
-    .since("0.2.0"),
+    .served(),
     key(
         "recordDeleteBeforeUpload",
         Bool,
@@ -267,7 +267,7 @@ pub(crate) static RECORD: &[Key] = &[
         "With `deleteOldest`, also delete recordings that await their upload, when they are the oldest ones.",
     )
     .shared()
-    .since("0.3.0"),
+    .served(),
 ];
 
 /// Keys that several protocols read. They are part of every set of protocol keys.
@@ -278,7 +278,7 @@ pub(crate) static INGEST: &[Key] = &[key(
     "The number of the program to take from an MPEG-TS publisher or source; 0 is the first.",
 )
 .shared()
-.since("0.2.0")];
+.served()];
 
 pub(crate) static PARTICULAR: &[Key] = &[
     key("moqTransport", Choice(&["quic", "webtransport"]), "quic", "How to pull MoQ.").shared(),
