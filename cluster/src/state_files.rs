@@ -1,5 +1,5 @@
 //! The table of everything in a node's data folder. A released name and its content never change;
-//! `docs/internals/formats.md` says what older releases do with each.
+//! `docs/internals/formats.md` describes their contents.
 //!
 //! This crate's files are written by the storage thread, and the others through `weft_base::state`.
 
