@@ -11,6 +11,7 @@ use super::files::IdentityFiles;
 use super::options::{BootstrapMode, BootstrapOptions};
 use super::outcome::{Bootstrap, JoinMode, bootstrap, greet};
 use super::secret::invitation_of;
+use crate::backoff::Backoff;
 use crate::identity::{Authority, AuthoritySeed, LeafKey};
 use crate::mesh::{JoinError, JoinedCluster, join};
 use crate::ownership::MemberInfo;
@@ -50,7 +51,7 @@ impl BootstrapOptions {
 
     async fn wait_for_admission(&self, token: &Token, facts: &MemberInfo) -> Result<JoinedCluster, BootstrapError> {
         let key = LeafKey::draw()?;
-        let mut delay = RETRY_DELAY_MIN;
+        let mut backoff = Backoff::new(RETRY_DELAY_MIN, RETRY_DELAY_MAX);
         loop {
             let error = match join(token, self.state.id, &key, facts.clone()).await {
                 Ok(joined) => return Ok(joined),
@@ -67,8 +68,7 @@ impl BootstrapOptions {
                 _ => return Err(error.into()),
             }
             self.progress.set_waiting(&format!("trying to join the pool at {}: {error}", token.addresses.join(", ")));
-            sleep(delay).await;
-            delay = (delay * 2).min(RETRY_DELAY_MAX);
+            sleep(backoff.next_delay()).await;
         }
     }
 }

@@ -15,6 +15,7 @@ use super::error::BootstrapError;
 use super::files::{self, IdentityFiles};
 use super::options::BootstrapOptions;
 use super::redeem;
+use crate::backoff::Backoff;
 use crate::membership::exit::MemberExit;
 use crate::membership::in_role::EdgeMember;
 use crate::membership::transport::NodeTransport;
@@ -43,7 +44,7 @@ pub(crate) struct EdgeRejoin {
     /// A token that could not be tried at the start.
     token: Option<Token>,
     next: Instant,
-    pause: Duration,
+    backoff: Backoff,
     /// When a certificate was last stored during this outage, and the members that came with it.
     stored: Option<(Instant, Vec<(NodeId, String)>)>,
     /// The last failure that was logged.
@@ -58,7 +59,7 @@ impl BootstrapOptions {
             seeds: self.seeds.clone(),
             token,
             next: Instant::now() + FIRST_ATTEMPT_AFTER,
-            pause: ATTEMPT_INTERVAL,
+            backoff: Backoff::new(ATTEMPT_INTERVAL, ATTEMPT_INTERVAL_MAX),
             stored: None,
             logged: None,
         };
@@ -77,7 +78,7 @@ impl EdgeRejoin {
         let is_connected = || !mesh.round_trips().is_empty();
         let is_stuck = member.is_offline() || !member.knows(member.id()) || files.leaf.is_over(member.wall());
         if is_connected() {
-            self.pause = ATTEMPT_INTERVAL;
+            self.backoff.reset();
             self.stored = None;
         }
         // A box that is refused has a valid certificate, so only a token can help it.
@@ -99,9 +100,13 @@ impl EdgeRejoin {
             attempt,
             Err(JoinError::Unreachable(_) | JoinError::Socket(_) | JoinError::Refused(JoinRefusal::NotNow))
         );
-        let pause = if is_unanswered { ATTEMPT_INTERVAL } else { self.pause };
+        let pause = if is_unanswered {
+            self.backoff.reset();
+            ATTEMPT_INTERVAL
+        } else {
+            self.backoff.next_delay()
+        };
         self.next = Instant::now() + pause;
-        self.pause = if is_unanswered { ATTEMPT_INTERVAL } else { (pause * 2).min(ATTEMPT_INTERVAL_MAX) };
         let is_stored = |joined: &JoinedCluster| {
             let is_recent = |(at, members): &(Instant, _)| at.elapsed() < STORE_INTERVAL && *members == joined.members;
             self.stored.as_ref().is_some_and(is_recent) && joined.authority == files.current.authority()

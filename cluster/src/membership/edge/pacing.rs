@@ -6,6 +6,8 @@ use std::time::Duration;
 
 use weft_proto::time::Now;
 
+use crate::backoff::Backoff;
+
 const PAUSE_MIN: Duration = Duration::from_millis(250);
 
 /// The longest pause while no core node responds, or none can decide. With the attempt's own two seconds, a working
@@ -48,7 +50,7 @@ impl CheckInPacing {
     /// Records the end of a round.
     pub(crate) fn tried(&mut self, is_refused: bool, now: Now) {
         let pause = match is_refused {
-            true => REFUSED_PAUSE_MIN.saturating_mul(1 << self.refusals.min(8)).min(REFUSED_PAUSE_MAX),
+            true => Backoff::new(REFUSED_PAUSE_MIN, REFUSED_PAUSE_MAX).delay_after(self.refusals),
             false => self.reason.map_or(Duration::ZERO, |(_, since)| now.since(since) / 4).clamp(PAUSE_MIN, PAUSE_MAX),
         };
         self.refusals = if is_refused { self.refusals + 1 } else { 0 };

@@ -10,6 +10,7 @@ use std::time::Duration;
 use weft_proto::time::Now;
 use weft_proto::wire::links::{LinkReport, ReportedLink};
 
+use crate::backoff::Backoff;
 use crate::ownership::NodeId;
 use crate::topology::LinkMap;
 
@@ -160,7 +161,8 @@ impl Gossip {
     pub(crate) fn probed(&mut self, node: NodeId, is_dialable: bool, now: Now) -> bool {
         let Some(peer) = self.peers.get_mut(&node) else { return false };
         peer.probe_failures = if is_dialable { 0 } else { peer.probe_failures + 1 };
-        peer.probe_at = Some(now.after((PROBE_DELAY * (1 << peer.probe_failures.min(8))).min(PROBE_DELAY_MAX)));
+        let delay = Backoff::new(PROBE_DELAY, PROBE_DELAY_MAX).delay_after(peer.probe_failures);
+        peer.probe_at = Some(now.after(delay));
         if is_dialable || peer.probe_failures >= PROBE_FAILURES_MIN {
             peer.is_dialable = Some(is_dialable);
         }
