@@ -10,7 +10,7 @@ use weft_proto::wire::check_in::{CheckIn, CheckInMessage, CheckInResponse};
 use weft_proto::wire::entry::NodeId;
 use weft_proto::wire::hello::ConnectionPurpose;
 
-use super::control::{HELLO_DEADLINE, greet, reach, resolve};
+use super::dial::{HELLO_DEADLINE, greet, reach, resolve};
 use super::hello::{read_body, read_head};
 use super::refusal::{CloseReason, ConnectionRefusal};
 use super::sockets::canonical;

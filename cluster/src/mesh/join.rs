@@ -3,13 +3,11 @@
 //! The new node authenticates the cluster by the hash of its CA certificate, and the cluster authenticates the node by
 //! the token's secret. A higher layer decides on admission; this module only provides the rate-limited endpoint.
 
-use std::collections::BTreeMap;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use parking_lot::Mutex;
 use quinn::{ClientConfig, Connection, ConnectionError, Endpoint, TransportErrorCode};
 use rustls::pki_types::CertificateDer;
 use tokio::sync::oneshot;
@@ -20,23 +18,14 @@ use weft_proto::wire::hello::ClusterId;
 use weft_proto::wire::join::{JoinAccepted, JoinMessage, JoinRefusal, JoinRequest, JoinResponse, RenewalRequest};
 use weft_proto::wire::token::Token;
 
-use super::control::{HELLO_DEADLINE, resolve, transport};
+use super::dial::{HELLO_DEADLINE, resolve};
 use super::hello::{read_body, read_head};
+use super::incoming::IncomingJoin;
+use super::quic::transport;
 use super::refusal::{CloseReason, ConnectionRefusal};
 use super::{Shared, tls};
 use crate::identity::{CaCertificate, IdentityError, Leaf, LeafKey, is_pinned};
-use crate::limits::{HANDSHAKE_DEADLINE, JOINS_BURST, JOINS_PER_ADDRESS_BURST, JOINS_PER_SECOND, REFUSALS_LOGGED_MAX};
-
-/// A join or renewal request from another node.
-#[derive(Debug)]
-pub struct IncomingJoin {
-    /// The request.
-    pub ask: JoinMessage,
-    /// The sender's address.
-    pub from: SocketAddr,
-    /// Receives the response, which is due within five seconds.
-    pub reply: oneshot::Sender<JoinResponse>,
-}
+use crate::limits::HANDSHAKE_DEADLINE;
 
 /// The result of a successful join. It is written to disk before the node's mesh starts.
 #[derive(Debug)]
@@ -230,57 +219,6 @@ pub(super) async fn handle_request(
     Ok(())
 }
 
-/// Rate-limits join requests per address and in total. Does not apply to member connections.
-#[derive(Debug)]
-pub(super) struct JoinRateLimiter(Mutex<TokenBuckets>);
-
-#[derive(Debug)]
-struct TokenBuckets {
-    all: TokenBucket,
-    by_address: BTreeMap<IpAddr, TokenBucket>,
-}
-
-#[derive(Clone, Copy, Debug)]
-struct TokenBucket {
-    tokens: f64,
-    at: Instant,
-}
-
-impl JoinRateLimiter {
-    pub(super) fn new(now: Instant) -> Self {
-        Self(Mutex::new(TokenBuckets {
-            all: TokenBucket { tokens: JOINS_BURST, at: now },
-            by_address: BTreeMap::new(),
-        }))
-    }
-
-    fn admits(&self, from: IpAddr, now: Instant) -> bool {
-        let TokenBuckets { all, by_address } = &mut *self.0.lock();
-        // A full bucket is equivalent to no bucket.
-        by_address.retain(|_, bucket| bucket.refill(JOINS_PER_ADDRESS_BURST, now) < JOINS_PER_ADDRESS_BURST);
-        if by_address.len() >= REFUSALS_LOGGED_MAX && !by_address.contains_key(&from) {
-            return false;
-        }
-        let own = by_address.entry(from).or_insert(TokenBucket { tokens: JOINS_PER_ADDRESS_BURST, at: now });
-        all.refill(JOINS_BURST, now);
-        let is_admitted = own.tokens >= 1.0 && all.tokens >= 1.0;
-        if is_admitted {
-            own.tokens -= 1.0;
-            all.tokens -= 1.0;
-        }
-        is_admitted
-    }
-}
-
-impl TokenBucket {
-    fn refill(&mut self, most: f64, now: Instant) -> f64 {
-        let since = now.saturating_duration_since(self.at).as_secs_f64();
-        self.tokens = (self.tokens + since * JOINS_PER_SECOND).min(most);
-        self.at = now;
-        self.tokens
-    }
-}
-
 /// The TLS alert for a certificate outside its dates (RFC 8446 section 6.2).
 const CERTIFICATE_EXPIRED: u8 = 45;
 /// How long to wait for an unresponsive node before trying the next.
@@ -288,22 +226,3 @@ const CONNECT_DEADLINE: Duration = Duration::from_secs(2);
 /// The cluster may take five seconds to read the request and five to decide.
 const ANSWER_DEADLINE: Duration = Duration::from_secs(12);
 const CLOSE_DEADLINE: Duration = Duration::from_millis(100);
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn limits_per_address_and_in_total() {
-        let start = Instant::now();
-        let join_limiter = JoinRateLimiter::new(start);
-        let address = |n: u8| IpAddr::from([10, 0, 0, n]);
-        let admitted = |n: u8, at: Instant| (0..1000).filter(|_| join_limiter.admits(address(n), at)).count();
-        assert_eq!(admitted(1, start), 8);
-        assert_eq!(admitted(1, start + Duration::from_secs(1)), 4);
-        let all: usize = (2..200).map(|n| admitted(n, start + Duration::from_secs(1))).sum();
-        assert_eq!(all, 24);
-        assert_eq!(admitted(1, start + Duration::from_secs(60)), 8);
-        assert_eq!(join_limiter.0.lock().by_address.len(), 1, "idle addresses are removed");
-    }
-}

@@ -19,7 +19,8 @@ use tokio_rustls::{TlsAcceptor, TlsConnector};
 use weft_proto::wire::entry::NodeId;
 use weft_proto::wire::hello::{ConnectionPurpose, Hello, HelloMessage};
 
-use super::control::{DialBackoff, HELLO_DEADLINE};
+use super::dial::HELLO_DEADLINE;
+use super::dial_backoff::DialBackoff;
 use super::faults::{self, FaultDirection};
 use super::handshake_limiter::{AddressTrust, HandshakePermit};
 use super::hello::read_hello;

@@ -12,18 +12,24 @@ mod address_book;
 mod calls;
 mod check_in;
 mod control;
+mod dial;
+mod dial_backoff;
 mod discovery;
 pub mod faults;
 mod forwarding;
 mod handshake_limiter;
 mod hello;
+mod incoming;
 mod join;
+mod join_limiter;
 mod lifeline;
 mod overtime;
 mod port_failure;
 mod probe;
 mod queries;
+mod quic;
 mod refusal;
+mod shared;
 mod sockets;
 mod status;
 mod table;
@@ -52,37 +58,40 @@ use weft_proto::wire::control::{ControlRequest, ControlResponse, Signal};
 use weft_proto::wire::entry::NodeId;
 use weft_proto::wire::hello::{ClusterId, ConnectionPurpose, Hello};
 
-use self::faults::{FaultDirection, Faults};
+use self::faults::Faults;
 use self::handshake_limiter::HandshakeLimiter;
-use self::join::JoinRateLimiter;
+use self::join_limiter::JoinRateLimiter;
 use self::refusal::{CloseReason, RefusalLog};
+use self::shared::{ClientConfigs, MeshCounters, Shared};
 use self::sockets::canonical;
-use self::status::MeshCounters;
+use self::table::PeerLink;
 pub(crate) use self::table::PeerTable;
-use self::table::{Displaced, PeerLink};
 use crate::identity::TlsIdentity;
 use crate::limits::{ANSWERS_BYTES_MAX, CALLS_BYTES_MAX, INCOMING_MAX, JOINS_WAITING_MAX};
 use crate::task::spawn_on;
 use crate::topology::Topology;
 
-pub(crate) use self::control::DialBackoff;
-pub(crate) use self::control::resolve;
 #[cfg(test)]
-pub(crate) use self::control::{HELLO_DEADLINE, IDLE_MILLIS, METERED_IDLE_MILLIS};
+pub(crate) use self::dial::HELLO_DEADLINE;
+pub(crate) use self::dial::resolve;
+pub(crate) use self::dial_backoff::DialBackoff;
 #[cfg(test)]
 pub(crate) use self::forwarding::is_forwardable;
 pub(crate) use self::hello::{read_body, read_head};
 pub(crate) use self::join::renew_as;
-pub use self::queries::IncomingQuery;
+#[cfg(test)]
+pub(crate) use self::quic::{IDLE_MILLIS, METERED_IDLE_MILLIS};
 pub(crate) use self::sockets::bind_udp;
 #[cfg(test)]
 pub(crate) use self::table::DialAction;
 
 pub use self::address_book::AddressBook;
-pub use self::join::{IncomingJoin, JoinError, JoinedCluster, join, renew};
+pub use self::incoming::{IncomingJoin, IncomingQuery};
+pub use self::join::{JoinError, JoinedCluster, join, renew};
 pub use self::lifeline::{TCP_ONLY, responds_on_tcp};
 pub use self::port_failure::PortFailure;
 pub use self::refusal::ConnectionRefusal;
+pub use self::shared::MeshAlert;
 pub use self::status::{LinkStatus, MeshCounts, PeerStatus};
 pub use self::transport::{CallError, EdgeLine, Incoming, NullTransport, PeerAddress, Transport};
 
@@ -118,84 +127,9 @@ pub struct MeshOutput {
     pub joins: mpsc::Receiver<IncomingJoin>,
 }
 
-/// A problem that the mesh cannot fix by itself.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum MeshAlert {
-    /// Another process has this node's id and certificate, and has just connected to this one.
-    Twin {
-        /// The other process's address.
-        address: SocketAddr,
-        /// The incarnation that it claims.
-        incarnation: u64,
-    },
-    /// A peer refuses this process because it knows a newer incarnation of this node
-    /// ([`ConnectionRefusal::OlderIncarnation`]) or is connected to another process
-    /// ([`ConnectionRefusal::SecondProcess`]).
-    Superseded {
-        /// The refusing peer.
-        by: NodeId,
-        /// The reason that it gave.
-        refusal: ConnectionRefusal,
-    },
-    /// An authenticated peer reports that this node was removed from the cluster.
-    Removed {
-        /// The reporting peer.
-        by: NodeId,
-    },
-}
-
 /// This node's connections to all other nodes. Cheap to clone.
 #[derive(Clone)]
 pub struct Mesh(Arc<Shared>);
-
-struct Shared {
-    /// This node's hello. Its cluster id and incarnation can change.
-    me: RwLock<Hello>,
-    is_edge: bool,
-    is_metered: AtomicBool,
-    seeds: Mutex<Vec<String>>,
-    /// Ends the pauses after refusals.
-    redial: Notify,
-    address: SocketAddr,
-    runtime: Handle,
-    endpoint: quinn::Endpoint,
-    /// Set before the endpoint is closed on purpose.
-    has_left: AtomicBool,
-    port_failure: PortFailure,
-    clients: ClientConfigs,
-    table: Mutex<PeerTable<Connection>>,
-    /// Signals changes to `table`.
-    changed: watch::Sender<()>,
-    /// When each link was established, by serial number.
-    since: Mutex<BTreeMap<u64, Instant>>,
-    /// Member addresses, used for dialing and to prioritize members' handshakes.
-    address_book: AddressBook,
-    topology: Topology,
-    faults: Option<Faults>,
-    incoming: mpsc::Sender<Incoming>,
-    notices: mpsc::Sender<MeshAlert>,
-    joins: mpsc::Sender<IncomingJoin>,
-    join_limiter: JoinRateLimiter,
-    handshakes: HandshakeLimiter,
-    refusal_log: RefusalLog,
-    counts: MeshCounters,
-    /// Destination of queries, once a handler has registered.
-    queries: Mutex<Option<mpsc::Sender<IncomingQuery>>>,
-    /// Remaining memory for reading large requests, in KiB.
-    request_memory: Semaphore,
-    /// Remaining memory for large responses. Kept separate so that a node that is reading responses can still serve
-    /// requests.
-    answer_memory: Semaphore,
-}
-
-/// Client configurations for dialing other nodes.
-struct ClientConfigs {
-    member: quinn::ClientConfig,
-    metered: quinn::ClientConfig,
-    anyone: quinn::ClientConfig,
-    lifeline: tokio_rustls::TlsConnector,
-}
 
 impl Mesh {
     /// Binds the sockets and starts listening. Must be called on the runtime that will run the mesh.
@@ -212,9 +146,9 @@ impl Mesh {
             version: config.version,
         };
         let clients = ClientConfigs {
-            member: control::client(&config.identity, tls::ServerAuth::Dialed)?,
-            metered: control::metered_client(&config.identity)?,
-            anyone: control::client(&config.identity, tls::ServerAuth::Any)?,
+            member: quic::client(&config.identity, tls::ServerAuth::Dialed)?,
+            metered: quic::metered_client(&config.identity)?,
+            anyone: quic::client(&config.identity, tls::ServerAuth::Any)?,
             lifeline: lifeline::connector(&config.identity)?,
         };
         let acceptor = lifeline::acceptor(&config.identity)?;
@@ -228,7 +162,7 @@ impl Mesh {
             redial: Notify::new(),
             address: sockets.address,
             runtime: Handle::current(),
-            endpoint: control::endpoint(&config.identity, sockets.udp, config.faults.clone())?,
+            endpoint: quic::endpoint(&config.identity, sockets.udp, config.faults.clone())?,
             has_left: AtomicBool::new(false),
             port_failure: config.port_failure,
             faults: config.faults,
@@ -430,62 +364,6 @@ impl Transport for Mesh {
         patience: Duration,
     ) -> Result<CheckInResponse, ConnectionRefusal> {
         check_in::ask(&self.0, address, request, patience).await
-    }
-}
-
-impl Shared {
-    fn change(&self, change: impl Fn(&mut Hello)) {
-        change(&mut self.me.write());
-        self.table.lock().change(change);
-    }
-
-    fn is_metered(&self) -> bool {
-        self.is_metered.load(Ordering::Relaxed)
-    }
-
-    /// Gracefully closes displaced connections and lifelines.
-    fn end(&self, left: Vec<Displaced<Connection>>, end: CloseReason) {
-        for one in left {
-            if let Some(close_signal) = one.close_signal {
-                close_signal.notify_one();
-            }
-            if let Some(link) = one.link {
-                end.close(&link.connection);
-            }
-        }
-    }
-
-    /// Builds this node's hello for a connection.
-    fn hello(&self, purpose: ConnectionPurpose) -> Hello {
-        Hello { purpose, ..self.me.read().clone() }
-    }
-
-    /// Records the resolved addresses of a member.
-    fn found(&self, node: NodeId, addresses: Vec<SocketAddr>) {
-        if let Some(faults) = &self.faults {
-            faults.found(node, addresses.iter().copied());
-        }
-        self.address_book.named(node, addresses);
-    }
-
-    /// Records an address observed on a connection, in addition to the peer's resolved addresses.
-    fn met(&self, node: NodeId, address: SocketAddr) {
-        if let Some(faults) = &self.faults {
-            faults.found(node, [address]);
-        }
-        self.address_book.met(node, address);
-    }
-
-    /// Waits while an injected partition blocks a node's packets in this direction.
-    async fn passable(&self, node: NodeId, direction: FaultDirection) {
-        if let Some(faults) = &self.faults {
-            faults.passable(node, direction).await;
-        }
-    }
-
-    fn notice(&self, notice: MeshAlert) {
-        // If the receiver is gone or full, drop the alert. It will be repeated.
-        let _ = self.notices.try_send(notice);
     }
 }
 

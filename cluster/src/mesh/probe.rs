@@ -10,7 +10,8 @@ use std::sync::Arc;
 use quinn::{Endpoint, EndpointConfig, Runtime as _, TokioRuntime};
 use weft_proto::wire::entry::NodeId;
 
-use super::control::{HELLO_DEADLINE, identify, reach};
+use super::control::identify;
+use super::dial::{HELLO_DEADLINE, reach};
 use super::{Shared, bind_udp, faults};
 use crate::identity::server_name;
 

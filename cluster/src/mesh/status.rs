@@ -10,6 +10,7 @@ use weft_proto::wire::entry::NodeId;
 
 use super::Mesh;
 use super::refusal::ConnectionRefusal;
+use super::shared::MeshCounters;
 use super::sockets::canonical;
 use super::table::PeerLink;
 
@@ -63,16 +64,6 @@ pub struct MeshCounts {
     pub calls_busy: u64,
     /// Calls of an unknown kind.
     pub calls_unknown: u64,
-}
-
-/// The atomic counters behind [`MeshCounts`].
-#[derive(Debug, Default)]
-pub(super) struct MeshCounters {
-    pub(super) links: AtomicU64,
-    pub(super) signals_dropped: AtomicU64,
-    pub(super) signals_unknown: AtomicU64,
-    pub(super) calls_busy: AtomicU64,
-    pub(super) calls_unknown: AtomicU64,
 }
 
 impl Mesh {

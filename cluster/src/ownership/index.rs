@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use weft_proto::id::PathName;
 use weft_proto::wire::entry::NodeId;
 
-use super::PathRecord;
+use super::record::PathRecord;
 
 /// Path names grouped by owner, by standby node, and by having no owner.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

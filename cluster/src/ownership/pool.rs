@@ -1,39 +1,15 @@
-//! The replicated state of protocol level 6: the tokens for pool nodes, and how each such node was admitted.
+//! Reads and changes the part of the state that concerns pool nodes.
 //!
 //! A pool node leaves nothing behind, not even a barred id, so the state does not grow as the nodes come and go.
 
 use std::collections::BTreeMap;
 
-use bincode::{Decode, Encode};
 use weft_proto::wire::entry::{EntryRefusal, EntryResponse, MemberInfo, NodeId, PoolChange, TokenHash};
 
 use super::levels::POOL_LEVEL;
+use super::pool_records::{PoolAdmission, PoolToken};
 use super::state::{State, done};
 use crate::limits::{PLACES_KEPT_FOR_CORE, POOL_TOKENS_MAX};
-
-/// Empty unless there is a pool node or a token.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
-pub(super) struct Pool {
-    pub(super) tokens: BTreeMap<TokenHash, PoolToken>,
-    admissions: BTreeMap<NodeId, PoolAdmission>,
-}
-
-/// A token that admits any number of pool nodes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct PoolToken {
-    /// The expiry time in microseconds since 1970.
-    pub expires_micros: i64,
-    /// The number of nodes that it has admitted.
-    pub used: u32,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
-struct PoolAdmission {
-    /// `None` if the node had the cluster's secret.
-    token: Option<TokenHash>,
-    /// The digest of its certificate request.
-    request: [u8; 32],
-}
 
 impl State {
     /// Whether a node is currently a member of the pool. Rights depend on this, and restrictions on [`NodeId::is_pool`].

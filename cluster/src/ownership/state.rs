@@ -15,12 +15,13 @@ use weft_proto::wire::entry::{
 
 use super::claims::Claims;
 use super::config_items::ConfigItems;
-use super::fleet::Fleet;
+use super::fleet_records::Fleet;
 use super::levels::{FLEET_LEVEL, POOL_LEVEL, SCALE_LEVEL, SEAM_LEVEL, SITES_LEVEL};
 use super::members::{MemberState, Members};
 use super::minor::{self, is_minor_document};
-use super::paths::{Owner, Paths, Standby};
-use super::pool::Pool;
+use super::paths::Paths;
+use super::pool_records::Pool;
+use super::record::{Owner, Standby};
 use super::sites::{Sites, SourceFind};
 use super::tokens::Tokens;
 use crate::limits::{DOCUMENT_BYTES_MAX, REVISIONS_BYTES_MAX, REVISIONS_KEPT};

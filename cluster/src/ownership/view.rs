@@ -13,9 +13,9 @@ use weft_proto::id::PathName;
 use weft_proto::wire::entry::{ItemChange, NodeId, TokenSigningKey};
 
 use super::config_items::ConfigItems;
-use super::fleet::EdgeRecord;
+use super::fleet_records::EdgeRecord;
 use super::members::MemberRecord;
-use super::paths::PathRecord;
+use super::record::PathRecord;
 use super::sites::SourceFind;
 use super::state::State;
 

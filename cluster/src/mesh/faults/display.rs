@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use super::{Fault, FaultDirection, FaultTarget};
+use super::{Fault, FaultTarget};
 
 impl fmt::Display for FaultTarget {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -35,13 +35,5 @@ impl fmt::Display for Fault {
         }
         effects.extend(self.bandwidth.map(|limit| format!("bandwidth {} bit/s", limit.bits_per_second)));
         f.write_str(&effects.join(", "))
-    }
-}
-
-pub(super) const fn direction(direction: Option<FaultDirection>) -> &'static str {
-    match direction {
-        Some(FaultDirection::In) => "in",
-        Some(FaultDirection::Out) => "out",
-        None => "both",
     }
 }

@@ -144,7 +144,11 @@ impl Faults {
         }
         table.last += 1;
         let number = table.last;
-        let way = display::direction(lease.direction);
+        let way = match lease.direction {
+            Some(FaultDirection::In) => "in",
+            Some(FaultDirection::Out) => "out",
+            None => "both",
+        };
         tracing::warn!(number, target = %lease.target, way, fault = %lease.fault, seed, ?lasts, "network fault injected");
         table.leases.insert(number, ActiveFault { lease, links: BTreeMap::new() });
         drop(table);
