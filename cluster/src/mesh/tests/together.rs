@@ -207,6 +207,21 @@ async fn older_incarnation_is_refused_and_alerted() {
 }
 
 #[tokio::test]
+async fn earlier_release_is_refused() {
+    let authority = authority();
+    let (current, earlier) = (MeshNode::start(&authority, 1), MeshNode::start(&authority, 2));
+    current.mesh.0.change(|me| (me.level_min, me.level_max) = weft_proto::wire::levels());
+    earlier.mesh.0.change(|me| me.level_max = weft_proto::wire::OLDEST_LEVEL - 1);
+    // An edge checks in on this kind of connection, and nodes that form a cluster find each other with it.
+    let met = earlier.mesh.acquaint(&current.mesh.address().to_string()).await;
+    assert_eq!(met, Err(ConnectionRefusal::Level));
+    introduce([&current, &earlier]);
+    until("refused", || current.mesh.refusals()[&ConnectionRefusal::Level] > 1).await;
+    assert_eq!(current.mesh.counts().links, 0);
+    assert!(ConnectionRefusal::Level.to_string().contains("to 0.5.0 first"));
+}
+
+#[tokio::test]
 async fn new_incarnation_reconnects_without_cut() {
     let authority = authority();
     for is_told_first in [false, true] {

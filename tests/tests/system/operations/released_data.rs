@@ -4,6 +4,7 @@
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::time::Duration;
 
 use serde_json::{Value, json};
 use tempfile::TempDir;
@@ -13,10 +14,11 @@ use weft_tests::clients::packets;
 use weft_tests::deadline::Deadline;
 use weft_tests::process::Process;
 use weft_tests::server::{Ports, certificate};
-use weft_tests::{http, rust_files, tools, wait};
+use weft_tests::{http, problems, rust_files, tools, wait};
 
 use crate::auth::link_lifetime::send_as;
 use crate::cluster::edges::{contents, holds};
+use crate::recording::support::{assert_says, run_weft};
 use crate::recording::{decode, download, files, playback_address};
 
 /// Each released commit, and whether its archive also has a user and recordings.
@@ -175,6 +177,22 @@ fn assert_copies_and_storage(api: SocketAddr, playback: SocketAddr, trio: &Path)
     assert!(status["storages"][0]["state"] == "ok" && status["problems"] == json!([]), "{status}");
 }
 
+/// Starts two of three nodes of release 0.1.0, whose stored level is too low for any change.
+fn assert_absent_member_holds_the_level_down(api: SocketAddr) {
+    let stored = unpack("4a50ae0");
+    let _nodes = ["n1", "n2"].map(|name| start(&stored.path().join("trio").join(name), "UTC"));
+    problems::wait_start(api, "levelHeldDown", &["n3", "weft cluster remove"]);
+    assert_configuration(api, true);
+    let add_path = || http::send("POST", api, "/v3/config/paths/add/later", "{}", Duration::from_secs(20)).unwrap();
+    let refused = add_path();
+    assert!(refused.status == 503 && refused.body.contains("n3 last ran a release before 0.5.0"), "{}", refused.body);
+
+    assert_says(run_weft(api, Path::new("/"), "cluster remove n3", None), 0, &[]);
+    problems::wait_end(api, "levelHeldDown");
+    assert_eq!(add_path().status, 200);
+    assert_configuration(api, true);
+}
+
 #[test]
 fn standalone_data_opens() {
     let _limit = Deadline::seconds(240);
@@ -244,4 +262,5 @@ fn cluster_data_opens() {
         }
         assert!(footage.iter().all(|(file, content)| std::fs::read(file).is_ok_and(|now| now == *content)));
     }
+    assert_absent_member_holds_the_level_down(address(1, 9997));
 }
