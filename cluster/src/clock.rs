@@ -11,26 +11,21 @@ use weft_proto::time::{Now, WallClock};
 #[derive(Clone, Copy, Debug)]
 pub struct Clock {
     start: Instant,
-    wall: WallSource,
-}
-
-#[derive(Clone, Copy, Debug)]
-enum WallSource {
-    Machine,
-    /// Unix time in microseconds at the clock's start. The simulation sets it; elapsed monotonic time is added to it.
-    Simulated(&'static AtomicI64),
+    /// In the simulation, Unix time in microseconds at the clock's start. Elapsed monotonic time is added to it.
+    simulated_start: Option<&'static AtomicI64>,
 }
 
 impl Clock {
     /// Starts a clock whose [`Now`] begins at one hour, so that subtracting a short duration never underflows.
     pub fn start() -> Self {
-        Self { start: Instant::now(), wall: WallSource::Machine }
+        Self { start: Instant::now(), simulated_start: None }
     }
 
     /// Starts a simulated clock. It follows the runtime's time, which may be paused. Its wall clock is `start_micros`
     /// plus the elapsed time.
-    pub fn simulated(start_micros: &'static AtomicI64) -> Self {
-        Self { start: Instant::now(), wall: WallSource::Simulated(start_micros) }
+    #[cfg(test)]
+    pub(crate) fn simulated(start_micros: &'static AtomicI64) -> Self {
+        Self { start: Instant::now(), simulated_start: Some(start_micros) }
     }
 
     /// Returns the current monotonic time.
@@ -59,7 +54,7 @@ impl Clock {
 
     /// Returns the current wall clock time. Only for display and capture times: correctness never depends on it.
     pub fn wall(&self) -> WallClock {
-        if let WallSource::Simulated(start) = self.wall {
+        if let Some(start) = self.simulated_start {
             let passed = i64::try_from(self.start.elapsed().as_micros()).unwrap_or(i64::MAX);
             return WallClock::from_unix_micros(start.load(Ordering::Relaxed).saturating_add(passed));
         }

@@ -193,13 +193,6 @@ impl Fabric {
         self.inner.directory.find(path).is_some_and(|shared| shared.active().is_some())
     }
 
-    /// Returns the [generation](crate::stream::Entry::generation) of the path's publisher, if it [is on this
-    /// node](Self::is_online_here).
-    pub fn publisher_generation(&self, path: &PathName) -> Option<u32> {
-        let publisher = self.inner.directory.find(path)?.active()?;
-        Some(publisher.target.lock().generation)
-    }
-
     /// Describes the path's publisher or filler, if it is on this node.
     pub fn local_feed(&self, path: &PathName) -> Option<LocalFeed> {
         let slot = self.inner.directory.find(path)?.local_feed()?;
@@ -416,8 +409,8 @@ impl Fabric {
     }
 
     /// Makes the path's actor panic on its next message, to test that it is rebuilt.
-    #[doc(hidden)]
-    pub fn panic_next(&self, path: &PathName) {
+    #[cfg(test)]
+    pub(crate) fn panic_next(&self, path: &PathName) {
         if let Some(shared) = self.inner.directory.find(path) {
             shared.panic_next.store(true, Ordering::Release);
         }

@@ -5,6 +5,8 @@
 //! [`Publication`] appends to the stream's log, a [`Subscription`] reads from it, and the readers' workers are woken
 //! once per batch.
 //!
+//! The crate exports what Weft's other crates use. It has no stable interface.
+//!
 //! # Layers
 //!
 //! A module imports only from lower layers. Tests may import from any layer.
@@ -46,15 +48,11 @@ pub mod raft;
 pub mod relay;
 #[cfg(test)]
 mod simulation;
-#[doc(hidden)]
 pub mod state_files;
 mod storage;
 pub mod stream;
 mod subscription;
-// Shared with `weft-node`, and not a stable interface.
-#[doc(hidden)]
 pub mod sys;
-#[doc(hidden)]
 pub mod task;
 pub mod topology;
 pub mod trace;

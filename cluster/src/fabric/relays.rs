@@ -38,7 +38,8 @@ impl Fabric {
     }
 
     /// Returns the number of nodes that this node relays a path to.
-    pub fn relays_of(&self, path: &PathName) -> usize {
+    #[cfg(test)]
+    pub(crate) fn relays_of(&self, path: &PathName) -> usize {
         self.inner.registry.children_of(path).len()
     }
 

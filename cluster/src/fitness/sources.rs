@@ -26,7 +26,7 @@ impl SourceRule {
     }
 
     /// Whether an edge may start the source without a quorum. That is safe if no other node could be pulling it.
-    pub fn permits_offline(&self, state: &State, node: NodeId) -> bool {
+    pub(crate) fn permits_offline(&self, state: &State, node: NodeId) -> bool {
         state.is_edge(node) && self.names_one_node() && !self.is_exclusive && self.permits(state, node)
     }
 

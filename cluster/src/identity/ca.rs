@@ -25,17 +25,17 @@ use crate::limits::SECRET_BYTES_MIN;
 
 /// The seed of a CA's private key. Anyone who has it can admit nodes to the cluster.
 #[derive(Clone, PartialEq, Eq)]
-pub struct AuthoritySeed([u8; 32]);
+pub(crate) struct AuthoritySeed([u8; 32]);
 
 impl AuthoritySeed {
     /// Generates a random seed.
-    pub fn draw() -> Self {
+    pub(crate) fn draw() -> Self {
         Self(rand::random())
     }
 
     /// Derives the seed from a shared secret, so that bootstrapping nodes need no key exchange. Takes about 100 ms and
     /// 19 MB to make brute force expensive.
-    pub fn from_secret(secret: &[u8]) -> Result<Self, IdentityError> {
+    pub(crate) fn from_secret(secret: &[u8]) -> Result<Self, IdentityError> {
         if secret.len() < SECRET_BYTES_MIN {
             return Err(IdentityError::ShortSecret(secret.len()));
         }
@@ -65,7 +65,7 @@ impl CaCertificate {
     }
 
     /// Parses all certificates in a PEM file.
-    pub fn all_from_pem(pem: &[u8]) -> Result<Vec<Self>, IdentityError> {
+    pub(crate) fn all_from_pem(pem: &[u8]) -> Result<Vec<Self>, IdentityError> {
         CertificateDer::pem_slice_iter(pem)
             .map(|der| Self::from_der(der.map_err(|_| IdentityError::BadCertificate)?))
             .collect()
@@ -112,7 +112,7 @@ pub struct Authority {
 
 impl Authority {
     /// Derives the CA from a seed.
-    pub fn from_seed(seed: &AuthoritySeed) -> Result<Self, IdentityError> {
+    pub(crate) fn from_seed(seed: &AuthoritySeed) -> Result<Self, IdentityError> {
         let key = Ed25519KeyPair::from_seed_unchecked(&seed.0).map_err(|_| IdentityError::BadKey)?;
         let document = key.to_pkcs8v1().map_err(|_| IdentityError::BadKey)?;
         Self::from_key(&PrivatePkcs8KeyDer::from(document.as_ref()))
@@ -154,7 +154,7 @@ impl Authority {
     }
 
     /// Issues a certificate for the public key in a signing request. All other fields of the request are ignored.
-    pub fn issue_for(
+    pub(crate) fn issue_for(
         &self,
         node: NodeId,
         request: &[u8],

@@ -67,7 +67,7 @@ impl LeafKey {
     }
 
     /// Combines the key with the certificate that was issued for it.
-    pub fn certified(&self, certificate: CertificateDer<'static>) -> Result<Leaf, IdentityError> {
+    pub(crate) fn certified(&self, certificate: CertificateDer<'static>) -> Result<Leaf, IdentityError> {
         let node = node_of(&certificate).ok_or(IdentityError::BadCertificate)?;
         let (_, parsed) =
             x509_parser::parse_x509_certificate(&certificate).map_err(|_| IdentityError::BadCertificate)?;

@@ -9,10 +9,12 @@ mod tls_identity;
 mod token;
 mod trust;
 
-pub use ca::{Authority, AuthoritySeed, CaCertificate};
+pub(crate) use ca::AuthoritySeed;
+pub use ca::{Authority, CaCertificate};
 pub use leaf::{Leaf, LeafKey, node_of, server_name};
 pub use tls_identity::TlsIdentity;
-pub use token::{draw_token, is_pinned};
+pub(crate) use token::draw_token;
+pub use token::is_pinned;
 
 /// An error while creating or loading a key or certificate.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

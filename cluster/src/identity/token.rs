@@ -6,7 +6,7 @@ use weft_proto::wire::token::{Token, TokenSecret};
 use super::{CaCertificate, ca};
 
 /// Generates a join token. The cluster stores only the hash of its secret, never the token itself.
-pub fn draw_token(authority: &CaCertificate, addresses: Vec<String>) -> Token {
+pub(crate) fn draw_token(authority: &CaCertificate, addresses: Vec<String>) -> Token {
     Token {
         secret: TokenSecret(rand::random()),
         authority: authority.hash(),

@@ -33,7 +33,7 @@ impl Default for LivenessTimings {
 impl LivenessTimings {
     /// Extends the timeouts to at least two round trips for suspicion and four for a down vote.
     #[must_use]
-    pub fn for_round_trip(self, round_trip: Duration) -> Self {
+    pub(crate) fn for_round_trip(self, round_trip: Duration) -> Self {
         Self {
             suspect_after: self.suspect_after.max(round_trip * 2),
             down_after: self.down_after.max(round_trip * 4),
@@ -65,14 +65,14 @@ impl LivenessTimings {
 }
 
 /// The time between heartbeats on a link with an edge, whose line may be metered.
-pub const EDGE_HEARTBEAT_INTERVAL: Duration = Duration::from_millis(500);
+pub(crate) const EDGE_HEARTBEAT_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The same if the edge is configured as metered. It is just short enough to make QUIC's keep-alives unnecessary.
-pub const METERED_HEARTBEAT_INTERVAL: Duration = Duration::from_secs(9);
+pub(crate) const METERED_HEARTBEAT_INTERVAL: Duration = Duration::from_secs(9);
 
 /// The health of a node as seen by an observer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum PeerHealth {
+pub(crate) enum PeerHealth {
     /// The node was heard from recently, or there is not enough information yet.
     Alive,
     /// The node is silent, or its lifeline connection was reset.
@@ -83,7 +83,7 @@ pub enum PeerHealth {
 
 /// Tracks peer heartbeats for one observer.
 #[derive(Clone, Debug)]
-pub struct FailureDetector {
+pub(crate) struct FailureDetector {
     timings: LivenessTimings,
     /// Timeouts for the links that need longer ones.
     link_timings: BTreeMap<NodeId, LivenessTimings>,
@@ -109,7 +109,7 @@ const CONNECT_GRACE: Duration = Duration::from_secs(1);
 
 impl FailureDetector {
     /// Creates a detector that observes from `now` on.
-    pub const fn open(timings: LivenessTimings, now: Now) -> Self {
+    pub(crate) const fn open(timings: LivenessTimings, now: Now) -> Self {
         Self {
             timings,
             link_timings: BTreeMap::new(),
@@ -122,22 +122,22 @@ impl FailureDetector {
     }
 
     /// Replaces the timeouts. The tick rate does not change.
-    pub const fn set_timings(&mut self, timings: LivenessTimings) {
+    pub(crate) const fn set_timings(&mut self, timings: LivenessTimings) {
         self.timings = timings;
     }
 
     /// Replaces the timeouts for one peer.
-    pub fn set_link_timings(&mut self, node: NodeId, timings: LivenessTimings) {
+    pub(crate) fn set_link_timings(&mut self, node: NodeId, timings: LivenessTimings) {
         self.link_timings.insert(node, timings);
     }
 
     /// Returns the timeouts for a peer.
-    pub fn timings_of(&self, node: NodeId) -> LivenessTimings {
+    pub(crate) fn timings_of(&self, node: NodeId) -> LivenessTimings {
         self.link_timings.get(&node).copied().unwrap_or(self.timings)
     }
 
     /// Must be called every `tick`. The delay of a late call is subtracted from the silence of every peer.
-    pub fn tick(&mut self, now: Now) {
+    pub(crate) fn tick(&mut self, now: Now) {
         let pause = self.pause(now);
         self.last_tick = Some(now);
         if pause.is_zero() {
@@ -158,7 +158,7 @@ impl FailureDetector {
     }
 
     /// Records a heartbeat. Heartbeats from an older incarnation are ignored.
-    pub fn on_heartbeat(&mut self, node: NodeId, incarnation: u64, now: Now) {
+    pub(crate) fn on_heartbeat(&mut self, node: NodeId, incarnation: u64, now: Now) {
         let peer = self.peers.entry(node).or_insert(ObservedPeer { incarnation, heard: now, cut: false });
         if incarnation >= peer.incarnation {
             *peer = ObservedPeer { incarnation, heard: now, cut: false };
@@ -167,7 +167,7 @@ impl FailureDetector {
 
     /// Starts monitoring an incarnation that the cluster has marked as up, so that its failure is detected even if it
     /// never sends a message. An unknown node gets a grace period to connect.
-    pub fn expect(&mut self, node: NodeId, incarnation: u64, now: Now) {
+    pub(crate) fn expect(&mut self, node: NodeId, incarnation: u64, now: Now) {
         match self.peers.get_mut(&node) {
             None => {
                 let heard = now.after(CONNECT_GRACE);
@@ -181,7 +181,7 @@ impl FailureDetector {
     }
 
     /// Records a reset of the idle lifeline connection. The kernel sends one as soon as the process dies.
-    pub fn on_lifeline_lost(&mut self, node: NodeId, incarnation: u64) {
+    pub(crate) fn on_lifeline_lost(&mut self, node: NodeId, incarnation: u64) {
         if let Some(peer) = self.peers.get_mut(&node).filter(|peer| peer.incarnation == incarnation) {
             peer.cut = true;
         }
@@ -193,14 +193,14 @@ impl FailureDetector {
     }
 
     /// Forgets a node that has left the cluster.
-    pub fn forget(&mut self, node: NodeId) {
+    pub(crate) fn forget(&mut self, node: NodeId) {
         self.peers.remove(&node);
         self.link_timings.remove(&node);
     }
 
     /// Returns the health of an incarnation. Unknown nodes and later incarnations are assumed to be alive. An earlier one
     /// is judged by the latest process, which may die before the cluster has recorded its start.
-    pub fn health(&self, node: NodeId, incarnation: u64, now: Now) -> PeerHealth {
+    pub(crate) fn health(&self, node: NodeId, incarnation: u64, now: Now) -> PeerHealth {
         let Some(peer) = self.peers.get(&node).filter(|peer| peer.incarnation >= incarnation) else {
             return PeerHealth::Alive;
         };
@@ -214,17 +214,17 @@ impl FailureDetector {
     }
 
     /// Returns the latest known incarnation of a node.
-    pub fn incarnation(&self, node: NodeId) -> Option<u64> {
+    pub(crate) fn incarnation(&self, node: NodeId) -> Option<u64> {
         self.peers.get(&node).map(|peer| peer.incarnation)
     }
 
     /// Returns how often the observer was paused.
-    pub const fn interruptions(&self) -> u64 {
+    pub(crate) const fn interruptions(&self) -> u64 {
         self.interruptions
     }
 
     /// Whether the observer is paused again and again.
-    pub fn keeps_stalling(&self, now: Now) -> bool {
+    pub(crate) fn keeps_stalling(&self, now: Now) -> bool {
         self.stalls.is_stalling(now)
     }
 }

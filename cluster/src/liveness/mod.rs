@@ -8,5 +8,6 @@ mod detector;
 mod stalls;
 mod votes;
 
-pub use detector::{EDGE_HEARTBEAT_INTERVAL, FailureDetector, LivenessTimings, METERED_HEARTBEAT_INTERVAL, PeerHealth};
-pub use votes::HealthVotes;
+pub use detector::LivenessTimings;
+pub(crate) use detector::{EDGE_HEARTBEAT_INTERVAL, FailureDetector, METERED_HEARTBEAT_INTERVAL, PeerHealth};
+pub(crate) use votes::HealthVotes;

@@ -10,7 +10,7 @@ use crate::ownership::NodeId;
 
 /// The votes that the leader has received about each node.
 #[derive(Clone, Debug)]
-pub struct HealthVotes {
+pub(crate) struct HealthVotes {
     /// Votes older than this are ignored.
     valid_for: Duration,
     votes: BTreeMap<NodeId, BTreeMap<NodeId, HealthVote>>,
@@ -25,23 +25,23 @@ struct HealthVote {
 
 impl HealthVotes {
     /// Creates an empty tally. Voters must renew their votes within `valid_for`.
-    pub const fn new(valid_for: Duration) -> Self {
+    pub(crate) const fn new(valid_for: Duration) -> Self {
         Self { valid_for, votes: BTreeMap::new() }
     }
 
     /// Changes how long a vote counts.
-    pub const fn set_valid_for(&mut self, valid_for: Duration) {
+    pub(crate) const fn set_valid_for(&mut self, valid_for: Duration) {
         self.valid_for = valid_for;
     }
 
     /// Records a vote about an incarnation of a node, replacing the voter's previous one.
-    pub fn vote(&mut self, voter: NodeId, about: NodeId, incarnation: u64, health: PeerHealth, now: Now) {
+    pub(crate) fn vote(&mut self, voter: NodeId, about: NodeId, incarnation: u64, health: PeerHealth, now: Now) {
         self.votes.entry(about).or_default().insert(voter, HealthVote { incarnation, health, at: now });
     }
 
     /// Returns the combined verdict on an incarnation. `Down` requires a majority of all voters, with the node itself
     /// counted in the total if it is a voter. `Suspect` requires two observers.
-    pub fn verdict(&self, about: NodeId, incarnation: u64, voters: &BTreeSet<NodeId>, now: Now) -> PeerHealth {
+    pub(crate) fn verdict(&self, about: NodeId, incarnation: u64, voters: &BTreeSet<NodeId>, now: Now) -> PeerHealth {
         let valid = |vote: &&HealthVote| vote.incarnation == incarnation && now.since(vote.at) <= self.valid_for;
         let votes = self.votes.get(&about).into_iter().flatten();
         // A node's vote about itself does not count.
@@ -59,14 +59,14 @@ impl HealthVotes {
     }
 
     /// Withdraws all votes of a voter, which then counts as reporting every node alive.
-    pub fn retract(&mut self, voter: NodeId) {
+    pub(crate) fn retract(&mut self, voter: NodeId) {
         for votes in self.votes.values_mut() {
             votes.remove(&voter);
         }
     }
 
     /// Removes all votes by and about a node that has left the cluster.
-    pub fn forget(&mut self, node: NodeId) {
+    pub(crate) fn forget(&mut self, node: NodeId) {
         self.votes.remove(&node);
         for votes in self.votes.values_mut() {
             votes.remove(&node);

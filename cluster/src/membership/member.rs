@@ -119,7 +119,7 @@ pub(super) enum MemberTask {
 
 impl<T: Transport> Member<T> {
     /// The underlying Raft instance.
-    pub fn consensus(&self) -> &Consensus<T> {
+    pub(crate) fn consensus(&self) -> &Consensus<T> {
         &self.shared.consensus
     }
 

@@ -37,7 +37,6 @@ pub use bootstrap::files::{has_authority, has_rotated_keys, is_edge_folder, mark
 pub use bootstrap::incarnations::StoredIncarnations;
 pub use bootstrap::lookout::PeerSearch;
 pub use bootstrap::options::{BootstrapMode, BootstrapOptions};
-pub use bootstrap::outcome::JoinMode;
 pub use bootstrap::outdated::accept_outdated;
 pub use bootstrap::progress::{BootstrapNotice, BootstrapProgress};
 pub use bootstrap::rekey::RekeyError;
@@ -50,11 +49,10 @@ pub use handle::cluster::Cluster;
 pub use handle::fleet::FleetError;
 pub use handle::loads::{RouteScope, ViewerRoute};
 pub use handle::pool_tokens::PoolTokenError;
-pub use health::heartbeats::{Heartbeats, LinkClock};
+pub use health::heartbeats::LinkClock;
 pub use health::loads::LOAD_INTERVAL;
-pub use health::rtt_scaler::RttScaler;
-pub use leader::tasks::{LeaderAction, LeaderTasks};
-pub use leader::voters::{MembershipChange, VOTERS_MAX, VoterPlanner};
+#[cfg(test)]
+pub(crate) use leader::voters::VoterPlanner;
 pub use member::Member;
 pub use paths::history::{OwnerChangeReason, OwnershipHistory, PathHistory};
 pub use status::{Detour, MemberStatus, NodeStatus};

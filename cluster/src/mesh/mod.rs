@@ -93,7 +93,8 @@ pub use self::port_failure::PortFailure;
 pub use self::refusal::ConnectionRefusal;
 pub use self::shared::MeshAlert;
 pub use self::status::{LinkStatus, MeshCounts, PeerStatus};
-pub use self::transport::{CallError, EdgeLine, Incoming, NullTransport, PeerAddress, Transport};
+pub(crate) use self::transport::NullTransport;
+pub use self::transport::{CallError, EdgeLine, Incoming, PeerAddress, Transport};
 
 /// Configuration for [`Mesh::start`].
 #[derive(Clone, Debug)]
@@ -202,7 +203,7 @@ impl Mesh {
     }
 
     /// Probes these addresses for unreachable members, for the lifetime of the mesh.
-    pub fn discover_from(&self, seeds: Vec<String>) {
+    pub(crate) fn discover_from(&self, seeds: Vec<String>) {
         self.0.seeds.lock().clone_from(&seeds);
         if !seeds.is_empty() {
             spawn_on(&self.0.runtime, discovery::follow(self.0.clone(), seeds));
@@ -220,7 +221,7 @@ impl Mesh {
     }
 
     /// Disconnects edges, and nodes that are not known members. Those with a valid certificate reconnect immediately.
-    pub fn dismiss_guests(&self) {
+    pub(crate) fn dismiss_guests(&self) {
         let left = self.0.table.lock().dismiss_guests();
         self.0.end(left, CloseReason::Done);
     }

@@ -22,11 +22,11 @@ use crate::identity::{TlsIdentity, is_pinned, node_of, server_name};
 
 /// ALPN names (RFC 7301) of the supported control protocol versions, in order of preference. TLS picks the first one
 /// that both sides support.
-pub const CONTROL_PROTOCOLS: &[&str] = &["weft-control/1"];
+pub(crate) const CONTROL_PROTOCOLS: &[&str] = &["weft-control/1"];
 /// ALPN name for join requests from nodes without a certificate.
-pub const JOIN_PROTOCOL: &str = "weft-join/1";
+pub(crate) const JOIN_PROTOCOL: &str = "weft-join/1";
 /// ALPN name for lifelines.
-pub const LIFELINE_PROTOCOL: &str = "weft-lifeline/1";
+pub(crate) const LIFELINE_PROTOCOL: &str = "weft-lifeline/1";
 
 /// Whether a server accepts clients without a certificate. A certificate that is presented must always be valid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -79,17 +79,17 @@ pub(super) fn pinned(authority: [u8; 32], is_edge: bool) -> Result<ClientConfig,
 }
 
 /// Converts a server configuration for use with QUIC.
-pub fn quic_server(config: ServerConfig) -> Result<Arc<QuicServerConfig>, Error> {
+pub(crate) fn quic_server(config: ServerConfig) -> Result<Arc<QuicServerConfig>, Error> {
     QuicServerConfig::try_from(config).map(Arc::new).map_err(|error| Error::General(error.to_string()))
 }
 
 /// Converts a client configuration for use with QUIC.
-pub fn quic_client(config: ClientConfig) -> Result<Arc<QuicClientConfig>, Error> {
+pub(crate) fn quic_client(config: ClientConfig) -> Result<Arc<QuicClientConfig>, Error> {
     QuicClientConfig::try_from(config).map(Arc::new).map_err(|error| Error::General(error.to_string()))
 }
 
 /// Returns the node id in the peer's verified certificate, or `None` if the peer presented no certificate.
-pub fn peer_of(connection: &quinn::Connection) -> Option<NodeId> {
+pub(crate) fn peer_of(connection: &quinn::Connection) -> Option<NodeId> {
     let chain = connection.peer_identity()?.downcast::<Vec<CertificateDer<'static>>>().ok()?;
     node_of(chain.first()?)
 }

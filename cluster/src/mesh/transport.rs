@@ -155,7 +155,7 @@ pub enum Incoming {
 
 /// The transport of a standalone node.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct NullTransport;
+pub(crate) struct NullTransport;
 
 impl Transport for NullTransport {
     async fn call(&self, _: NodeId, _: ControlRequest, _: Duration) -> Result<ControlResponse, CallError> {

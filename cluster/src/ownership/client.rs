@@ -31,7 +31,7 @@ pub enum ClaimError {
 }
 
 /// A pending change of the committed state.
-pub type OwnersChanged = Pin<Box<dyn Future<Output = ()> + Send>>;
+pub(crate) type OwnersChanged = Pin<Box<dyn Future<Output = ()> + Send>>;
 
 /// The committed ownership of a path, from this node's point of view.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -101,7 +101,7 @@ pub type StandbyFuture = Pin<Box<dyn Future<Output = Result<(), ClaimError>> + S
 pub type ProgressFuture = Pin<Box<dyn Future<Output = Option<PathProgress>> + Send>>;
 
 /// Resolves to whether this node serves a path.
-pub type ServesFuture = Pin<Box<dyn Future<Output = bool> + Send>>;
+pub(crate) type ServesFuture = Pin<Box<dyn Future<Output = bool> + Send>>;
 
 /// Claims and releases paths on behalf of this node.
 pub trait OwnershipClient: Send + Sync + 'static {

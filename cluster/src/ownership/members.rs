@@ -82,7 +82,7 @@ impl Members {
     }
 
     /// Returns the highest protocol level that every member supports.
-    pub fn common_level(&self) -> Option<u32> {
+    pub(crate) fn common_level(&self) -> Option<u32> {
         self.members.values().map(|member| member.facts.level).min()
     }
 

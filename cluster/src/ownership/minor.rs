@@ -4,7 +4,7 @@
 //! `weft-config` pins it.
 
 /// The flag is a document's first field.
-pub(super) const DOCUMENT_START: &str = r#"{"minor":true"#;
+const DOCUMENT_START: &str = r#"{"minor":true"#;
 
 /// The flag is a note's last field.
 const NOTE_END: &str = r#","minor":true}"#;

@@ -35,9 +35,9 @@ mod view;
 #[cfg(test)]
 pub(crate) use client::LocalOwnership;
 pub use client::{
-    ClaimError, ClaimFuture, NoTranscoder, OwnedBy, OwnersChanged, OwnershipClient, PathOwnership, ProgressFuture,
-    ServesFuture, StandbyFuture,
+    ClaimError, ClaimFuture, NoTranscoder, OwnedBy, OwnershipClient, PathOwnership, ProgressFuture, StandbyFuture,
 };
+pub(crate) use client::{OwnersChanged, ServesFuture};
 pub use config_items::ConfigItems;
 pub use fleet_records::{OpenToken, ReturningEdge};
 pub use members::{MemberRecord, MemberState, Members};
@@ -50,9 +50,12 @@ pub use source_rule::SourceRule;
 pub use state::State;
 pub use view::EdgeSettings;
 pub(crate) use view::{StateChanges, ViewUpdate};
+#[cfg(test)]
+pub(crate) use weft_proto::wire::entry::PresentedToken;
 pub use weft_proto::wire::entry::{
-    Amendment, ClaimId, Entry, EntryRefusal, EntryResponse, FleetChange, ItemChange, MemberInfo, NodeId, PathMove,
-    PoolChange, PresentedToken, PublisherKind, TokenHash, TokenSigningKey,
+    Amendment, Entry, EntryRefusal, EntryResponse, FleetChange, ItemChange, MemberInfo, NodeId, PoolChange,
+    PublisherKind, TokenHash, TokenSigningKey,
 };
+pub(crate) use weft_proto::wire::entry::{ClaimId, PathMove};
 
 pub(crate) use crate::epochs::LOCAL_EPOCH;

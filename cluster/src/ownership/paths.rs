@@ -67,7 +67,7 @@ impl Paths {
     }
 
     /// Returns the paths of a node that have standbys on other nodes.
-    pub fn awaited_of(&self, node: NodeId) -> impl Iterator<Item = &PathName> {
+    pub(crate) fn awaited_of(&self, node: NodeId) -> impl Iterator<Item = &PathName> {
         let is_its = move |path: &&PathName| self.get(path).is_some_and(|known| known.owner_node() == Some(node));
         self.index.awaited().filter(is_its)
     }

@@ -18,7 +18,7 @@ use super::config_items::ConfigItems;
 use super::fleet_records::Fleet;
 use super::levels::{FLEET_LEVEL, POOL_LEVEL, SCALE_LEVEL, SEAM_LEVEL, SITES_LEVEL};
 use super::members::{MemberState, Members};
-use super::minor::{self, is_minor_document};
+use super::minor::is_minor_document;
 use super::paths::Paths;
 use super::pool_records::Pool;
 use super::record::{Owner, Standby};
@@ -110,9 +110,6 @@ impl<Context> Decode<Context> for State {
 bincode::impl_borrow_decode!(State);
 
 impl State {
-    /// A document that starts like this is kept only while it is the newest, so that it pushes no other out of the history.
-    pub const MINOR_DOCUMENT: &str = minor::DOCUMENT_START;
-
     /// Returns the cluster's members.
     pub const fn members(&self) -> &Members {
         &self.members
@@ -155,7 +152,7 @@ impl State {
 
     /// Whether the cluster has reached the lowest level that this program supports. Data from an earlier release is below
     /// it until every member has come up again, and so is a new cluster for a moment.
-    pub const fn has_supported_level(&self) -> bool {
+    pub(crate) const fn has_supported_level(&self) -> bool {
         self.level >= OLDEST_LEVEL
     }
 

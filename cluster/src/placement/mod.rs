@@ -16,4 +16,5 @@ pub use plan::{PlacementCandidate, Source, place, spread};
 pub(crate) use plan::{mix, spread_evenly};
 pub use rebalance::{SourceGroup, SourceMove, Tolerance, rebalance, rebalance_weighted};
 pub(crate) use transcoders::{TranscoderNode, better_transcoder, place_transcoder};
-pub use viewers::{ViewerCandidate, is_busy, rank_for_viewer};
+pub use viewers::is_busy;
+pub(crate) use viewers::{ViewerCandidate, rank_for_viewer};

@@ -16,7 +16,7 @@ const UTILIZATION_STEP_PERMILLE: u32 = 100;
 
 /// A node that could serve a viewer.
 #[derive(Clone, Copy, Debug)]
-pub struct ViewerCandidate<'a> {
+pub(crate) struct ViewerCandidate<'a> {
     /// The node's id.
     pub node: NodeId,
     /// Its latest report.
@@ -36,7 +36,7 @@ pub fn is_busy(load: &LoadReport) -> bool {
 
 /// Returns the best node that is neither full nor draining. One that carries the path is preferred, then a near one,
 /// then the least loaded.
-pub fn rank_for_viewer<'a>(candidates: &[ViewerCandidate<'a>]) -> Option<ViewerCandidate<'a>> {
+pub(crate) fn rank_for_viewer<'a>(candidates: &[ViewerCandidate<'a>]) -> Option<ViewerCandidate<'a>> {
     let open = || candidates.iter().copied().filter(|it| !it.load.is_full() && !it.load.is_draining);
     let readers = |it: &ViewerCandidate<'_>| it.load.readers.saturating_add(it.pending);
     let crowded = open().map(|it| readers(&it)).min()?.saturating_mul(2).saturating_add(CARRIER_READERS_MARGIN);

@@ -35,7 +35,7 @@ use crate::metrics::METRICS;
 use crate::topology::Topology;
 
 /// The configuration of a Raft instance.
-pub struct ConsensusConfig<T> {
+pub(crate) struct ConsensusConfig<T> {
     /// The node's id.
     pub id: NodeId,
     /// Storage for the Raft log.
@@ -114,7 +114,7 @@ pub struct RaftStatus {
 /// A handle to a node's Raft instance. Clones share state. Must be used on the thread and in the `LocalSet` where it
 /// was started.
 #[derive(Clone)]
-pub struct Consensus<T> {
+pub(crate) struct Consensus<T> {
     id: NodeId,
     pub(super) raft: Raft<TypeConfig, StateMachine>,
     pub(super) log: LogStore,
@@ -144,7 +144,7 @@ const WRITES_PER_COMMIT: u32 = 4;
 
 impl<T: Transport> Consensus<T> {
     /// Starts from the `image` returned by [`Disk::load`].
-    pub async fn start(config: ConsensusConfig<T>, image: &DiskImage) -> Result<Self, StartError> {
+    pub(crate) async fn start(config: ConsensusConfig<T>, image: &DiskImage) -> Result<Self, StartError> {
         let ConsensusConfig { id, disk, transport, observer, timings } = config;
         let log = LogStore::open(disk.clone(), image)?;
         let machine = StateMachine::open(disk.clone(), observer, image.snapshot.as_ref())?;
@@ -177,18 +177,18 @@ impl<T: Transport> Consensus<T> {
 
     /// Initializes a new cluster with these voters, including this node. Call it once per cluster, on one node, which
     /// becomes the leader when a majority is reachable.
-    pub async fn initialize(&self, voters: &BTreeSet<NodeId>) -> Result<(), StartError> {
+    pub(crate) async fn initialize(&self, voters: &BTreeSet<NodeId>) -> Result<(), StartError> {
         let voters: BTreeMap<NodeId, EmptyNode> = voters.iter().map(|node| (*node, EmptyNode::new())).collect();
         self.raft.initialize(voters).await.map_err(|error| StartError::Raft(error.to_string()))
     }
 
     /// Multiplies all Raft timings on this thread by `factor`, for long links and slow disks.
-    pub fn slow_down(&self, factor: u32) {
+    pub(crate) fn slow_down(&self, factor: u32) {
         clock::slow_down(factor);
     }
 
     /// Starts an election now. A sole voter need not wait for an election timeout.
-    pub async fn campaign(&self) {
+    pub(crate) async fn campaign(&self) {
         // Fails only if Raft has stopped, which the next proposal reports.
         let _ = self.raft.trigger().elect(false).await;
     }
@@ -210,7 +210,7 @@ impl<T: Transport> Consensus<T> {
     }
 
     /// This node's copy of the replicated state.
-    pub const fn state(&self) -> &SharedState {
+    pub(crate) const fn state(&self) -> &SharedState {
         &self.state
     }
 
@@ -231,12 +231,12 @@ impl<T: Transport> Consensus<T> {
     }
 
     /// Whether this node has left Raft to follow a view.
-    pub fn follows_view(&self) -> bool {
+    pub(crate) fn follows_view(&self) -> bool {
         self.centre.get().is_some()
     }
 
     /// Returns this node's Raft state.
-    pub fn raft_status(&self) -> RaftStatus {
+    pub(crate) fn raft_status(&self) -> RaftStatus {
         if let Some(CentreStatus { leader, term, voters }) = self.centre() {
             let applied = self.state.applied();
             return RaftStatus { leader, term, voters, last: applied, applied, ..RaftStatus::default() };
@@ -273,7 +273,7 @@ impl<T: Transport> Consensus<T> {
 
     /// The time that commits and reads get on top of their deadlines, for the distance to the other core nodes and for
     /// this node's disk.
-    pub fn allowance(&self) -> Duration {
+    pub(crate) fn allowance(&self) -> Duration {
         let write = self.disk.latency().latest.min(DISK_HUNG_AFTER / 2);
         self.topology.read().commit_allowance(self.id) + write * WRITES_PER_COMMIT
     }
@@ -305,7 +305,7 @@ impl<T: Transport> Consensus<T> {
 
     /// Proposes an entry from any node and returns its index and result. Retries until it succeeds or times out, so the
     /// entry may commit more than once and must be idempotent.
-    pub async fn propose(&self, entry: Entry, within: Duration) -> Result<(u64, EntryResponse), ProposeError> {
+    pub(crate) async fn propose(&self, entry: Entry, within: Duration) -> Result<(u64, EntryResponse), ProposeError> {
         // A standalone node grants paths without a disk, but an acknowledged configuration must be durable.
         let is_kept = || !entry.is_configuration() || self.disk.failure().is_none();
         if !is_kept() {
@@ -415,7 +415,7 @@ impl<T: Transport> Consensus<T> {
 
     /// Waits until this node has applied everything committed before the call. Reads from [`Self::state`] are then
     /// linearizable.
-    pub async fn catch_up(&self, within: Duration) -> Result<(), ProposeError> {
+    pub(crate) async fn catch_up(&self, within: Duration) -> Result<(), ProposeError> {
         let deadline = Instant::now() + within + self.allowance();
         let reads = async {
             loop {
@@ -461,35 +461,35 @@ impl<T: Transport> Consensus<T> {
     }
 
     /// Adds a learner. Leader only.
-    pub async fn add_learner(&self, node: NodeId) -> bool {
+    pub(crate) async fn add_learner(&self, node: NodeId) -> bool {
         self.raft.add_learner(node, EmptyNode::new(), false).await.is_ok()
     }
 
     /// Changes the voters. Removed voters become learners. Leader only.
-    pub async fn change_voters(&self, voters: BTreeSet<NodeId>) -> bool {
+    pub(crate) async fn change_voters(&self, voters: BTreeSet<NodeId>) -> bool {
         self.raft.change_membership(voters, true).await.is_ok()
     }
 
     /// Removes a learner. Leader only.
-    pub async fn remove_learner(&self, node: NodeId) -> bool {
+    pub(crate) async fn remove_learner(&self, node: NodeId) -> bool {
         let removed = self.raft.change_membership(ChangeMembers::RemoveNodes(BTreeSet::from([node])), true).await;
         removed.inspect(|_| self.acknowledged.forget(node)).is_ok()
     }
 
     /// Transfers leadership to another voter. Leader only.
-    pub async fn transfer(&self, to: NodeId) {
+    pub(crate) async fn transfer(&self, to: NodeId) {
         // The caller checks the outcome by watching the leader.
         let _ = self.raft.trigger().transfer_leader(to).await;
     }
 
     /// Whether the in-memory log exceeds its byte limit. A series of large configurations can reach it long before the
     /// entry count triggers a snapshot.
-    pub fn is_log_oversized(&self) -> bool {
+    pub(crate) fn is_log_oversized(&self) -> bool {
         self.log.bytes() > LOG_BYTES_MAX
     }
 
     /// Takes a snapshot now and purges the entries it covers.
-    pub async fn compact(&self) {
+    pub(crate) async fn compact(&self) {
         if self.raft.trigger().snapshot().await.is_ok()
             && let Some(applied) = self.raft_status().applied
         {
@@ -513,7 +513,7 @@ impl<T: Transport> Consensus<T> {
     }
 
     /// Shuts Raft down.
-    pub async fn shut_down(&self) {
+    pub(crate) async fn shut_down(&self) {
         // An error means that it has already stopped.
         let _ = self.raft.shutdown().await;
     }

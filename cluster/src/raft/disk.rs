@@ -22,7 +22,7 @@ pub enum Write {
 }
 
 /// Called on any thread when a write is durable or has failed.
-pub type WriteCallback = Box<dyn FnOnce(io::Result<()>) + Send>;
+pub(crate) type WriteCallback = Box<dyn FnOnce(io::Result<()>) + Send>;
 
 /// The stored state, as loaded at startup.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -29,8 +29,10 @@ mod watch;
 
 #[cfg(test)]
 pub(crate) use clock::NodeClock;
-pub use consensus::{Consensus, ConsensusConfig, ProposeError, RaftStatus, StartError};
-pub use disk::{Disk, DiskFailure, DiskImage, DiskLatency, MemoryDisk, Write, WriteCallback};
+pub(crate) use consensus::{Consensus, ConsensusConfig};
+pub use consensus::{ProposeError, RaftStatus, StartError};
+pub(crate) use disk::WriteCallback;
+pub use disk::{Disk, DiskFailure, DiskImage, DiskLatency, MemoryDisk, Write};
 pub use rewrite::{backup, begin_alone, read_backup, replay_log};
 pub use runtime::seed;
 pub(crate) use spans::trace_failover;

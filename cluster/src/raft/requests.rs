@@ -45,7 +45,7 @@ impl PartialSnapshot {
 
 impl<T: Transport> Consensus<T> {
     /// Handles a request from another node.
-    pub async fn answer(&self, from: NodeId, request: ControlRequest) -> ControlResponse {
+    pub(crate) async fn answer(&self, from: NodeId, request: ControlRequest) -> ControlResponse {
         // Proposals and reads time out, but other requests would hang.
         let waits = !matches!(request, ControlRequest::Propose(_) | ControlRequest::ReadIndex(()));
         if waits && self.stalled().is_some() || self.follows_view() {

@@ -49,7 +49,7 @@ pub struct EntryPoint {
 
 /// The newest video frame, and how close the next one is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct FrameForecast {
+pub(crate) struct FrameForecast {
     /// The newest frame's index.
     pub index: u64,
     /// The time between the arrival of the newest entry and the expected arrival of the next frame, in either direction.
@@ -156,7 +156,7 @@ impl Log {
     }
 
     /// Changes the retention limits, starting with the next entry.
-    pub const fn set_limits(&mut self, limits: LogLimits) {
+    pub(crate) const fn set_limits(&mut self, limits: LogLimits) {
         self.limits = limits;
     }
 
@@ -314,7 +314,7 @@ impl Log {
     }
 
     /// Predicts the next video frame. Returns `None` before the first.
-    pub fn frame_forecast(&self) -> Option<FrameForecast> {
+    pub(crate) fn frame_forecast(&self) -> Option<FrameForecast> {
         let (NewestFrame { index, next_due, .. }, now) = (self.newest_frame?, self.entries.back()?.arrived);
         Some(FrameForecast { index, distance: next_due.since(now).max(now.since(next_due)) })
     }
@@ -325,7 +325,7 @@ impl Log {
     }
 
     /// Whether the newest group outgrew its bounds, so that new readers start live.
-    pub fn is_overgrown(&self) -> bool {
+    pub(crate) fn is_overgrown(&self) -> bool {
         self.newest_group.is_some_and(|group| group.overgrown)
     }
 
@@ -335,7 +335,7 @@ impl Log {
     }
 
     /// The position of the last entry, or `None` if the log is empty.
-    pub fn last_position(&self) -> Option<Position> {
+    pub(crate) fn last_position(&self) -> Option<Position> {
         self.entries.back().map(|entry| entry.position)
     }
 

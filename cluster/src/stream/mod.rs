@@ -50,7 +50,8 @@ pub use entry::Entry;
 pub use event_rate::EventRate;
 pub use history::History;
 pub use history_budget::HistoryHold;
-pub use log::{EntryPoint, FrameForecast, Log, LogLimits};
+pub(crate) use log::FrameForecast;
+pub use log::{EntryPoint, Log, LogLimits};
 pub use start::{Join, Start, StartLimits, StartMode, TimeCompression, Times};
 pub use time_origin::TimeOrigin;
 pub use wake::{StreamKey, WorkerWaker};
@@ -320,17 +321,17 @@ impl Stream {
     }
 
     /// The memory that the log uses, in bytes.
-    pub fn log_bytes(&self) -> usize {
+    pub(crate) fn log_bytes(&self) -> usize {
         self.log.read().bytes()
     }
 
     /// Whether the newest group outgrew `groupMax`, so that new readers start live.
-    pub fn is_overgrown(&self) -> bool {
+    pub(crate) fn is_overgrown(&self) -> bool {
         self.log.read().is_overgrown()
     }
 
     /// Predicts the next video frame. Returns `None` before the first.
-    pub fn frame_forecast(&self) -> Option<FrameForecast> {
+    pub(crate) fn frame_forecast(&self) -> Option<FrameForecast> {
         self.log.read().frame_forecast()
     }
 

@@ -148,7 +148,7 @@ impl TimeCompression {
     }
 
     /// The earliest audio timestamp within the compressed span. Older audio is dropped.
-    pub const fn audio_from(&self) -> i64 {
+    pub(crate) const fn audio_from(&self) -> i64 {
         self.live_micros - self.into_micros
     }
 }

@@ -183,7 +183,7 @@ impl Writer {
     }
 
     /// Starts a standby in its private log and returns its generation.
-    pub fn begin_waiting(&mut self, tracks: Tracks) -> u32 {
+    pub(crate) fn begin_waiting(&mut self, tracks: Tracks) -> u32 {
         let generation = self.begin(tracks);
         if let Some(session) = &mut self.session {
             session.waits = true;
@@ -206,7 +206,7 @@ impl Writer {
     }
 
     /// Switches from local publishers to a relay and returns the new generation.
-    pub fn begin_relay(&mut self) -> u32 {
+    pub(crate) fn begin_relay(&mut self) -> u32 {
         self.generation += 1;
         self.session = None;
         self.generation
@@ -259,7 +259,7 @@ impl Writer {
     }
 
     /// Replaces the origin and returns true, unless the path has already had a unit.
-    pub const fn set_origin(&mut self, origin: TimeOrigin) -> bool {
+    pub(crate) const fn set_origin(&mut self, origin: TimeOrigin) -> bool {
         let is_new = self.latest_micros.is_none();
         if is_new {
             self.origin = origin;
@@ -269,7 +269,7 @@ impl Writer {
 
     /// Assigns future positions to `epoch`; sequence numbers continue. If the publisher stays, the epoch starts with
     /// the next leading unit and a new segment, so that no segment has a gap.
-    pub fn set_epoch(&mut self, epoch: Epoch) {
+    pub(crate) fn set_epoch(&mut self, epoch: Epoch) {
         if self.session.as_ref().is_some_and(|session| !session.waits && session.timestamps.is_tied()) {
             self.next_epoch = Some(epoch);
             self.stamper.divide();

@@ -114,7 +114,7 @@ impl LinkMap {
     }
 
     /// Whether two nodes can exchange media directly.
-    pub fn carries_media(&self, a: NodeId, b: NodeId) -> bool {
+    pub(crate) fn carries_media(&self, a: NodeId, b: NodeId) -> bool {
         let is_blocked = |from, to| self.link(from, to).is_some_and(|link| !link.carries_media);
         self.is_linked(a, b) && !is_blocked(a, b) && !is_blocked(b, a)
     }
@@ -130,7 +130,7 @@ impl LinkMap {
     }
 
     /// Whether media between `a` and `b` can pass through a node.
-    pub fn may_relay(&self, node: NodeId, a: NodeId, b: NodeId) -> bool {
+    pub(crate) fn may_relay(&self, node: NodeId, a: NodeId, b: NodeId) -> bool {
         self.is_core(node) && self.carries_media(a, node) && self.carries_media(node, b)
     }
 
@@ -156,7 +156,7 @@ impl LinkMap {
     }
 
     /// The time to add to the deadline of a commit or read: enough for this node's farthest core node.
-    pub fn commit_allowance(&self, me: NodeId) -> Duration {
+    pub(crate) fn commit_allowance(&self, me: NodeId) -> Duration {
         let links = self.reports.get(&me).into_iter().flat_map(|report| &report.links);
         let longest = links.filter(|link| self.is_core(link.node)).map(|link| link.round_trip_millis).max();
         allowance(Duration::from_millis(longest.unwrap_or(0).into()))

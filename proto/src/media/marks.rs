@@ -66,8 +66,8 @@ pub struct SegmentMark {
     pub publisher: PublisherTag,
 }
 
-/// A random number for a publisher's stream, which a standby with the same frames inherits. Empty if an older node may read
-/// the mark. Like [`Zero`], it encodes to nothing, and the enclosing message carries it.
+/// A random number for a publisher's stream, which a standby with the same frames inherits. Like [`Zero`], it encodes
+/// to nothing, and the enclosing message carries it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct PublisherTag(pub Option<NonZeroU64>);
 

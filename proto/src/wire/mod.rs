@@ -79,7 +79,7 @@ pub fn state_from_bytes<T: bincode::Decode<()>>(bytes: &[u8]) -> Option<T> {
     bincode::decode_from_slice(bytes, encoding).ok().map(|(value, _)| value)
 }
 
-/// Like [`from_bytes`], but also returns the trailing bytes. They hold extensions that the first release ignores.
+/// Like [`from_bytes`], but also returns the trailing bytes. They hold the extensions of a message.
 fn from_bytes_with_rest<T: bincode::Decode<()>>(bytes: &[u8]) -> Option<(T, &[u8])> {
     bincode::decode_from_slice(bytes, ENCODING).ok().map(|(value, read)| (value, &bytes[read..]))
 }

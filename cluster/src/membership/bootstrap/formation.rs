@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use sha2::Digest as _;
 use tokio::time::sleep;
 use tracing::info;
 use weft_proto::time::WallClock;

@@ -11,7 +11,7 @@ use weft_proto::wire::token::Token;
 use super::progress::BootstrapProgress;
 use crate::identity::TlsIdentity;
 use crate::mesh::faults::Faults;
-use crate::mesh::{Mesh, MeshConfig, Transport};
+use crate::mesh::{Mesh, MeshConfig};
 use crate::storage::{NodeState, Storage};
 
 /// How a node enters a cluster if it is not yet a member of one.

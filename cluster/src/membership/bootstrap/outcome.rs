@@ -13,7 +13,7 @@ use crate::mesh::{Incoming, Mesh, PeerAddress, Transport};
 
 /// How a node enters a cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum JoinMode {
+pub(crate) enum JoinMode {
     /// Found a cluster with epochs above this base, unless the node is already in one.
     Found(u64),
     /// The node is, or was, admitted by existing members.

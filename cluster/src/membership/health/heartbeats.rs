@@ -16,7 +16,7 @@ use crate::ownership::{MemberState, Members, NodeId};
 
 /// Peer health and link measurements derived from heartbeats.
 #[derive(Clone, Debug)]
-pub struct Heartbeats {
+pub(crate) struct Heartbeats {
     id: NodeId,
     window: FailureDetector,
     votes: HealthVotes,
@@ -66,7 +66,7 @@ const LINK_CLOCK_VALID: Duration = Duration::from_secs(10);
 
 impl Heartbeats {
     /// Creates a tracker with no known peers.
-    pub const fn new(id: NodeId, timings: LivenessTimings, now: Now) -> Self {
+    pub(crate) const fn new(id: NodeId, timings: LivenessTimings, now: Now) -> Self {
         Self {
             id,
             window: FailureDetector::open(timings, now),
@@ -89,7 +89,7 @@ impl Heartbeats {
     }
 
     /// Sets the edges and the voters. An edge and the voters monitor each other, at a slower pace, and nobody else does.
-    pub fn set_roles(&mut self, edges: &BTreeSet<NodeId>, voters: &BTreeSet<NodeId>) {
+    pub(crate) fn set_roles(&mut self, edges: &BTreeSet<NodeId>, voters: &BTreeSet<NodeId>) {
         self.edges.clone_from(edges);
         self.voters.clone_from(voters);
         if edges.contains(&self.id) {
@@ -127,7 +127,7 @@ impl Heartbeats {
     }
 
     /// Makes each link's timeouts follow its round trip.
-    pub const fn adapt_to_links(&mut self) {
+    pub(crate) const fn adapt_to_links(&mut self) {
         self.is_adaptive = true;
     }
 
@@ -149,7 +149,7 @@ impl Heartbeats {
     }
 
     /// Returns the heartbeat to send to each member. Called on every tick.
-    pub fn tick(
+    pub(crate) fn tick(
         &mut self,
         members: &Members,
         incarnation: u64,
@@ -213,7 +213,7 @@ impl Heartbeats {
     }
 
     /// Records a received heartbeat.
-    pub fn on_heartbeat(&mut self, from: NodeId, beat: &Heartbeat, now: Now, wall_micros: i64) {
+    pub(crate) fn on_heartbeat(&mut self, from: NodeId, beat: &Heartbeat, now: Now, wall_micros: i64) {
         let processes = self.processes.entry(from).or_default();
         processes.insert(beat.incarnation, now);
         if processes.len() > 2 {
@@ -268,7 +268,7 @@ impl Heartbeats {
     }
 
     /// Records that the lifeline connection to a process was lost.
-    pub fn on_lifeline_lost(&mut self, node: NodeId, incarnation: u64) {
+    pub(crate) fn on_lifeline_lost(&mut self, node: NodeId, incarnation: u64) {
         self.window.on_lifeline_lost(node, incarnation);
         self.processes.entry(node).and_modify(|processes| {
             processes.remove(&incarnation);
@@ -276,12 +276,12 @@ impl Heartbeats {
     }
 
     /// Records that a process announced its end.
-    pub fn on_goodbye(&mut self, node: NodeId, incarnation: u64) {
+    pub(crate) fn on_goodbye(&mut self, node: NodeId, incarnation: u64) {
         self.goodbyes.insert(node, incarnation);
     }
 
     /// Whether a process announced its end, as opposed to failing.
-    pub fn has_stopped(&self, node: NodeId, incarnation: u64) -> bool {
+    pub(crate) fn has_stopped(&self, node: NodeId, incarnation: u64) -> bool {
         self.goodbyes.get(&node) == Some(&incarnation)
     }
 
@@ -301,18 +301,18 @@ impl Heartbeats {
     }
 
     /// The voters' combined verdict on a member.
-    pub fn verdict(&self, node: NodeId, incarnation: u64, voters: &BTreeSet<NodeId>, now: Now) -> PeerHealth {
+    pub(crate) fn verdict(&self, node: NodeId, incarnation: u64, voters: &BTreeSet<NodeId>, now: Now) -> PeerHealth {
         self.votes.verdict(node, incarnation, voters, now)
     }
 
     /// Whether an older incarnation of the node sent a heartbeat recently, which makes the newer one a duplicate.
-    pub fn is_older_incarnation_alive(&self, node: NodeId, incarnation: u64, now: Now) -> bool {
+    pub(crate) fn is_older_incarnation_alive(&self, node: NodeId, incarnation: u64, now: Now) -> bool {
         let older = self.processes.get(&node).into_iter().flat_map(|processes| processes.range(..incarnation));
         older.map(|(_, heard)| now.since(*heard)).any(|silent| silent < self.window.timings_of(node).suspect_after)
     }
 
     /// Whether the process sent a heartbeat recently and is considered healthy.
-    pub fn lives(&self, node: NodeId, incarnation: u64, now: Now) -> bool {
+    pub(crate) fn lives(&self, node: NodeId, incarnation: u64, now: Now) -> bool {
         let suspect_after = self.window.timings_of(node).suspect_after;
         let heard = self.heard.get(&node).is_some_and(|(_, _, came)| now.since(*came) < suspect_after);
         heard
@@ -321,7 +321,7 @@ impl Heartbeats {
     }
 
     /// The nodes with which this one has a link, with their incarnations. Unlike [`Self::lives`], it outlasts a suspicion.
-    pub fn linked(&self, now: Now) -> BTreeMap<NodeId, u64> {
+    pub(crate) fn linked(&self, now: Now) -> BTreeMap<NodeId, u64> {
         let known = self.heard.keys().filter_map(|node| Some((*node, self.window.incarnation(*node)?)));
         let is_recent = |node: &NodeId| {
             // The detector also takes a new incarnation for alive, although it may never have been heard.
@@ -337,17 +337,17 @@ impl Heartbeats {
     }
 
     /// The members that this node considers suspect or down.
-    pub fn unseen(&self, members: &Members, now: Now) -> BTreeSet<NodeId> {
+    pub(crate) fn unseen(&self, members: &Members, now: Now) -> BTreeSet<NodeId> {
         self.reports(members, now).into_iter().map(|sighting| sighting.node).collect()
     }
 
     /// Whether any incarnation of the node has sent a heartbeat since this process started.
-    pub fn has_heard(&self, node: NodeId) -> bool {
+    pub(crate) fn has_heard(&self, node: NodeId) -> bool {
         self.heard.contains_key(&node)
     }
 
     /// Drops all state for a former member.
-    pub fn forget(&mut self, node: NodeId) {
+    pub(crate) fn forget(&mut self, node: NodeId) {
         self.window.forget(node);
         self.votes.forget(node);
         self.heard.remove(&node);
@@ -359,28 +359,28 @@ impl Heartbeats {
     }
 
     /// The round-trip time and clock offset to a node.
-    pub fn link(&self, node: NodeId) -> Option<LinkClock> {
+    pub(crate) fn link(&self, node: NodeId) -> Option<LinkClock> {
         self.links.get(&node).copied()
     }
 
     /// The shortest recent round trip to a node.
-    pub fn shortest_round_trip(&self, node: NodeId) -> Option<Duration> {
+    pub(crate) fn shortest_round_trip(&self, node: NodeId) -> Option<Duration> {
         self.round_trips.get(&node)?.shortest()
     }
 
     /// How long to allow for a round trip to a node: a high percentile of the recent ones, with a margin.
-    pub fn round_trip(&self, node: NodeId) -> Option<Duration> {
+    pub(crate) fn round_trip(&self, node: NodeId) -> Option<Duration> {
         self.round_trips.get(&node)?.timeout()
     }
 
     /// Updates the failure detection timings.
-    pub const fn set_timings(&mut self, timings: LivenessTimings) {
+    pub(crate) const fn set_timings(&mut self, timings: LivenessTimings) {
         self.timings = timings;
         self.window.set_timings(timings);
     }
 
     /// How often this node has stalled.
-    pub const fn interruptions(&self) -> u64 {
+    pub(crate) const fn interruptions(&self) -> u64 {
         self.window.interruptions()
     }
 

@@ -10,7 +10,7 @@ use weft_proto::time::Now;
 
 /// Tracks the longest round trip to the other voters and derives a scale factor.
 #[derive(Clone, Debug)]
-pub struct RttScaler {
+pub(crate) struct RttScaler {
     /// The longest round trip that the base timings support.
     step: Duration,
     factor: u32,
@@ -38,12 +38,12 @@ const FACTOR_MAX: u32 = 25;
 
 impl RttScaler {
     /// Creates a scaler for base timings that support round trips up to `step`.
-    pub const fn new(step: Duration) -> Self {
+    pub(crate) const fn new(step: Duration) -> Self {
         Self { step, factor: 1, other: None }
     }
 
     /// Takes the round trip to allow for, margin included. Returns the new factor for the timings if it changes.
-    pub fn update(&mut self, round_trip: Option<Duration>, now: Now) -> Option<u32> {
+    pub(crate) fn update(&mut self, round_trip: Option<Duration>, now: Now) -> Option<u32> {
         let wanted = self.wanted(round_trip?);
         if wanted == self.factor {
             self.other = None;
@@ -66,7 +66,7 @@ impl RttScaler {
     }
 
     /// The longest round trip that the current timings support.
-    pub fn max_round_trip(&self) -> Duration {
+    pub(crate) fn max_round_trip(&self) -> Duration {
         self.step * self.factor
     }
 

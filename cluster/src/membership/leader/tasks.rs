@@ -23,7 +23,7 @@ use crate::topology::Topology;
 
 /// An action for the leader to perform.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum LeaderAction {
+pub(crate) enum LeaderAction {
     /// Propose this entry.
     Propose(Entry),
     /// Change the Raft membership.
@@ -32,7 +32,7 @@ pub enum LeaderAction {
 
 /// Tracks how long nodes have been down under this leader and how long paths have been unowned.
 #[derive(Clone, Debug)]
-pub struct LeaderTasks {
+pub(crate) struct LeaderTasks {
     replace_after: Duration,
     down_since: BTreeMap<NodeId, Now>,
     /// Unowned paths and when they became idle.
@@ -65,7 +65,7 @@ const FORGET_BATCH: usize = 16;
 
 impl LeaderTasks {
     /// Creates the state for a node that is not yet the leader.
-    pub fn new(replace_after: Duration) -> Self {
+    pub(crate) fn new(replace_after: Duration) -> Self {
         Self {
             replace_after,
             down_since: BTreeMap::new(),
@@ -102,7 +102,7 @@ impl LeaderTasks {
     }
 
     /// Returns the actions that are due. Called on every tick on every node; followers get none.
-    pub fn actions(
+    pub(crate) fn actions(
         &mut self,
         state: &State,
         raft_status: &RaftStatus,
@@ -151,7 +151,7 @@ impl LeaderTasks {
     }
 
     /// Assigns unowned sources to nodes. Called on every tick and when the set of sources changes.
-    pub fn place_sources(
+    pub(crate) fn place_sources(
         &mut self,
         state: &State,
         raft_status: &RaftStatus,

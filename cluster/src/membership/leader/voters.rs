@@ -12,14 +12,14 @@ use crate::fitness::Task;
 use crate::ownership::{MemberState, NodeId, State};
 
 /// The maximum number of voters. Each entry waits for a majority's disks, and five voters tolerate two failures.
-pub const VOTERS_MAX: usize = 5;
+pub(crate) const VOTERS_MAX: usize = 5;
 
 /// A node at most this many entries behind counts as caught up, because one message delivers them.
 const BEHIND_MAX: u64 = 64;
 
 /// A change to the voters or learners. Changes are made one at a time.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum MembershipChange {
+pub(crate) enum MembershipChange {
     /// Add a member as a learner.
     AddLearner(NodeId),
     /// Replace the voter set.
@@ -30,7 +30,7 @@ pub enum MembershipChange {
 
 /// The leader's inputs for planning a membership change.
 #[derive(Clone, Debug)]
-pub struct VoterPlanner<'a> {
+pub(crate) struct VoterPlanner<'a> {
     /// The cluster's state.
     pub state: &'a State,
     /// The current voters.
@@ -51,7 +51,7 @@ pub struct VoterPlanner<'a> {
 
 impl VoterPlanner<'_> {
     /// Returns the next change, or `None` if none is needed or possible yet.
-    pub fn next_change(&self, now: Now) -> Option<MembershipChange> {
+    pub(crate) fn next_change(&self, now: Now) -> Option<MembershipChange> {
         // Edges follow a view instead. A stored Raft membership may still list some.
         let follows_log = |node| !self.state.is_edge(node);
         if let Some(voters) = self.changing_to {
@@ -82,7 +82,7 @@ impl VoterPlanner<'_> {
     }
 
     /// Chooses the initial voters of a new cluster: an odd number of nodes, including this one.
-    pub fn first(me: NodeId, nodes: impl IntoIterator<Item = NodeId>) -> BTreeSet<NodeId> {
+    pub(crate) fn first(me: NodeId, nodes: impl IntoIterator<Item = NodeId>) -> BTreeSet<NodeId> {
         let mut voters: Vec<NodeId> = nodes.into_iter().filter(|node| *node != me).collect();
         voters.insert(0, me);
         voters.truncate(odd(voters.len().min(VOTERS_MAX)));

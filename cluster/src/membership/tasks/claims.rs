@@ -126,7 +126,7 @@ impl<T: Transport> Member<T> {
     }
 
     /// Withdraws this node's standby.
-    pub async fn stand_down(&self, path: &PathName) {
+    pub(crate) async fn stand_down(&self, path: &PathName) {
         let waited = self.shared.inner.lock().owned_paths.stop_waiting(path);
         let known = || {
             let state = self.shared.consensus.state().read();

@@ -119,7 +119,7 @@ impl<T: Transport> Member<T> {
     }
 
     /// Sets what derives the edges' settings, before the member runs. Without one, edges get no settings.
-    pub fn project_with(&self, projector: Arc<dyn SettingsProjector>) {
+    pub(crate) fn project_with(&self, projector: Arc<dyn SettingsProjector>) {
         if let Role::Core(core) = &self.shared.role {
             core.feed.projector.get_or_init(|| projector);
         }

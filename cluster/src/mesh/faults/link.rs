@@ -102,7 +102,7 @@ impl Fault {
 }
 
 /// The deliveries of one packet: none if it is lost, several if it is duplicated.
-pub type PacketArrivals = SmallVec<[Arrival; 2]>;
+pub(crate) type PacketArrivals = SmallVec<[Arrival; 2]>;
 
 /// One delivery of a packet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -115,7 +115,7 @@ pub struct Arrival {
 
 /// The state of one direction to or from one peer.
 #[derive(Clone, Debug)]
-pub struct LinkEmulator {
+pub(crate) struct LinkEmulator {
     rng: SplitMix64,
     /// Previous random draws, kept for correlated loss and jitter.
     loss_draw: f64,
@@ -129,14 +129,14 @@ pub struct LinkEmulator {
 
 impl LinkEmulator {
     /// Creates a link whose outcomes are determined by `seed`.
-    pub fn new(seed: u64) -> Self {
+    pub(crate) fn new(seed: u64) -> Self {
         let mut rng = SplitMix64(seed);
         let (loss_draw, shift) = (rng.next(), rng.next());
         Self { rng, loss_draw, shift, is_bad: false, free_at: Now::default(), last: Now::default() }
     }
 
     /// Decides whether and when a packet of `bytes` bytes arrives.
-    pub fn pass(&mut self, fault: &Fault, now: Now, bytes: usize) -> PacketArrivals {
+    pub(crate) fn pass(&mut self, fault: &Fault, now: Now, bytes: usize) -> PacketArrivals {
         // Every packet consumes the same number of draws, so a seed behaves the same whichever faults are enabled.
         let is_lost = self.loses(fault);
         let [duplicate, reorder, hold, corrupt, bit] = [(); 5].map(|()| self.rng.next());

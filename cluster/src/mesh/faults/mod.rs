@@ -32,7 +32,8 @@ use super::sockets::canonical;
 use crate::clock::Clock;
 use crate::limits::{FAULT_LEASE_MAX, FAULT_LINKS_MAX, FAULTS_MAX};
 
-pub use self::link::{Arrival, BadFault, Bandwidth, BurstLoss, Fault, LinkEmulator, PacketArrivals};
+pub use self::link::{Arrival, BadFault, Bandwidth, BurstLoss, Fault};
+pub(crate) use self::link::{LinkEmulator, PacketArrivals};
 pub(crate) use self::reset::{reset, with_resets};
 pub use self::socket::wrap;
 

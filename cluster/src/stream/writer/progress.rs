@@ -20,7 +20,7 @@ const RESTARTS_MAX: u64 = 100;
 
 impl Writer {
     /// Adopts another node's progress if it is further along.
-    pub fn reached_elsewhere(&mut self, reached: &PathProgress) {
+    pub(crate) fn reached_elsewhere(&mut self, reached: &PathProgress) {
         self.epoch_elsewhere = self.epoch_elsewhere.max(reached.epoch);
         if self.latest_micros.is_none_or(|latest| reached.path_micros > latest) {
             self.latest_micros = Some(reached.path_micros);
@@ -30,7 +30,7 @@ impl Writer {
 
     /// Starts a path without known history. Players may still poll an earlier path of this name, so numbers start above
     /// any that it could have used. Has no effect once numbering has begun.
-    pub fn begin_new(&mut self, now: Now) {
+    pub(crate) fn begin_new(&mut self, now: Now) {
         if self.latest_micros.is_none() && self.stamper.numbers() == FIRST_NUMBERS {
             self.first = self.highest(now);
             self.stamper = Stamper::new(self.cadence, self.first, false);
@@ -39,7 +39,7 @@ impl Writer {
 
     /// Resumes a path whose progress was lost, with numbers above any that it could have used. Has no effect if this
     /// node knows the progress.
-    pub fn resume_without_progress(&mut self, now: Now) {
+    pub(crate) fn resume_without_progress(&mut self, now: Now) {
         if self.latest_micros.is_none() {
             self.stamper = Stamper::new(self.cadence, self.highest(now), true);
         }

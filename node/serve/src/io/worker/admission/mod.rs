@@ -200,7 +200,9 @@ impl AdmissionGuard {
                 self.admission.incomplete.fetch_sub(*held - wanted, Ordering::Relaxed);
             }
             *held = wanted;
-            *since = since.filter(|_| wanted > 0);
+            if wanted == 0 {
+                *since = None;
+            }
             return true;
         }
         since.get_or_insert_with(now);
