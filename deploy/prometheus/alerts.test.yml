@@ -49,8 +49,8 @@ tests:
   - name: WeftNodeDown
     interval: 1m
     input_series:
-      - {series: 'weft_cluster_nodes{job="weft", instance="bad", state="down"}', values: '1x20'}
-      - {series: 'weft_cluster_nodes{job="weft-2", instance="good", state="down"}', values: '0x19 1'}
+      - {series: 'weft_cluster_member{job="weft", instance="bad", node="c", state="down"}', values: '1x20'}
+      - {series: 'weft_cluster_member{job="weft-2", instance="good", node="c", state="down"}', values: '_x19 1'}
     promql_expr_test:
       - expr: count by (alertname, job) (ALERTS{alertname="WeftNodeDown", alertstate="firing"})
         eval_time: 20m
@@ -307,6 +307,8 @@ tests:
   - name: one node dead
     interval: 1m
     input_series:
+      - {series: 'weft_cluster_member{job="weft", instance="a:9998", node="c", state="down"}', values: '1x20'}
+      - {series: 'weft_cluster_member{job="weft", instance="b:9998", node="c", state="down"}', values: '1x20'}
       - {series: 'up{job="weft", instance="a:9998"}', values: '1x20'}
       - {series: 'weft_node_info{job="weft", instance="a:9998", node="a"}', values: '1x20'}
       - {series: 'weft_cluster_quorum{job="weft", instance="a:9998"}', values: '1x20'}
@@ -348,6 +350,8 @@ tests:
   - name: two nodes dead
     interval: 1m
     input_series:
+      - {series: 'weft_cluster_member{job="weft", instance="a:9998", node="b", state="suspect"}', values: '1x20'}
+      - {series: 'weft_cluster_member{job="weft", instance="a:9998", node="c", state="suspect"}', values: '1x20'}
       - {series: 'up{job="weft", instance="a:9998"}', values: '1x20'}
       - {series: 'weft_node_info{job="weft", instance="a:9998", node="a"}', values: '1x20'}
       - {series: 'weft_cluster_quorum{job="weft", instance="a:9998"}', values: '0x20'}
@@ -362,7 +366,7 @@ tests:
         eval_time: 20m
         exp_samples:
           - {labels: '{alertname="WeftNoQuorum", severity="critical"}', value: 1}
-          - {labels: '{alertname="WeftNodeDown", severity="warning"}', value: 1}
+          - {labels: '{alertname="WeftNodeDown", severity="warning"}', value: 2}
           - {labels: '{alertname="WeftUnreachable", severity="warning"}', value: 2}
   - name: all nodes dead
     interval: 1m
@@ -391,6 +395,10 @@ tests:
   - name: one node dead and the others parted
     interval: 1m
     input_series:
+      - {series: 'weft_cluster_member{job="weft", instance="a:9998", node="b", state="suspect"}', values: '1x20'}
+      - {series: 'weft_cluster_member{job="weft", instance="a:9998", node="c", state="down"}', values: '1x20'}
+      - {series: 'weft_cluster_member{job="weft", instance="b:9998", node="a", state="suspect"}', values: '1x20'}
+      - {series: 'weft_cluster_member{job="weft", instance="b:9998", node="c", state="down"}', values: '1x20'}
       - {series: 'up{job="weft", instance="a:9998"}', values: '1x20'}
       - {series: 'weft_node_info{job="weft", instance="a:9998", node="a"}', values: '1x20'}
       - {series: 'weft_cluster_quorum{job="weft", instance="a:9998"}', values: '0x20'}
@@ -412,7 +420,7 @@ tests:
         exp_samples:
           - {labels: '{alertname="WeftLinkDown", severity="warning"}', value: 2}
           - {labels: '{alertname="WeftNoQuorum", severity="critical"}', value: 2}
-          - {labels: '{alertname="WeftNodeDown", severity="warning"}', value: 1}
+          - {labels: '{alertname="WeftNodeDown", severity="warning"}', value: 3}
           - {labels: '{alertname="WeftUnreachable", severity="warning"}', value: 1}
   - name: WeftProblem
     interval: 1m

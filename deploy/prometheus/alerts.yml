@@ -43,15 +43,12 @@ groups:
           summary: "{{ $labels.instance }} cannot write its data folder"
           description: "Free some space. The node then recovers by itself."
 
-      # The second part covers releases that only count their members.
       - alert: WeftNodeDown
-        expr: >-
-          max by (job, node) (weft_cluster_member{state=~"down|suspect"})
-          or (max by (job) (sum by (job, instance) (weft_cluster_nodes{state=~"down|suspect"})) > 0 unless on (job) weft_cluster_member)
+        expr: max by (job, node) (weft_cluster_member{state=~"down|suspect"})
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: "{{ or $labels.node `A node` }} of {{ $labels.job }} is down"
+          summary: "{{ $labels.node }} of {{ $labels.job }} is down"
           description: "Start it, or remove it from the cluster. `weft cluster status` shows all nodes."
 
       - alert: WeftRestarting
