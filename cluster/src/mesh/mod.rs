@@ -4,6 +4,7 @@
 //! `table` decides which of several to keep, and `calls` uses it. `forwarding` passes calls through a third node.
 //! `join` serves nodes that have no certificate yet, and `check_in` edges that have no incarnation. The
 //! `lifeline` is a silent TLS connection over TCP whose only purpose is to signal the peer's death by closing.
+//! All of them use the state in `shared`, the settings in `quic` and the first steps in `dial`.
 //!
 //! Everything runs on the cluster thread's runtime. Dropping the runtime ends the mesh abruptly, like a killed process;
 //! [`Mesh::leave`] shuts it down gracefully.
