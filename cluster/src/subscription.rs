@@ -20,8 +20,8 @@ use crate::path::{
     SubscribeRequest, VideoNeed, ViewerSeat,
 };
 use crate::stream::{
-    Bookmark, Cursor, Delivery, Entry, Join, ReadState, Start, StartLimits, StartMode, Stream, StreamKey, Times,
-    WorkerWaker,
+    BacklogHold, Bookmark, Cursor, Delivery, Entry, Join, ReadState, Start, StartLimits, StartMode, Stream, StreamKey,
+    Times, WorkerWaker,
 };
 use crate::trace::{FirstFrame, SpanKey, TraceSpan, ViewerStep};
 use crate::track_watch::{TrackTolerance, TrackWatch};
@@ -272,7 +272,15 @@ impl Subscription {
     pub fn holding_backlog(mut self, backlog_max: Duration) -> Self {
         self.cursor.hold_backlog(backlog_max);
         // The reader notices its lag only when it has sent its last batch.
-        self.bookmark = self.stream.holding_bookmark(backlog_max.saturating_mul(3));
+        self.bookmark = self.stream.holding_bookmark(BacklogHold::firm(backlog_max.saturating_mul(3)));
+        self
+    }
+
+    /// Makes the log keep this reader's unread units for `length`, as far as the node's budget has space to spare. Call it
+    /// once the stream to read is chosen.
+    #[must_use]
+    pub fn with_spare_backlog(mut self, length: Duration) -> Self {
+        self.bookmark = self.stream.holding_bookmark(BacklogHold { length, is_spare: true });
         self
     }
 

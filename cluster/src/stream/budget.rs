@@ -1,4 +1,4 @@
-//! One memory budget for all media on a node. The largest holders are trimmed first.
+//! One memory budget for all media on a node. Spare backlogs are trimmed first, and then the largest holders.
 
 use std::fmt::Debug;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -14,6 +14,9 @@ pub trait Holder: Debug + Send + Sync {
     /// Drops up to `bytes` of the oldest media and [reports](Budget::note) the change. May be called from any thread,
     /// with no locks held.
     fn shed(&self, bytes: usize);
+
+    /// Like [`Self::shed`], for media that is kept only while the budget has space for it.
+    fn shed_spare(&self, _bytes: usize) {}
 }
 
 /// The node's media budget. Holders register with it and report their usage.
@@ -58,18 +61,20 @@ impl Budget {
         }
     }
 
-    /// Trims the largest holders until 90% of the budget is used, so that the next units do not trigger this again.
+    /// Trims the holders until 90% of the budget is used, so that the next units do not trigger this again.
     pub fn enforce(&self) {
         let target = self.max / 10 * 9;
         let mut holders: Vec<(usize, Arc<dyn Holder>)> =
             self.holders.lock().iter().filter_map(Weak::upgrade).map(|holder| (holder.held(), holder)).collect();
         holders.sort_by_key(|(held, _)| core::cmp::Reverse(*held));
-        for (_, holder) in holders {
-            let over = self.held().saturating_sub(target);
-            if over == 0 {
-                break;
+        for shed in [<dyn Holder>::shed_spare, <dyn Holder>::shed] {
+            for (_, holder) in &holders {
+                let over = self.held().saturating_sub(target);
+                if over == 0 {
+                    return;
+                }
+                shed(&**holder, over);
             }
-            holder.shed(over);
         }
     }
 }

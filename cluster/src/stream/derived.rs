@@ -13,7 +13,7 @@ use weft_proto::media::{Tracks, Unit};
 use weft_proto::time::Now;
 
 use super::log::ExpectedLiveEdge;
-use super::{Bookmark, Entry, Stream, StreamSettings, WorkerWaker};
+use super::{BacklogHold, Bookmark, Entry, Stream, StreamSettings, WorkerWaker};
 use crate::metrics::SkipReason;
 
 /// Each position of the source becomes this many, which limits the units that replace one entry.
@@ -81,7 +81,7 @@ pub struct DerivedUnits {
 impl Derivation {
     /// Starts a derived stream with the oldest entry of `source`.
     pub fn new(source: &Arc<Stream>) -> Self {
-        let bookmark = source.holding_bookmark(BACKLOG_MAX);
+        let bookmark = source.holding_bookmark(BacklogHold::firm(BACKLOG_MAX));
         let (next, log) = {
             let log = source.log.read();
             (log.first(), log.limits())

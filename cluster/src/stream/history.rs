@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
 
 /// What a log keeps for readers that may join. Within its [limits](super::LogLimits), it also keeps whatever a present
 /// reader has not read yet.
@@ -56,13 +57,51 @@ impl Bookmarks {
         Bookmark(index)
     }
 
-    pub(super) fn is_empty(&self) -> bool {
-        self.oldest() == GONE
+    /// The first index that any reader has yet to read.
+    pub(super) fn oldest(&self) -> u64 {
+        self.0.iter().map(|index| index.load(Ordering::Relaxed)).min().unwrap_or(GONE)
+    }
+}
+
+/// How long a log keeps a reader's unread entries, even if its own time limit is shorter.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct BacklogHold {
+    pub(crate) length: Duration,
+    /// The backlog uses only memory that the node's budget has left, and is dropped before any other media.
+    pub(crate) is_spare: bool,
+}
+
+impl BacklogHold {
+    pub(crate) const fn firm(length: Duration) -> Self {
+        Self { length, is_spare: false }
+    }
+}
+
+/// The bookmarks of one log that have a hold. There are few.
+#[derive(Debug)]
+pub(super) struct HoldingBookmarks(Vec<(Arc<AtomicU64>, BacklogHold)>);
+
+impl HoldingBookmarks {
+    pub(super) const fn new() -> Self {
+        Self(Vec::new())
+    }
+
+    pub(super) fn add(&mut self, hold: BacklogHold) -> Bookmark {
+        self.0.retain(|(index, _)| index.load(Ordering::Relaxed) != GONE);
+        let index = Arc::<AtomicU64>::default();
+        self.0.push((index.clone(), hold));
+        Bookmark(index)
     }
 
     /// The first index that any reader has yet to read.
     pub(super) fn oldest(&self) -> u64 {
-        self.0.iter().map(|index| index.load(Ordering::Relaxed)).min().unwrap_or(GONE)
+        self.0.iter().map(|(index, _)| index.load(Ordering::Relaxed)).min().unwrap_or(GONE)
+    }
+
+    /// The holds of the readers that have yet to read an entry.
+    pub(super) fn waiting_for(&self, entry: u64) -> impl Iterator<Item = BacklogHold> {
+        let waiting = self.0.iter().filter(move |(index, _)| index.load(Ordering::Relaxed) <= entry);
+        waiting.map(|(_, hold)| *hold)
     }
 }
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use weft_proto::time::Now;
 
-use super::{Bookmark, Stream};
+use super::{BacklogHold, Bookmark, Stream};
 
 /// The size of all logs with optional history. It covers 16 streams of 2 Mbit/s.
 const BUDGET_BYTES: usize = 18_000_000;
@@ -64,7 +64,7 @@ impl Stream {
 
     /// Like [`Self::hold_history`], and keeps at least this much, even if the log's own time limit is shorter.
     pub fn extend_history(&self, length: Duration) -> HistoryHold {
-        HistoryHold { _extension: Some(self.holding_bookmark(length)), ..self.hold_history() }
+        HistoryHold { _extension: Some(self.holding_bookmark(BacklogHold::firm(length))), ..self.hold_history() }
     }
 
     /// Whether the history has been held within this time, as far as the reviews show.

@@ -12,7 +12,7 @@ use weft_proto::id::Position;
 use weft_proto::time::Now;
 
 use super::entry::Entry;
-use super::history::{Bookmark, Bookmarks, History};
+use super::history::{BacklogHold, Bookmark, Bookmarks, History, HoldingBookmarks};
 
 /// Entries this young are kept with any [`History`], so that a joining reader can see the order of some frames.
 const HISTORY_MIN: Duration = Duration::from_millis(500);
@@ -76,9 +76,7 @@ pub struct Log {
     /// When the present publisher's first entry arrived, unless a relay joined that publisher later.
     publisher_since: Option<Now>,
     bookmarks: Bookmarks,
-    /// The readers whose unread entries are kept for `hold`.
-    holders: Bookmarks,
-    hold: Duration,
+    holders: HoldingBookmarks,
     entries: VecDeque<Arc<Entry>>,
     /// When each entry of a derived stream was computed. Empty in other logs.
     derived_at: VecDeque<Now>,
@@ -140,8 +138,7 @@ impl Log {
             history_cost: 0,
             publisher_since: None,
             bookmarks: Bookmarks::new(),
-            holders: Bookmarks::new(),
-            hold: Duration::ZERO,
+            holders: HoldingBookmarks::new(),
             entries: VecDeque::new(),
             derived_at: VecDeque::new(),
             first: 0,
@@ -185,9 +182,8 @@ impl Log {
     }
 
     /// Registers a reader whose unread entries are kept for `hold`, within the size limit.
-    pub(super) fn holding_bookmark(&mut self, hold: Duration) -> Bookmark {
-        self.hold = if self.holders.is_empty() { hold } else { self.hold.max(hold) };
-        self.holders.add()
+    pub(super) fn holding_bookmark(&mut self, hold: BacklogHold) -> Bookmark {
+        self.holders.add(hold)
     }
 
     /// The retention limits.
@@ -359,17 +355,33 @@ impl Log {
         }
     }
 
-    fn trim(&mut self, now: Now) {
-        let pinned = self.entry_point().map_or(u64::MAX, |point| self.complete_group.unwrap_or(point.index));
-        let held_from = self.holders.oldest();
-        while let Some(appended_at) = self.appended_at(self.first) {
-            let keep = if self.first < held_from { self.limits.keep } else { self.limits.keep.max(self.hold) };
-            let old = now.since(appended_at) > keep || self.bytes > self.bytes_max();
-            if !old || self.first >= pinned || self.entries.len() == 1 {
-                break;
-            }
+    /// Like [`Self::shed`], but drops only the entries that nothing but a spare hold keeps.
+    pub(super) fn shed_spare(&mut self, target: usize) {
+        let Some(now) = self.appended_at(self.head().saturating_sub(1)) else { return };
+        let pinned = self.pinned();
+        while self.bytes > target && self.first < pinned && self.is_first_expired(now, |hold| !hold.is_spare) {
             self.drop_first();
         }
+    }
+
+    fn trim(&mut self, now: Now) {
+        let pinned = self.pinned();
+        while self.first < pinned && (self.bytes > self.bytes_max() || self.is_first_expired(now, |_| true)) {
+            self.drop_first();
+        }
+    }
+
+    /// The first entry that stays at any age: the start of the two newest groups, or else the newest entry.
+    fn pinned(&self) -> u64 {
+        let groups = self.entry_point().map_or(u64::MAX, |point| self.complete_group.unwrap_or(point.index));
+        groups.min(self.head().saturating_sub(1))
+    }
+
+    /// Whether the first entry is older than the time limit, and than the hold of each reader that needs it and `counts`.
+    fn is_first_expired(&self, now: Now, counts: impl Fn(&BacklogHold) -> bool) -> bool {
+        let Some(appended_at) = self.appended_at(self.first) else { return false };
+        let age = now.since(appended_at);
+        age > self.limits.keep && self.holders.waiting_for(self.first).filter(counts).all(|hold| age > hold.length)
     }
 
     /// Drops the entries that neither a joining nor a present reader can use.
@@ -561,6 +573,19 @@ mod tests {
         let bounds = LogLimits { group_bytes_max: 100_000, ..limits(4) };
         let log = filled(bounds, 301, 150, 1000);
         assert_eq!(log.entry_point().unwrap().index, 300);
+    }
+
+    /// Otherwise a muxer that keeps a few seconds would keep a minute of every recorded stream.
+    #[test]
+    fn each_reader_has_its_own_hold() {
+        let mut log = Log::new(limits(4));
+        let _muxer = log.holding_bookmark(BacklogHold::firm(Duration::from_secs(8)));
+        let recorder = log.holding_bookmark(BacklogHold { length: Duration::from_secs(60), is_spare: true });
+        for n in 0..=500 {
+            log.push(entry(n, n % 25 == 0, 10));
+            recorder.set(n + 1);
+        }
+        assert_eq!(log.first(), 300);
     }
 
     #[test]

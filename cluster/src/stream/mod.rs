@@ -58,7 +58,7 @@ pub use wake::{StreamKey, WorkerWaker};
 pub use writer::Writer;
 
 pub(crate) use arrival::ArrivalEstimator;
-pub(crate) use history::Bookmark;
+pub(crate) use history::{BacklogHold, Bookmark};
 pub(crate) use history_budget::share_history_budget;
 pub(crate) use relayed::RelayedUnit;
 pub(crate) use splice::StandbyMatch;
@@ -311,7 +311,7 @@ impl Stream {
     }
 
     /// Like [`Self::bookmark`], and keeps unread entries for `hold`, even if the log's own time limit is shorter.
-    pub(crate) fn holding_bookmark(&self, hold: Duration) -> Bookmark {
+    pub(crate) fn holding_bookmark(&self, hold: BacklogHold) -> Bookmark {
         self.log.write().holding_bookmark(hold)
     }
 
@@ -478,6 +478,13 @@ impl Holder for Stream {
         log.shed(before.saturating_sub(bytes));
         self.budget.note(before, log.bytes());
     }
+
+    fn shed_spare(&self, bytes: usize) {
+        let mut log = self.log.write();
+        let before = log.bytes();
+        log.shed_spare(before.saturating_sub(bytes));
+        self.budget.note(before, log.bytes());
+    }
 }
 
 impl Drop for Stream {
@@ -551,5 +558,22 @@ mod tests {
         stream.push(generation, &mut vec![unit(0, 0, true, 100_000)], at(0)).unwrap();
         assert!(mock.held() < 1_000_000, "the larger holder is trimmed");
         assert!(stream.log_bytes() > 100_000);
+    }
+
+    #[test]
+    fn spare_backlog_goes_before_a_larger_log() {
+        let budget = Budget::new(4_000_000);
+        let (live, waiting) = (stream("live", &budget), stream("waiting", &budget));
+        let _recorder = waiting.holding_bookmark(BacklogHold { length: Duration::from_secs(60), is_spare: true });
+        let generations = [&live, &waiting].map(|stream| stream.begin(tracks()));
+        for n in 0..1000 {
+            for (stream, generation, bytes) in [(&live, generations[0], 25_000), (&waiting, generations[1], 2_000)] {
+                stream.push(generation, &mut vec![unit(0, n as i64 * 3600, n % 25 == 0, bytes)], at(n)).unwrap();
+            }
+            let kept = live.read_log(|log| log.head() - log.first());
+            assert!(kept > n.min(99), "{kept} frames are kept at frame {n}");
+        }
+        let backlog = waiting.read_log(|log| log.head() - log.first());
+        assert!((200..1000).contains(&backlog), "{backlog}");
     }
 }

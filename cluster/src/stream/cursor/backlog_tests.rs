@@ -1,5 +1,6 @@
 //! A reader that holds a backlog, as a forward does.
 
+use super::super::history::BacklogHold;
 use super::super::log::LogLimits;
 use super::super::testing::{at, entry_on};
 use super::*;
@@ -7,7 +8,7 @@ use super::*;
 /// Stalls a reader for this many frames, with a backlog of 10 s. Returns the video and audio frames that it then gets.
 fn after_stall(frames: u64) -> [usize; 2] {
     let mut log = Log::new(LogLimits::default());
-    let _bookmark = log.holding_bookmark(Duration::from_secs(30));
+    let _bookmark = log.holding_bookmark(BacklogHold::firm(Duration::from_secs(30)));
     let mut cursor =
         Cursor::new(Join { from: Start::NewestGroup, times: Times::True, pace: None }, StartLimits::default());
     cursor.hold_backlog(Duration::from_secs(10));
