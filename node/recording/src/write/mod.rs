@@ -19,6 +19,8 @@ mod probe;
 mod protected;
 mod publisher;
 mod recorder;
+#[cfg(test)]
+mod recorder_test;
 mod recorders;
 mod recovery;
 mod saved_events;

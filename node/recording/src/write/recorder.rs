@@ -1,7 +1,7 @@
 //! The hidden reader that records one publisher.
 //!
-//! It holds units only until their date is known. While it waits for the disk, units stay in the stream's log. If the
-//! log drops them meanwhile, the recording has a gap, and no other reader is affected.
+//! It holds units only until their date is known. While it waits for the disk, units stay in the stream's log for up
+//! to a minute. If the log drops them meanwhile, the recording has a gap, and no other reader is affected.
 //!
 //! With `record: no`, dated units go to the pre-roll instead, except during an [event](super::events).
 
@@ -34,6 +34,9 @@ use super::writer::{SegmentWriter, WriteError};
 
 /// The pause after a failure, as in MediaMTX.
 const RETRY_AFTER: Duration = Duration::from_secs(2);
+
+/// How long units wait for the disk. That covers a disk that spins up, a RAID that retries and a NAS that reconnects.
+const BACKLOG_MAX: Duration = Duration::from_secs(60);
 
 /// A write that takes longer counts as a stop.
 pub(super) const STALL_AFTER: Duration = Duration::from_secs(30);
@@ -169,7 +172,8 @@ impl Recorder {
             Some(track) => renditions.select(subscription, track),
             None => subscription,
         };
-        let mut subscription = conversions.apply(subscription, audio, |_| true).await.with_covered_audio();
+        let subscription = conversions.apply(subscription, audio, |_| true).await;
+        let mut subscription = subscription.with_covered_audio().with_spare_backlog(BACKLOG_MAX);
         if self.config.enabled {
             self.report_state("started");
         }
@@ -479,7 +483,7 @@ impl Recorder {
     fn report_skipped(&mut self, skipped: u64) {
         self.context.metrics.skipped.inc_by(skipped);
         if self.slow_warnings.allows(Instant::now()) {
-            let advice = "use a faster disk, or raise `logKeep` to bridge its pauses";
+            let advice = "frames wait for it for up to a minute, if `logBudget` has space; use a faster disk";
             warn!(path = %self.path, skipped, "the disk is too slow, the recording has a gap: {advice}");
         }
     }
