@@ -111,8 +111,8 @@ impl Follower<'_> {
         rules.is_in_step = !is_current;
 
         let record = self.config.record(path);
-        // This describes the names of the existing files.
-        let uses_capture_time = if is_current { record.uses_capture_time } else { rules.options.uses_capture_time };
+        // Files that a publisher's clock has named stay among the others, and their names never tell their age.
+        let uses_capture_time = rules.options.uses_capture_time || is_current && record.uses_capture_time;
         rules.options = DeletionOptions { uses_capture_time, ..options_of(record) };
         if self.tier == Tier::Disk {
             rules.upload = self.upload_rules(rules.upload.take(), change);

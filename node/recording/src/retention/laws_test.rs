@@ -254,3 +254,28 @@ async fn footage_expires_as_planned() {
     }
     assert!(count >= 20, "the histories are too tame: {count}");
 }
+
+#[actix::test]
+async fn release_follows_a_rename() {
+    let keys = |keys| serde_json::from_value(keys).unwrap();
+    for reuses_name in [false, true] {
+        let mut recorder = Recorder::new(1);
+        recorder.apply(&Edit::PatchPath("door".into(), keys(json!({"recordDeleteAfter": "90d"}))));
+        recorder.record().await;
+        let footage = BTreeSet::from_iter(recorder.files.keys().filter(|file| file.contains("/door/")).cloned());
+        recorder.apply(&Edit::RenamePath("door".into(), "gate".into()));
+        recorder.clean().await;
+        // Without its key, the camera has the default of 27 days, and its older footage is held.
+        recorder.apply(&Edit::ReplacePath("gate".into(), keys(json!({}))));
+        if reuses_name {
+            recorder.apply(&Edit::AddPath("door".into(), keys(json!({}))));
+        }
+        recorder.clean().await;
+        recorder.now += 40 * DAY;
+        assert!(recorder.clean().await.is_disjoint(&footage));
+        for (name, deleted) in [("door", BTreeSet::new()), ("gate", footage)] {
+            recorder.retention.release(Some(&PathName::new(name).unwrap()));
+            assert_eq!(recorder.clean().await, deleted, "release {name}, name reused: {reuses_name}");
+        }
+    }
+}

@@ -64,7 +64,10 @@ impl Retention {
         for root in roots {
             let file = root.join(NOTES_FILE);
             let read = json::read::<RetentionNotes>(&file);
-            let known = state.roots.remove(root).filter(|(_, is_unsaved)| *is_unsaved || read.is_err());
+            let known = state.roots.remove(root).filter(|(notes, is_unsaved)| match &read {
+                Ok(stored) => *is_unsaved && notes.continues(stored.as_ref()),
+                Err(_) => true,
+            });
             let notes = known.map_or_else(
                 || RetentionNotes::of(read.as_ref().ok().cloned().flatten(), read.is_err()),
                 |(notes, _)| notes,
@@ -107,7 +110,9 @@ impl Retention {
     ) -> io::Result<()> {
         let file = root.join(NOTES_FILE);
         let stored = json::read::<RetentionNotes>(&file)?;
-        let unsaved = state.roots.get(root).filter(|(_, is_unsaved)| *is_unsaved).map(|(notes, _)| notes.clone());
+        let unsaved =
+            state.roots.get(root).filter(|(notes, is_unsaved)| *is_unsaved && notes.continues(stored.as_ref()));
+        let unsaved = unsaved.map(|(notes, _)| notes.clone());
         let mut notes = RetentionNotes::of(unsaved.or_else(|| stored.clone()), false);
         change(&mut notes);
         if stored.as_ref() != Some(&notes) {

@@ -111,14 +111,29 @@ impl RetentionNotes {
         });
     }
 
-    /// Ends the promises of one path, or of all. Those about uploads stay, because a backlog is not shown as held.
+    /// Ends the promises for the footage that follows one path, or for all. Those about uploads stay, because a backlog is
+    /// not shown as held.
     pub(super) fn release(&mut self, only: Option<&PathName>) {
-        self.slow_intervals.retain(|_| only.is_some());
-        let released = self.paths.iter_mut().filter(|(path, _)| only.is_none_or(|only| only.as_str() == *path));
-        for rules in released.flat_map(|(_, series)| series.values_mut()) {
-            rules.retention.release();
-            rules.renamed.iter_mut().for_each(|footage| footage.rules.retention.release());
+        if only.is_none() {
+            self.slow_intervals.clear();
         }
+        let is_released = |path: &str| only.is_none_or(|only| only.as_str() == path);
+        for (name, series) in &mut self.paths {
+            for rules in series.values_mut() {
+                if is_released(name) {
+                    rules.retention.release();
+                }
+                for footage in rules.renamed.iter_mut().filter(|footage| is_released(&footage.to)) {
+                    footage.rules.retention.release();
+                }
+            }
+        }
+    }
+
+    /// Whether these unsaved notes may replace what the file has. Notes that were begun while it could not be read, or
+    /// while its disk was not mounted, have another id and know nothing of it.
+    pub(super) fn continues(&self, stored: Option<&Self>) -> bool {
+        stored.is_none_or(|stored| stored.id == self.id)
     }
 }
 

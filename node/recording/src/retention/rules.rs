@@ -70,7 +70,7 @@ pub(super) struct DeletionOptions {
     pub(super) deletes_oldest: bool,
     pub(super) deletes_before_upload: bool,
     pub(super) deletes_through_links: bool,
-    /// Segments are dated by when they were written, because their names follow the publisher's clock.
+    /// Segments are dated by when they were written, because the publisher's clock has named some of them.
     pub(super) uses_capture_time: bool,
 }
 

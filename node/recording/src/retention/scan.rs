@@ -205,7 +205,8 @@ impl DiskScan<'_> {
 
         let facts = self.facts(rules, &segment, goal);
         let bytes = fs::metadata(&segment.file).ok()?.len();
-        let (fate, mut rank) = self.decide(&series.path, rules, &facts, goal);
+        let follows = all_rules.followed_path(&series.path, date);
+        let (fate, mut rank) = self.decide(&follows, rules, &facts, goal);
         let mut is_changed = *is_changed;
         for twin in &scanned.twins {
             match self.rank_by_twin(twin, (series, rules), &segment, goal) {
@@ -215,7 +216,7 @@ impl DiskScan<'_> {
             }
             is_changed |= twin.applied.as_ref().is_some_and(|applied| applied.is_changed);
         }
-        findings.add(&series.path, bytes, fate, is_changed);
+        findings.add(&follows, bytes, fate, is_changed);
         if let ScanGoal::Space { device, .. } = goal
             && sys::fs::device(Path::new(&segment.file)) != Some(device)
         {
@@ -225,7 +226,7 @@ impl DiskScan<'_> {
         let is_confirmed = facts.is_uploaded && !rules.is_past_storage(date, clock);
         Some(Candidate {
             series: series.clone(),
-            follows: all_rules.followed_path(&series.path, date),
+            follows,
             file: segment.file,
             age: clock.likely_age(date),
             bytes,
@@ -236,7 +237,7 @@ impl DiskScan<'_> {
         })
     }
 
-    /// Returns a segment's fate, and its rank if the scan is looking for it.
+    /// Returns a segment's fate, and its rank if the scan is looking for it. `path` is the one that the segment follows.
     pub(super) fn decide(
         &self,
         path: &PathName,

@@ -263,18 +263,18 @@ impl StorageRound<'_> {
         findings: &mut RoundFindings,
         deletions: &mut Deletions,
     ) -> io::Result<()> {
-        let is_released = self.release.is_some_and(|release| release.covers(path));
-        let is_postponed = *is_changed && !is_released;
         let mut cursor = Some(i64::MIN);
         while let Some(from) = cursor {
             let judged;
             (judged, cursor) = self.judge_page(path, rules, from).await?;
             for object in judged {
+                let is_released = self.release.is_some_and(|release| release.covers(&object.follows));
+                let is_postponed = *is_changed && !is_released;
                 let fate = match object.fate {
                     SegmentFate::Held(_) if is_released => SegmentFate::Delete,
                     fate => fate,
                 };
-                findings.add(path, object.entry.bytes, fate, is_postponed);
+                findings.add(&object.follows, object.entry.bytes, fate, is_postponed);
                 if fate == SegmentFate::Delete && self.deletes && !is_postponed {
                     self.delete(path, &object, deletions).await?;
                 }

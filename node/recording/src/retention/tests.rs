@@ -187,6 +187,24 @@ async fn publisher_dates_do_not_decide_retention() {
 }
 
 #[actix::test]
+async fn files_keep_their_way_of_dating() {
+    let disk = Disk::new("paths: {cam: {record: yes, recordDeleteAfter: 2h, useAbsoluteTimestamp: yes}}");
+    // The camera's clock is years behind.
+    let file = "r/cam/1500000000.mp4";
+    disk.touch(file);
+    let after = |hours| {
+        let log = ClockLog::new(unix_micros(SystemTime::now()) + hours * HOUR);
+        ClockView { log, opinion: Opinion::None }
+    };
+    disk.retention().clean(after(0)).await;
+    disk.configure(&format!("{DEFAULTS}paths: {{cam: {{recordDeleteAfter: 2h}}}}"));
+    for (hours, is_kept) in [(0, true), (1, true), (3, false)] {
+        disk.retention().clean(after(hours)).await;
+        assert_eq!(disk.has(file), is_kept, "after {hours} hours");
+    }
+}
+
+#[actix::test]
 async fn cleaner_deletes_only_closed_expired_segments() {
     let disk = Disk::new(
         "paths: {cam: {record: yes}, kept: {record: yes, recordDeleteAfter: 0s}, unasked: {recordDeleteAfter: 1d}, \
@@ -288,6 +306,27 @@ async fn damaged_notes_hold_all_footage() {
         disk.clean(100 * DAY_SECONDS).await;
         assert!(disk.has(AGES[0]) && disk.problem(ProblemCode::FootageHeld, "disks").is_some());
     }
+}
+
+#[actix::test]
+async fn unreadable_notes_are_not_overwritten() {
+    let disk = with_month().await;
+    disk.configure(&format!("{DEFAULTS}paths: {{cam: }}"));
+    disk.clean(0).await;
+    let (file, aside) = (disk.folder.path().join("r").join(NOTES_FILE), disk.folder.path().join("aside"));
+    let notes = fs::read(&file).unwrap();
+
+    // A folder cannot be read as a file, not even by root.
+    fs::rename(&file, &aside).unwrap();
+    fs::create_dir(&file).unwrap();
+    let retention = disk.retention();
+    retention.clean(clock(0)).await;
+    fs::remove_dir(&file).unwrap();
+    fs::rename(&aside, &file).unwrap();
+    retention.clean(clock(0)).await;
+    assert_eq!(String::from_utf8(fs::read(&file).unwrap()), String::from_utf8(notes));
+    retention.clean(clock(11 * DAY_SECONDS)).await;
+    assert_eq!([AGES[0], AGES[1]].map(|name| disk.has(name)), [false, true], "the 30 days still hold");
 }
 
 #[actix::test]

@@ -82,14 +82,15 @@ impl DiskScan<'_> {
         };
         let date = segment.start.unix_micros();
         let applies =
-            |its: &&SeriesRules| date < twin.before_micros && priority(&twin.series, its) >= priority(series, rules);
-        let Some(its_rules) = twin.applied.as_ref().map(|applied| applied.rules.at(date)).filter(applies) else {
+            |its: &SeriesRules| date < twin.before_micros && priority(&twin.series, its) >= priority(series, rules);
+        let Some(applied) = twin.applied.as_ref().filter(|applied| applies(applied.rules.at(date))) else {
             return Some(EvictionRank::Expired);
         };
+        let its_rules = applied.rules.at(date);
         // Nothing is uploaded under a name that is gone.
         let is_gone = !Path::new(&file).exists();
         let facts = self.facts(its_rules, &FoundSegment { file, is_linked: false, ..*segment }, goal);
         let facts = SegmentFacts { is_uploaded: facts.is_uploaded || is_gone, ..facts };
-        self.decide(&twin.series.path, its_rules, &facts, goal).1
+        self.decide(&applied.rules.followed_path(&twin.series.path, date), its_rules, &facts, goal).1
     }
 }

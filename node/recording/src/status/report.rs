@@ -258,8 +258,12 @@ impl NodeRecordingReport {
                 let upload_backlog = std::cmp::min_by_key(known.upload_backlog, count.upload_backlog, |it| it.bytes);
                 *known = FootageCount { upload_backlog, ..std::cmp::max_by_key(*known, *count, |it| it.all.bytes) };
             }
-            if let Some((id, held)) = folders.keys().next().zip(self.held_on_disks.get(name)) {
-                path.held.insert(shared_id(id), *held);
+        }
+        for (name, held) in self.held_on_disks {
+            // A renamed path may have footage only under its former name, and so no folder of its own.
+            let folders = inventory.paths.get(&name).or_else(|| inventory.paths.values().next());
+            if let Some(id) = folders.and_then(|folders| folders.keys().next()) {
+                paths.entry(name).or_default().held.insert(shared_id(id), held);
             }
         }
         for (name, held) in self.held_in_storages {

@@ -64,6 +64,28 @@ fn replaced_or_deleted_path_keeps_its_footage() {
 }
 
 #[test]
+fn release_names_the_camera_after_a_rename() {
+    let server = start("  door: {recordDeleteAfter: 30d}\n");
+    let api = server.api_address();
+    let root = server.folder().join("r");
+    let files = write_days(&root.join("door"), 0..20);
+    wait_round(&root.join("tick"));
+    change(api, "POST", "paths/rename/door", &json!({"name": "gate"}));
+    change(api, "POST", "paths/replace/gate", &json!({}));
+    change(api, "POST", "paths/add/door", &json!({}));
+    wait_start(api, "footageHeld", &["19 segments", "of gate"]);
+    wait_footage(api, "gate", |gate| gate["held"]["segments"] == 19);
+
+    assert_says(recordings(api, "release door --yes"), 0, &["0 segments"]);
+    wait_round(&root.join("tick"));
+    assert_eq!(count_existing(&files), 20);
+    assert_says(recordings(api, "release gate --dry-run"), 0, &["Would delete 19 segments"]);
+    assert_says(recordings(api, "release gate --yes"), 0, &["19 segments"]);
+    wait_end(api, "footageHeld");
+    assert_eq!(count_existing(&files), 1);
+}
+
+#[test]
 fn stated_retention_applies_and_outlives_the_data_folder() {
     let mut server = start("");
     let api = server.api_address();
