@@ -570,10 +570,10 @@ mod tests {
             for (stream, generation, bytes) in [(&live, generations[0], 25_000), (&waiting, generations[1], 2_000)] {
                 stream.push(generation, &mut vec![unit(0, n as i64 * 3600, n % 25 == 0, bytes)], at(n)).unwrap();
             }
-            let kept = live.read_log(|log| log.head() - log.first());
-            assert!(kept > n.min(99), "{kept} frames are kept at frame {n}");
+            let frames = live.log_bytes() / 25_000;
+            assert!(frames as u64 > n.min(99), "{frames} frames are kept at frame {n}");
         }
-        let backlog = waiting.read_log(|log| log.head() - log.first());
-        assert!((200..1000).contains(&backlog), "{backlog}");
+        let backlog = waiting.log_bytes();
+        assert!((500_000..1_500_000).contains(&backlog), "{backlog}");
     }
 }

@@ -9,7 +9,7 @@ use weft_tests::deadline::Deadline;
 use weft_tests::figures::print_figure;
 use weft_tests::publisher::Refused;
 use weft_tests::server::Server;
-use weft_tests::{assert_timing, decoded, http, ports, problems, rtmp, srt, tools, wait};
+use weft_tests::{assert_timing, decoded, http, ports, problems, rtmp, srt, wait};
 
 use super::edges::{administer, edge_token, play, receive};
 
