@@ -41,6 +41,11 @@ impl ConfigItems {
         self.revisions().filter(|(_, note)| !is_minor_note(note))
     }
 
+    /// Returns the oldest kept revision, if revisions between `since` and it have been dropped.
+    pub(super) fn oldest_after_gap(&self, since: u64) -> Option<u64> {
+        self.revisions.front().filter(|oldest| oldest.undo.expected != since).map(|oldest| oldest.number)
+    }
+
     /// Returns the note of a kept revision.
     pub fn note(&self, revision: u64) -> Option<&str> {
         Some(&self.revisions[self.position(revision)?].undo.note)

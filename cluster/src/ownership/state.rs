@@ -176,9 +176,10 @@ impl State {
     pub fn settings_revision(&self) -> u64 {
         let items = self.config_items.as_ref();
         let of_documents = || self.revisions().filter(|(_, text)| !is_minor_document(text)).last();
-        // An earlier release may have dropped all others.
-        let oldest = || items?.revisions().next();
-        items.and_then(|items| items.major().next_back()).or_else(of_documents).or_else(oldest).map_or(0, |it| it.0)
+        let kept = items.and_then(|items| items.major().next_back()).or_else(of_documents).map(|(number, _)| number);
+        // An earlier release may have dropped all but minor ones.
+        let last_document = self.configuration().map_or(0, |(number, _)| number);
+        kept.or_else(|| items?.oldest_after_gap(last_document)).unwrap_or(0)
     }
 
     /// Returns the configuration if it is stored as items, which it is from the first [`Entry::Amend`] on.

@@ -129,6 +129,21 @@ proptest! {
 }
 
 #[test]
+fn minor_revisions_alone_are_no_settings() {
+    for has_document in [false, true] {
+        let mut log = ItemLog::at_level(SCALE_LEVEL);
+        if has_document {
+            log.apply(&Entry::Configure { expected: 0, document: r#"{"minor":true}"#.into() });
+        }
+        for number in 0..AMENDMENTS_KEPT {
+            let amendment = log.amendment(log.state.revision(), &[("", Some(&number.to_string()))]);
+            log.amend(Amendment { is_exclusive: true, note: r#"{"whole":false,"minor":true}"#.into(), ..amendment });
+            assert_eq!(log.state.settings_revision(), 0);
+        }
+    }
+}
+
+#[test]
 fn minor_revisions_push_nothing_out_of_the_history() {
     let mut log = ItemLog::at_level(SCALE_LEVEL);
     let mut kept = Vec::new();
