@@ -19,6 +19,7 @@ use crate::membership::in_role::EdgeMember;
 use crate::membership::member::MemberTask;
 use crate::mesh::Transport;
 use crate::ownership::{NodeId, State, ViewUpdate};
+use crate::raft::{DiskImage, replay_log};
 
 /// The time that a held request gets for its response to arrive.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(8);
@@ -37,16 +38,22 @@ const STORE_LATER: Duration = Duration::from_secs(600);
 const STORE_RATE: f64 = 1e6;
 
 impl<T: Transport> EdgeMember<T> {
-    /// Shuts Raft down, because an edge takes no part in it, and starts from the stored view if there is one. `has_log`
-    /// means that the disk still has a Raft log from release 0.2.0, which storing the view erases.
-    pub(crate) async fn start_view(&self, saved: Option<SavedView>, has_log: bool) {
+    /// Shuts Raft down, because an edge takes no part in it, and starts from the stored view. Without one, a `log` from
+    /// release 0.2.0 serves until the first view arrives. Storing a view erases the log.
+    pub(crate) async fn start_view(&self, saved: Option<SavedView>, log: Option<&DiskImage>) {
         self.consensus().leave_raft().await;
         self.shared.topology.write().set_partial(self.id());
-        let Some(SavedView { cursor, centre, state, .. }) = saved else { return };
-        self.consensus().set_centre(CentreStatus { leader: None, ..centre });
-        let store_at = has_log.then(|| self.now());
-        *self.role.view.lock() = ViewProgress { cursor, is_view: true, store_at, ..ViewProgress::default() };
-        self.consensus().state().update_view(cursor.index, |view| {
+        let (state, index) = if let Some(SavedView { cursor, centre, state, .. }) = saved {
+            self.consensus().set_centre(CentreStatus { leader: None, ..centre });
+            let store_at = log.map(|_| self.now());
+            *self.role.view.lock() = ViewProgress { cursor, is_view: true, store_at, ..ViewProgress::default() };
+            (state, cursor.index)
+        } else if let Some(Ok((state, _, last))) = log.map(replay_log) {
+            (state, last)
+        } else {
+            return;
+        };
+        self.consensus().state().update_view(index, |view| {
             *view = state;
             self.shared.wake.viewed(view, None);
         });

@@ -13,8 +13,8 @@ use crate::raft::ProposeError;
 pub enum LevelError {
     /// This member has not come up since the upgrade.
     #[error(
-        "{0} last ran a release before 0.5.0, and holds the cluster's protocol level down: upgrade and start it, or remove \
-         it with `weft cluster remove`"
+        "{0} last ran a release before 0.5.0, and holds the cluster's protocol level down: try again once it is \
+         upgraded and up, or remove it with `weft cluster remove`"
     )]
     HeldDown(String),
     /// No leader has raised the level.

@@ -35,8 +35,8 @@ impl<T: Transport> Member<T> {
         let is_edge = config.transport.edge_line().is_some();
         let saved = is_edge.then(|| SavedView::read(&config.disk.load_view()?, config.id)).flatten();
         let empty = DiskImage::default();
-        let has_log = *image != empty;
-        // An edge's log was only ever a cache of the core nodes' state.
+        // An edge takes no part in Raft, but one that last ran release 0.2.0 has a log instead of a view.
+        let edge_log = Some(image).filter(|image| is_edge && **image != empty);
         let image = if is_edge { &empty } else { image };
         if is_edge {
             config.timings.liveness = config.timings.liveness.for_edge_tick();
@@ -113,7 +113,7 @@ impl<T: Transport> Member<T> {
         };
         let member = Self { shared: Arc::new(shared) };
         if let Some(edge) = member.as_edge() {
-            edge.start_view(saved, has_log).await;
+            edge.start_view(saved, edge_log).await;
         }
         Ok(member)
     }

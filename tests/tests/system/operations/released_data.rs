@@ -263,4 +263,9 @@ fn cluster_data_opens() {
         assert!(footage.iter().all(|(file, content)| std::fs::read(file).is_ok_and(|now| now == *content)));
     }
     assert_absent_member_holds_the_level_down(address(1, 9997));
+
+    // This edge has a Raft log and no view, and starts without its uplink.
+    let stored = unpack("c9943f0");
+    let _edge = start(&stored.path().join("trio/n4"), "UTC");
+    assert_configuration(address(4, 9997), true);
 }
