@@ -76,6 +76,8 @@ pub(crate) struct LocalFiles {
     /// The files that have been begun since the retention last looked.
     pub(crate) begun: Mutex<Vec<BegunFile>>,
     pub(crate) noted: places::NotedPaths,
+    /// Each `recordPath` that the notes on the disks name for this node's cameras. The data folder may not know it.
+    pub(crate) noted_layouts: Mutex<BTreeSet<String>>,
     /// The paths that have written to a place without having a note there, until the next survey takes them.
     pub(crate) unnoted: Mutex<BTreeSet<(FileTemplate, PathName)>>,
     /// Set when the retention has something new to note, such as the first file of a path.
@@ -139,6 +141,7 @@ impl LocalFiles {
             open: Mutex::default(),
             begun: Mutex::default(),
             noted: Arc::default(),
+            noted_layouts: Mutex::default(),
             unnoted: Mutex::default(),
             needs_survey: AtomicBool::new(false),
             held: HeldFiles::default(),

@@ -39,7 +39,8 @@ impl LocalFiles {
     }
 
     pub(crate) fn current_places(&self, config: &Arc<Config>) -> Arc<Places> {
-        let earlier = self.memory.read(|known| known.record_paths.clone());
+        let mut earlier = self.memory.read(|known| known.record_paths.clone());
+        earlier.extend(self.noted_layouts.lock().iter().cloned());
         let earlier = earlier.iter().filter_map(|text| file_names::template(text, "mp4").ok());
         let places = Arc::new(Places::new(config.clone(), earlier, self.noted.clone()));
         *self.places.lock() = Some((places.clone(), Instant::now()));

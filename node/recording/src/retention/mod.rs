@@ -26,6 +26,7 @@ mod forecast;
 mod handover;
 #[cfg(test)]
 mod laws_test;
+mod layouts;
 mod memory;
 #[cfg(test)]
 mod model_test;

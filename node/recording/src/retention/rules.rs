@@ -222,10 +222,14 @@ impl SeriesRules {
 
     /// Whether a segment is too old for the second storage or was recorded without one, so that it is not uploaded.
     pub(super) fn is_past_storage(&self, date: i64, clock: &ClockView) -> bool {
+        self.fate_in_storage(date, clock) == SegmentFate::Delete
+    }
+
+    /// What the second storage does with a segment of this date.
+    pub(super) fn fate_in_storage(&self, date: i64, clock: &ClockView) -> SegmentFate {
         let segment = SegmentFacts { date, ..SegmentFacts::default() };
-        self.upload.as_ref().is_none_or(|upload| {
-            !upload.covers(date) || by_age(&upload.retention, &segment, clock) == SegmentFate::Delete
-        })
+        let upload = self.upload.as_ref().filter(|upload| upload.covers(date));
+        upload.map_or(SegmentFate::Delete, |upload| by_age(&upload.retention, &segment, clock))
     }
 
     const fn is_behind_link(&self, segment: &SegmentFacts) -> bool {

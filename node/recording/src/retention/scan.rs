@@ -33,6 +33,16 @@ pub(super) enum ScanGoal<'a> {
     Space { device: u64, bytes: u64 },
 }
 
+impl ScanGoal<'_> {
+    /// The fate of a segment that follows `path`, once the scan's release is taken into account.
+    fn after_release(self, path: &PathName, fate: SegmentFate) -> SegmentFate {
+        match (fate, self) {
+            (SegmentFate::Held(_), Self::Expired(Some(release))) if release.covers(path) => SegmentFate::Delete,
+            _ => fate,
+        }
+    }
+}
+
 /// A segment that a scan was looking for.
 #[derive(Debug)]
 pub(super) struct Candidate {
@@ -223,7 +233,9 @@ impl DiskScan<'_> {
             return None;
         }
         let rank = rank?;
-        let is_confirmed = facts.is_uploaded && !rules.is_past_storage(date, clock);
+        // An object that the storage is deleting must not be looked for, or it would be uploaded again.
+        let in_storage = goal.after_release(&follows, rules.fate_in_storage(date, clock));
+        let is_confirmed = facts.is_uploaded && in_storage != SegmentFate::Delete;
         Some(Candidate {
             series: series.clone(),
             follows,
@@ -245,10 +257,7 @@ impl DiskScan<'_> {
         facts: &SegmentFacts,
         goal: ScanGoal<'_>,
     ) -> (SegmentFate, Option<EvictionRank>) {
-        let fate = match (rules.judge(facts, self.clock), goal) {
-            (SegmentFate::Held(_), ScanGoal::Expired(Some(release))) if release.covers(path) => SegmentFate::Delete,
-            (fate, _) => fate,
-        };
+        let fate = goal.after_release(path, rules.judge(facts, self.clock));
         let rank = match (goal, fate) {
             (ScanGoal::Space { .. }, _) => rules.eviction_rank(facts, self.clock),
             (_, SegmentFate::Delete) => Some(EvictionRank::Expired),

@@ -12,6 +12,7 @@ use weft_config::Config;
 use super::Retention;
 use super::clock::ClockView;
 use super::findings::RoundFindings;
+use super::layouts::noted_layouts;
 use super::memory::Tier;
 use super::note_files::forget_empty;
 use super::notes::{ConfigHistory, RetentionNotes};
@@ -31,9 +32,13 @@ impl Retention {
         let config = self.files.config.load_full();
         let previous = std::mem::replace(&mut state.previous, config.clone());
         let history = ConfigHistory { previous: &previous, config: &config, revision, removed };
-        let places = self.places_since(&previous, &config);
+        let mut places = self.places_since(&previous, &config);
         let stored = self.read_notes(&places, &mut state);
         let notes = state.notes();
+        let layouts = noted_layouts(&places, &notes);
+        if std::mem::replace(&mut *self.files.noted_layouts.lock(), layouts.clone()) != layouts {
+            places = self.files.current_places(&config);
+        }
         self.publish_noted(&places, &notes, Some(&previous));
         self.publish_unnoted();
         self.timekeeper.restore(notes.values().flat_map(|notes| &notes.slow_intervals));

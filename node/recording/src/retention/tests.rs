@@ -14,6 +14,7 @@ use super::scan::ScanGoal;
 use super::*;
 use crate::files::NOTES_FILE;
 use crate::holder::{Deletion, OverlapQuery};
+use crate::local::{Safety, UploadLedger};
 use crate::problems;
 use crate::testing::{Alone, Disk, START};
 use crate::write::WriteError;
@@ -298,6 +299,21 @@ async fn earlier_places_expire_only_by_what_they_remember() {
 }
 
 #[actix::test]
+async fn notes_lead_to_an_earlier_layout() {
+    let daily = "pathDefaults: {record: yes, recordDeleteAfter: 30d, recordPath: 'FOLDER/r/%path/%Y-%m-%d/%s'}";
+    // Without the camera, the notes may be those of another installation that shares the folder.
+    for (paths, is_own) in [("{cam: }", true), ("{yard: }", false), ("{all_others: }", false)] {
+        let disk = with_month().await;
+        disk.configure(&format!("{daily}\npaths: {paths}"));
+        // The data folder is new.
+        disk.context.files.memory.change(|known| known.record_paths.clear());
+        disk.clean(11 * DAY_SECONDS).await;
+        assert_eq!(disk.has(AGES[0]), !is_own, "{paths}");
+        assert_eq!(disk.starts().await.len(), usize::from(is_own), "{paths}");
+    }
+}
+
+#[actix::test]
 async fn damaged_notes_hold_all_footage() {
     let disk = with_month().await;
     fs::write(disk.folder.path().join("r").join(NOTES_FILE), "").unwrap();
@@ -340,6 +356,29 @@ async fn file_that_awaits_its_upload_needs_a_key() {
         assert_eq!(disk.evictable(0).len(), 1, "the storage has never confirmed a file");
         disk.context.files.memory.change(|known| known.uploaded_to.insert("/nas".to_owned()));
         assert!(disk.has(AGES[0]) && disk.evictable(0).iter().map(|(_, rank)| rank).eq(ranks));
+    }
+}
+
+#[actix::test]
+async fn released_file_is_not_uploaded_again() {
+    // The storage's own round deletes the released objects meanwhile, so a check would find them missing.
+    for (stored_for, is_checked) in [("", false), ("recordUploadDeleteAfter: 30d", true)] {
+        let keys = "record: yes, recordUploadPath: /nas";
+        let disk =
+            Disk::new(&format!("paths: {{cam: {{{keys}, recordDeleteAfter: 30d, recordUploadDeleteAfter: 30d}}}}"));
+        disk.touch(AGES[0]);
+        disk.clean(0).await;
+        let file = disk.folder.path().join(AGES[0]);
+        // The second confirmation ends the wait for the object to become visible.
+        for _ in 0..2 {
+            disk.context.files.ledger.set(UploadLedger::id("/nas", file.to_str().unwrap()), Some(Safety::Stored));
+        }
+        let defaults = "pathDefaults: {recordPath: 'FOLDER/r/%path/%s', recordUploadDeleteAfter: 1d}";
+        disk.configure(&format!("{defaults}\npaths: {{cam: {{{keys}, {stored_for}}}}}"));
+        let retention = disk.retention();
+        retention.release(Some(&cam()));
+        let (expired, ..) = retention.survey(&clock(0), ScanGoal::Expired(retention.take_release(Tier::Disk).as_ref()));
+        assert_eq!(Vec::from_iter(expired.iter().map(|file| file.confirmed_by.is_some())), [is_checked]);
     }
 }
 
