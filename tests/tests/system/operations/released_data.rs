@@ -187,7 +187,7 @@ fn assert_absent_member_holds_the_level_down(api: SocketAddr) {
     let refused = add_path();
     assert!(refused.status == 503 && refused.body.contains("n3 last ran a release before 0.5.0"), "{}", refused.body);
 
-    assert_says(run_weft(api, Path::new("/"), "cluster remove n3", None), 0, &[]);
+    assert_says(run_weft(api, Path::new("/"), "cluster remove n3 --yes", None), 0, &[]);
     problems::wait_end(api, "levelHeldDown");
     assert_eq!(add_path().status, 200);
     assert_configuration(api, true);

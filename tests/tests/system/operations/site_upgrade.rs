@@ -30,7 +30,8 @@ fn upgrade_in_order(order: [usize; 5]) {
     }
     cluster.wait_formed();
     for name in ["shop", "ship"] {
-        let token = administer(&cluster, "token --edge --paths all");
+        // In release 0.5.0, a token that names no paths grants all.
+        let token = administer(&cluster, "token --edge");
         let edge = cluster.add(&Setup::new(name));
         cluster.nodes[edge].set_program(Some(old.clone()));
         cluster.nodes[edge].start_with(&["--mode", "edge", "--join", &token]);
