@@ -26,7 +26,15 @@ impl World {
 
     /// Restarts all old machines with this release, one after another.
     pub(super) async fn upgrade(&mut self, lose: bool) {
-        let is_edge_held_down = self.edge().is_some() && self.machines.iter().any(|machine| machine.facts.is_some());
+        let has_old_machines = self.machines.iter().any(|machine| machine.facts.is_some());
+        // A storm is too short for another fault to have added the edge by chance.
+        if has_old_machines && self.is_healthy() {
+            self.net.heal();
+            if self.add_edge().await.is_some() {
+                self.wait_until("the edge has started", |world| world.edge().is_some()).await;
+            }
+        }
+        let is_edge_held_down = has_old_machines && self.edge().is_some();
         for n in 0..self.machines.len() {
             if self.machines[n].facts.take().is_some() {
                 self.kill(n, lose);
