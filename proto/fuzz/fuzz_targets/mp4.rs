@@ -43,6 +43,7 @@ fuzz_target!(|input: Input<'_>| {
 fn play(bytes: &[u8], moov_bytes: usize) {
     let Some((moov, moof)) = bytes.split_at_checked(moov_bytes) else { return };
     let Ok(mut movie) = Movie::parse(moov) else { return };
+    movie.seek_offset(moof, 30_000_000);
     let Ok(samples) = movie.samples(moof, 0, &(0..u64::MAX)) else { return };
     file_head(&movie.tracks, &Clip::plain(&movie.tracks, i64::MAX).select(0, -1_000_000, samples.clone()));
     fragment_head(1, &movie.tracks, &Clip::fragmented(&movie.tracks, i64::MAX).select(0, -1_000_000, samples));

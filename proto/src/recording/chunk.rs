@@ -6,6 +6,7 @@
 use core::fmt;
 use core::ops::Range;
 
+use super::TRACK_LAG_MICROS_MAX;
 use crate::mp4::{Sample, TrackEntry};
 use crate::ts::PesStart;
 
@@ -91,6 +92,13 @@ impl ChunkIndex {
             Some(next) => (first.fragment.start..next.fragment.end, first.micros..next.micros),
             None => (first.fragment.start..self.end_offset, first.micros..i64::MAX),
         }
+    }
+
+    /// The offset of a fragment from which all tracks can be played at a time in the file.
+    pub fn seek_offset(&self, micros: i64) -> u64 {
+        // The audio of that time may have been stored before its video.
+        let latest = micros.saturating_sub(TRACK_LAG_MICROS_MAX);
+        self.cuts.iter().rfind(|cut| cut.is_random_access && cut.micros <= latest).map_or(0, |cut| cut.fragment.start)
     }
 
     /// The memory that it takes.

@@ -11,6 +11,7 @@ mod fragment;
 mod init;
 mod movie;
 mod sample;
+mod seek;
 
 use std::collections::VecDeque;
 
