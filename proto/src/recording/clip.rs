@@ -50,7 +50,8 @@ struct ClipTrack {
     last_pts: i64,
     /// The same at the start of this run. Its frames are shown after that.
     pts_floor: i64,
-    /// The decode time at which the next run takes over.
+    /// The decode times at which this run begins, and the next takes over.
+    run_start: i64,
     run_end: i64,
     awaits_keyframe: bool,
     has_ended: bool,
@@ -75,6 +76,7 @@ impl Clip {
             last_dts: None,
             last_pts: i64::MIN,
             pts_floor: i64::MIN,
+            run_start: i64::MIN,
             run_end: i64::MAX,
             awaits_keyframe: true,
             has_ended: false,
@@ -101,6 +103,14 @@ impl Clip {
         }
     }
 
+    /// Applies the [floors](super::PlacedSegment::floor_micros) of the run that has been announced, and of the next.
+    pub fn set_floors(&mut self, own_micros: Option<i64>, next_micros: Option<i64>) {
+        for track in &mut self.tracks {
+            track.run_start = own_micros.map_or(i64::MIN, |micros| track.ticks(micros));
+            track.run_end = next_micros.map_or(track.run_end, |micros| track.ticks(micros));
+        }
+    }
+
     /// Returns the samples to send from the next fragment, by track. Its segment starts `shift_micros` after the clip.
     pub fn select(&mut self, segment: usize, shift_micros: i64, samples: Vec<Sample>) -> Vec<ClipSample> {
         let (mut selected, mut is_past_start) = (Vec::new(), false);
@@ -108,7 +118,7 @@ impl Clip {
             let Some(track) = self.tracks.get_mut(sample.track) else { continue };
             let shift = track.ticks(shift_micros);
             (sample.dts, sample.pts) = (sample.dts.saturating_add(shift), sample.pts.saturating_add(shift));
-            if sample.dts >= track.run_end {
+            if !(track.run_start..track.run_end).contains(&sample.dts) {
                 continue;
             }
             is_past_start |= sample.dts >= track.ticks(TRACK_LAG_MICROS_MAX);

@@ -16,7 +16,7 @@ pub(super) const COPY_MARK: &str = "@copy";
 pub(super) const POSITION_SLACK_MICROS: i64 = 5_000;
 
 /// The difference between the dates that two nodes give a frame.
-const DATE_SLACK_MICROS: i64 = 1_000_000;
+pub(super) const DATE_SLACK_MICROS: i64 = 1_000_000;
 
 /// A random number that all recorders of one publisher share.
 pub type PublisherId = [u8; 8];

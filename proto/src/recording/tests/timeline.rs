@@ -18,6 +18,12 @@ fn segment(stream: u8, number: u64, seconds: Range<i64>) -> SegmentSummary {
     }
 }
 
+/// The same segment from another recorder of its publisher.
+fn twin(recorder: u8, mut segment: SegmentSummary) -> SegmentSummary {
+    segment.link.as_mut().unwrap().stream[15] = recorder;
+    segment
+}
+
 fn spans_of(segments: &[SegmentSummary], seconds: Range<i64>, policy: GapPolicy) -> Vec<Span<'_, SegmentSummary>> {
     let interval = seconds.start * SECOND..seconds.end * SECOND;
     spans(segments, &interval, policy, |one, other| one.tracks_checksum == other.tracks_checksum)
@@ -69,9 +75,9 @@ fn lost_end_of_a_segment_is_a_gap() {
 
 #[test]
 fn other_codec_ends_the_span() {
-    let segments = [segment(1, 0, 0..10), SegmentSummary { tracks_checksum: 1, ..segment(2, 0, 8..20) }];
+    let segments = [segment(1, 0, 0..10), SegmentSummary { tracks_checksum: 1, ..segment(2, 0, 9..20) }];
     for policy in [GapPolicy::Stop, GapPolicy::Skip] {
-        assert_eq!(listed(&segments, 0..99, policy), [(0, 8), (8, 20)]);
+        assert_eq!(listed(&segments, 0..99, policy), [(0, 9), (9, 20)]);
     }
 }
 
@@ -80,8 +86,8 @@ fn layout_removes_overlaps_and_skipped_gaps() {
     let segments = [
         segment(1, 0, 0..10),
         segment(1, 1, 10..12),
-        segment(2, 0, 9..20),
-        segment(3, 0, 12..15),
+        twin(2, segment(1, 0, 9..20)),
+        twin(3, segment(1, 0, 12..15)),
         segment(4, 0, 22..30),
     ];
     let layout = |policy| {
@@ -91,6 +97,45 @@ fn layout_removes_overlaps_and_skipped_gaps() {
     };
     assert_eq!(layout(GapPolicy::Stop), (vec![(0, -2), (9, 7), (22, 20)], 23));
     assert_eq!(layout(GapPolicy::Skip), (vec![(0, -2), (9, 7), (22, 18)], 21));
+}
+
+#[test]
+fn slow_clock_hides_no_footage() {
+    // The node has restarted with its clock 12 s behind. In the second case the clock is soon corrected.
+    for (restarted, end, overlap) in [(88..130, 130, 12), (88..95, 100, 7)] {
+        let segments = [segment(1, 0, 0..100), segment(2, 0, restarted.clone())];
+        assert_eq!(listed(&segments, 0..200, GapPolicy::Stop), [(0, 100), (restarted.start, restarted.end)]);
+        let [span] = &spans_of(&segments, 0..200, GapPolicy::Skip)[..] else { panic!("an export is one span") };
+        assert_eq!((span.interval(), span.gaps().count()), (0..end * SECOND, 0));
+        assert_eq!((span.layout().1, span.overlap_micros()), ((end + overlap) * SECOND, overlap * SECOND));
+    }
+}
+
+#[test]
+fn seek_finds_the_same_samples_as_a_scan() {
+    for lag in [0, 3 * SECOND, -3 * SECOND] {
+        let options = RecordingOptions { segment_duration: Duration::MAX, ..OPTIONS };
+        let file = record(options, &units(40, lag), |_| tracks()).remove(0);
+        let (movie, fragments) = index(&file.bytes).unwrap();
+        let offset_of = |samples: &[Sample]| samples.iter().map(|sample| sample.offset).min().unwrap();
+        let mut points = mp4::FragmentIndex::new(index(&file.bytes).unwrap().0);
+        let mut chunks = ChunkIndex::default();
+        for samples in &fragments {
+            points.add(offset_of(samples), samples);
+            chunks.add_fragment(offset_of(samples)..offset_of(samples), samples, &movie.tracks);
+        }
+        for micros in (0..36 * SECOND).step_by(730_000) {
+            let select_from = |offset: u64| {
+                let mut clip = Clip::plain(&movie.tracks, 3 * SECOND);
+                let later = fragments.iter().filter(|samples| offset_of(samples) >= offset);
+                later.flat_map(|samples| clip.select(0, -micros, samples.clone())).collect::<Vec<_>>()
+            };
+            let indexed = movie.seek_offset(&points.to_bytes()[8..], micros).unwrap();
+            assert!(micros < 10 * SECOND || indexed > offset_of(&fragments[2]));
+            assert_eq!(select_from(indexed), select_from(0), "{micros}");
+            assert_eq!(select_from(chunks.seek_offset(micros)), select_from(0), "{micros}");
+        }
+    }
 }
 
 #[test]
