@@ -101,6 +101,8 @@ table! {
     RECORDING_PLACES = "recordings.json", Useful, Synced, Omitted, "The places where the node has had recordings.";
     RECORDING_CLOCK = "recording-clock.json", Useful, Synced, Omitted, "The jumps of the clock, by which footage does not age.";
     RUNNING_EVENTS = "running-events.json", Useful, Synced, Omitted, "The events that a restart resumes.";
+    RECORDING_GAPS = "recording-gaps.json", Useful, Synced, Omitted, "The footage that was not stored, or was deleted early.";
+    EDGE_PATHS = "edge-paths.json", Useful, Synced, Omitted, "The paths of which each edge may have footage.";
     UPLOADS = "uploads", Useful, Synced, Omitted, "The confirmed uploads. Records are appended without a sync.";
     EVENTS = "events", Useful, Unsynced, Omitted, "A folder with the times of past events.";
     AUDIT = "audit", Useful, Unsynced, Omitted, "A folder with the audit trail.";

@@ -86,18 +86,25 @@ impl DiskFaults {
         self.current().leases.clone()
     }
 
-    /// Runs a write and its fsync, subject to the active faults.
-    pub(super) fn around(&self, write: impl FnOnce() -> io::Result<()>) -> io::Result<()> {
-        let (mut state, began) = (self.current(), Instant::now());
-        state.leases.values_mut().for_each(|lease| lease.affected += 1);
-        let any = |is: fn(&DiskFault) -> bool| state.leases.values().any(|lease| is(&lease.fault));
-        let (full, sync_fails) = (any(|fault| fault.full), any(|fault| fault.sync_fails));
+    /// Blocks for as long as the active faults delay a write.
+    pub fn delay(&self) {
+        let mut state = self.current();
+        let began = Instant::now();
         // No delay outlasts its lease.
         let end = |lease: &DiskFaultLease| lease.until.min(began + lease.fault.delay.min(FAULT_LEASE_MAX));
         while let Some(end) = state.leases.values().map(end).max().filter(|end| *end > Instant::now()) {
             self.0.removed.wait_until(&mut state, end);
         }
+    }
+
+    /// Runs a write and its fsync, subject to the active faults.
+    pub(super) fn around(&self, write: impl FnOnce() -> io::Result<()>) -> io::Result<()> {
+        let mut state = self.current();
+        state.leases.values_mut().for_each(|lease| lease.affected += 1);
+        let any = |is: fn(&DiskFault) -> bool| state.leases.values().any(|lease| is(&lease.fault));
+        let (full, sync_fails) = (any(|fault| fault.full), any(|fault| fault.sync_fails));
         drop(state);
+        self.delay();
         if full {
             return Err(io::Error::new(io::ErrorKind::StorageFull, "no space left on device (injected)"));
         }

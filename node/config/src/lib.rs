@@ -42,9 +42,11 @@ pub use self::keys::place::KeyPlace;
 pub use self::keys::shared::{Difference, KeyValues, SharedConfig};
 pub use self::keys::{docs, protocols, sample, section};
 pub use self::load::{LoadSource, LoadedConfig, Override, OverrideValue};
-pub use self::records::clip_notes::{ClipNote, ClipNoteEdit};
+pub use self::records::history::PastName;
+pub use self::records::protections::{Protection, ProtectionEdit};
 pub use self::records::renames::PathRename;
 pub use self::records::{Contents, Records};
+pub use self::settings::cameras::{FormerCamera, NamedFootage};
 pub use self::settings::model::{
     BootstrapConfig, ClusterTimings, Config, LogConfig, LogLevel, LogRotation, Mode, PathConfig, PathSource,
 };

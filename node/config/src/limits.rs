@@ -28,8 +28,8 @@ pub(crate) const LINKS_PER_USER_MAX: usize = 100;
 pub(crate) const LOGINS_MAX: usize = 1000;
 pub(crate) const LOGINS_PER_USER_MAX: usize = 100;
 
-/// Notes on protected footage. Each change of one stores them all.
-pub(crate) const CLIP_NOTES_MAX: usize = 1000;
+/// Protected intervals. Each change of one stores them all.
+pub(crate) const PROTECTIONS_MAX: usize = 1000;
 
 /// Earlier names of paths. Every change reads them, so the oldest are forgotten.
 pub(crate) const RENAMES_MAX: usize = 200;
@@ -46,3 +46,6 @@ pub(crate) const TITLE_CHARS_MAX: usize = 100;
 
 /// The most paths of one ONVIF device that are kept on one node. An address with more is a gateway, whose paths are spread.
 pub(crate) const DEVICE_PATHS_MAX: usize = 128;
+
+/// The renames by which footage is found. That of an older one is listed under the name that it was recorded with.
+pub(crate) const PAST_NAMES_MAX: usize = 1000;

@@ -139,6 +139,8 @@ codes! {
     CannotRecord = "cannotRecord", Warning, Local, 3, "Node cannot record";
     RecordingWillStop = "recordingWillStop", Warning, Local, 0, "Recording will stop";
     RetentionShort = "retentionShort", Warning, Local, 0, "Less footage than the retention";
+    FootageGap = "footageGap", Warning, Local, 0, "Recent gap in the footage";
+    FootageEvicted = "footageEvicted", Warning, Local, 0, "Much footage was deleted for space";
     SpaceNotFreed = "spaceNotFreed", Warning, Local, 0, "Deleting frees no space";
     DiskMissing = "diskMissing", Warning, Local, 0, "Disk of recordings is missing";
     FootageHidden = "footageHidden", Warning, Local, 0, "Recordings hidden by a mount";

@@ -102,6 +102,9 @@ pub enum ArchiveError {
     /// An edge was asked to give up footage that others have.
     #[error("this node is an edge, and changes only its own files: send the request to the API of a core node")]
     NotFromEdge,
+    /// A segment was to be deleted by a name that its camera has given up.
+    #[error("this segment belongs to the camera that is now called {0}: delete it by that name")]
+    OfRenamedCamera(PathName),
 }
 
 impl OverlapQuery {

@@ -108,3 +108,8 @@ pub(crate) const EVENT_LOG_DAYS_MAX: usize = 3660;
 
 /// Size of a path's log of one day's events, which is about one request for each three seconds.
 pub(crate) const EVENT_LOG_DAY_BYTES_MAX: u64 = 1 << 20;
+
+/// The gaps that a node lists for one path, and the paths for which it does. The oldest are dropped.
+pub(crate) const RECORDING_GAPS_PER_PATH_MAX: usize = 100;
+/// See [`RECORDING_GAPS_PER_PATH_MAX`].
+pub(crate) const RECORDING_GAP_PATHS_MAX: usize = 2000;

@@ -1,6 +1,8 @@
 //! Shows the findings that recording has raised in the node's [list](weft_problems), in the older form that the status of
 //! recordings, its metric and the console's reports have.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use weft_base::clock::{rfc3339_millis, unix_micros};
@@ -88,13 +90,16 @@ pub(crate) fn changes(problems: &Problems) -> Vec<ProblemChange> {
 
 fn describe(raised: &RaisedFinding, node: &str) -> Option<RecordingProblem> {
     use ProblemCode::{
-        CannotRecord, ClockWrong, CopyMissing, NotRecorded, RecordingWillStop, RetentionShort, SpaceNotFreed,
+        CannotRecord, ClockWrong, CopyMissing, FootageEvicted, FootageGap, NotRecorded, RecordingWillStop,
+        RetentionShort, SpaceNotFreed,
     };
     let ProblemFinding { code, kind, subject, cause, remedy, .. } = &raised.finding;
     let message = match code {
         NotRecorded => format!("{subject} is not being recorded: {cause}"),
         CopyMissing => format!("{subject} is recorded without its copy: {cause}"),
-        CannotRecord | RecordingWillStop | RetentionShort | SpaceNotFreed => format!("{cause}: {remedy}"),
+        CannotRecord | RecordingWillStop | RetentionShort | SpaceNotFreed | FootageGap | FootageEvicted => {
+            format!("{cause}: {remedy}")
+        }
         _ => cause.clone(),
     };
     let subject = match (code, kind) {
@@ -110,4 +115,18 @@ fn describe(raised: &RaisedFinding, node: &str) -> Option<RecordingProblem> {
         since: rfc3339_millis(raised.since),
         node: node.to_owned(),
     })
+}
+
+/// Makes these subjects the only ones with a problem of this code.
+pub(crate) fn replace(
+    problems: &Problems,
+    code: ProblemCode,
+    kind: SubjectKind,
+    causes: BTreeMap<String, String>,
+    remedy: &str,
+) {
+    problems.resolve_if(code, |subject| !causes.contains_key(subject));
+    for (subject, cause) in causes {
+        problems.set(code, kind, &subject, Some(cause), remedy);
+    }
 }

@@ -81,6 +81,18 @@ impl SegmentMuxer {
 
     /// Writes these frames as one part. `next` is the following frame, if known.
     pub(super) fn write_part(&mut self, frames: &[Unit], next: Option<&Unit>, out: &mut Vec<RecordingEvent>) {
+        if let Some((bytes, duration_micros)) = self.mux_part(frames, next, out) {
+            out.push(RecordingEvent::Part { bytes, duration_micros });
+        }
+    }
+
+    /// Returns a part, and the segment's duration with it. Before the first one, it begins the file.
+    pub(super) fn mux_part(
+        &mut self,
+        frames: &[Unit],
+        next: Option<&Unit>,
+        out: &mut Vec<RecordingEvent>,
+    ) -> Option<(Bytes, i64)> {
         let tracks = || (0..).map(TrackId).zip(&self.tracks).filter_map(|(id, track)| Some((id, &track.as_ref()?.0)));
         let tags = |id: TrackId| self.tracks[usize::from(id.0)].as_ref().map(|(_, tags)| *tags).unwrap_or_default();
         let timed = |(id, track): (TrackId, &Track)| {
@@ -93,7 +105,7 @@ impl SegmentMuxer {
             .zip(tracks().zip(&timed))
             .map(|(number, ((_, track), (units, durations)))| TrackRun { number, track, units, durations })
             .collect();
-        let Some(end_micros) = runs.iter().filter_map(end_of).max() else { return };
+        let end_micros = runs.iter().filter_map(end_of).max()?;
         if !self.is_begun() {
             let start = self.zero.unix_micros().saturating_add(self.start_micros);
             let header = match self.format {
@@ -120,7 +132,7 @@ impl SegmentMuxer {
             Some(muxer) => ts_part(muxer, frames),
             None => mp4::fragment_from(self.start_micros, self.parts, &runs).unwrap_or_default(),
         };
-        out.push(RecordingEvent::Part { bytes, duration_micros: self.end_micros - self.start_micros });
+        Some((bytes, self.end_micros - self.start_micros))
     }
 
     /// Ends the segment at the start of the next one, or else after its last frame.

@@ -1,8 +1,8 @@
 //! Cuts the units of one publisher into segments, and those into parts.
 //!
 //! A segment starts at a random access point of the leading track, which is the first active video track or else the
-//! first active track. Tracks arrive with different delays, so the previous segment stays open until all have passed
-//! the cut. No frame is lost between files.
+//! first active track. Tracks arrive with different delays, so the previous segment stays open beside the new one
+//! until all have passed the cut. No frame is lost between files, and none waits for another track.
 
 use core::time::Duration;
 
@@ -29,7 +29,7 @@ pub struct RecordingOptions {
     pub segment_duration: Duration,
 }
 
-/// A file operation. Each segment has one `Begin`, at least one `Part`, and one `End`.
+/// A file operation. Each segment has one `Begin`, at least one `Part`, and one `End`. At most two are open.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RecordingEvent {
     /// Create a file.
@@ -39,14 +39,21 @@ pub enum RecordingEvent {
         /// The file header.
         header: Bytes,
     },
-    /// Append to it. It is playable after each part.
+    /// Append to the newest file. It is playable after each part.
     Part {
         /// The part.
         bytes: Bytes,
         /// The segment's duration including this part.
         duration_micros: i64,
     },
-    /// Close it.
+    /// Append to the oldest open file: frames from before the cut.
+    LatePart {
+        /// The part.
+        bytes: Bytes,
+        /// The segment's duration including this part.
+        duration_micros: i64,
+    },
+    /// Close the oldest open file.
     End {
         /// The segment's final duration.
         duration_micros: i64,
@@ -68,8 +75,8 @@ pub struct RecordingSegmenter {
     /// The index of each current track's input.
     input_of: Vec<usize>,
     open: Option<SegmentMuxer>,
-    /// The segment after `open`, while the cut waits for late tracks.
-    next: Option<SegmentMuxer>,
+    /// The segment before `open`, while it waits for late tracks.
+    previous: Option<SegmentMuxer>,
     /// Frames that have not been written to a part.
     pending: Vec<Unit>,
     pending_bytes: usize,
@@ -84,9 +91,6 @@ const PART_GRACE_MICROS: i64 = 1_000_000;
 
 /// How long the first part waits for tracks that have not started, because their first frames may predate it.
 const START_GRACE_MICROS: i64 = 3_000_000;
-
-/// The most that is held while a cut waits for a late track: 10 s at 50 Mbit/s.
-const CUT_BYTES_MAX: usize = 64 << 20;
 
 /// A segment whose date is off by more than this ends at the next random access point.
 const DATE_DRIFT_MICROS: u64 = 1_000_000;
@@ -111,7 +115,7 @@ impl RecordingSegmenter {
             inputs: Vec::new(),
             input_of: Vec::new(),
             open: None,
-            next: None,
+            previous: None,
             pending: Vec::new(),
             pending_bytes: 0,
             first_micros: None,
@@ -143,8 +147,19 @@ impl RecordingSegmenter {
         if self.omits_audio {
             return self.push_in_order(unit, tracks, zero, out);
         }
+        // The held units belong to the earlier list of tracks.
+        if self.tracks.as_ref().is_some_and(|known| !known.is_same_list(tracks)) {
+            self.release_queue(out);
+            self.set_tracks(tracks, out);
+        }
         self.queue.push(unit, tracks, (unit.clone(), tracks.clone(), zero));
         while let Some((unit, tracks, zero)) = self.queue.pop() {
+            self.push_in_order(&unit, &tracks, zero, out);
+        }
+    }
+
+    fn release_queue(&mut self, out: &mut Vec<RecordingEvent>) {
+        for (unit, tracks, zero) in self.queue.finish() {
             self.push_in_order(&unit, &tracks, zero, out);
         }
     }
@@ -164,21 +179,19 @@ impl RecordingSegmenter {
         }
     }
 
-    /// Writes the pending frames because the publisher is silent, unless a cut is waiting for a late track.
+    /// Writes the pending frames because the publisher is silent.
     pub fn flush(&mut self, out: &mut Vec<RecordingEvent>) {
-        if self.next.is_none() {
-            self.end_part(None, out);
-        }
+        self.end_part(None, out);
     }
 
-    /// Ends the open segment at the next random access point.
-    pub const fn request_cut(&mut self) {
-        self.is_cut_requested = self.next.is_none();
+    /// Ends the newest file at the next random access point.
+    pub fn request_cut(&mut self) {
+        self.is_cut_requested = self.open.as_ref().is_some_and(SegmentMuxer::is_begun);
     }
 
     /// Whether the open segment should end early and is waiting for a random access point.
     pub fn needs_keyframe(&self, zero: WallClock) -> bool {
-        self.next.is_none() && (self.is_cut_requested || self.date_error(zero) > DATE_DRIFT_MICROS)
+        self.previous.is_none() && (self.is_cut_requested || self.date_error(zero) > DATE_DRIFT_MICROS)
     }
 
     /// Returns the number of frames since the last call that arrived too late for their segment.
@@ -188,10 +201,8 @@ impl RecordingSegmenter {
 
     /// Writes all pending frames and ends the open segment.
     pub fn finish(&mut self, out: &mut Vec<RecordingEvent>) {
-        for (unit, tracks, zero) in self.queue.finish() {
-            self.push_in_order(&unit, &tracks, zero, out);
-        }
-        self.switch_segments(out);
+        self.release_queue(out);
+        self.end_previous(out);
         self.end_part(None, out);
         self.first_micros = None;
         if let Some(open) = self.open.take() {
@@ -222,7 +233,7 @@ impl RecordingSegmenter {
                 self.inputs[index].described = None;
             }
         }
-        for segment in self.open.iter_mut().chain(&mut self.next) {
+        for segment in self.open.iter_mut().chain(&mut self.previous) {
             segment.tracks.resize(self.inputs.len(), None);
         }
     }
@@ -255,28 +266,24 @@ impl RecordingSegmenter {
             return;
         }
         self.inputs[index].last_micros = Some(micros);
-        if self.pending_bytes > CUT_BYTES_MAX || self.pending.len() >= MP4_SAMPLES_MAX {
-            self.switch_segments(out);
+        let is_leading = self.leading() == Some(index);
+        if self.is_part_full(&frame) {
+            self.end_part(None, out);
         }
-        if self.next.is_none() {
-            if self.is_part_full(&frame) {
-                self.end_part(None, out);
-            }
-            let is_leading = self.leading() == Some(index);
-            if self.is_segment_over(micros, zero, is_leading && can_begin) {
-                self.end_part(Some(&frame), out);
-                // A gap in the numbers ends the span, also for MediaMTX.
-                self.next_number += u64::from(self.date_error(zero) > DATE_JUMP_MICROS);
-                self.next = Some(self.new_segment(micros, zero));
-            } else if self.is_part_over(index, micros, is_leading) {
-                self.end_part(Some(&frame), out);
-            }
+        if self.previous.is_none() && self.is_segment_over(micros, zero, is_leading && can_begin) {
+            self.end_part(Some(&frame), out);
+            // A gap in the numbers ends the span, also for MediaMTX.
+            self.next_number += u64::from(self.date_error(zero) > DATE_JUMP_MICROS);
+            let next = self.new_segment(micros, zero);
+            self.previous = self.open.replace(next).filter(SegmentMuxer::is_begun);
+        } else if self.is_part_over(index, micros, is_leading) {
+            self.end_part(Some(&frame), out);
         }
         if self.has_header_for(index, micros) {
             self.hold(frame);
         }
-        if self.next.as_ref().is_some_and(|next| self.have_all_passed(next.start_micros, micros)) {
-            self.switch_segments(out);
+        if self.previous.is_some() && self.have_all_passed(micros) {
+            self.end_previous(out);
         }
     }
 
@@ -294,12 +301,12 @@ impl RecordingSegmenter {
             }
         }
         // MP4 has no times before the start of the file. MPEG-TS has absolute timestamps.
-        micros >= open.start_micros || self.options.format == RecordingFormat::Mpegts
+        micros >= self.previous.as_ref().unwrap_or(open).start_micros || self.options.format == RecordingFormat::Mpegts
     }
 
     /// Whether the segment for this time describes the input's track. That of a new track may still be to come.
     fn has_header_for(&self, index: usize, micros: i64) -> bool {
-        let segment = self.next.as_ref().filter(|next| micros >= next.start_micros).or(self.open.as_ref());
+        let segment = self.previous.as_ref().filter(|_| micros < self.cut_micros()).or(self.open.as_ref());
         let tracks = segment.and_then(|segment| segment.track(index)).zip(self.inputs[index].described.as_ref());
         tracks.is_some_and(|(in_header, current)| current.continues(in_header))
     }
@@ -340,7 +347,11 @@ impl RecordingSegmenter {
     }
 
     /// Whether every track has reached the cut, or lags too far to be waited for.
-    fn have_all_passed(&self, cut_micros: i64, now_micros: i64) -> bool {
+    fn have_all_passed(&self, now_micros: i64) -> bool {
+        let cut_micros = self.cut_micros();
+        if self.queue.holds_before(cut_micros) {
+            return false;
+        }
         let is_behind = |last: i64| last < cut_micros && now_micros - last < TRACK_LAG_MICROS_MAX;
         let mut awaited = self.inputs.iter().filter(|input| input.is_awaited());
         // Audio that ends a long gap may belong before the cut. Short segments must keep their length.
@@ -349,6 +360,10 @@ impl RecordingSegmenter {
         !awaited.any(|input| {
             may_return && input.is_filled || input.seen_micros.or(self.first_micros).is_some_and(is_behind)
         })
+    }
+
+    fn cut_micros(&self) -> i64 {
+        self.open.as_ref().map_or(i64::MIN, |open| open.start_micros)
     }
 
     fn new_segment(&mut self, start_micros: i64, zero: WallClock) -> SegmentMuxer {
@@ -365,40 +380,39 @@ impl RecordingSegmenter {
         self.pending.push(frame);
     }
 
-    fn take_pending(&mut self) -> Vec<Unit> {
+    fn end_part(&mut self, next: Option<&Unit>, out: &mut Vec<RecordingEvent>) {
+        // The counters of a transport stream run through all files, and its late frames fit into the next one.
+        if self.options.format == RecordingFormat::Mpegts {
+            self.end_previous(out);
+        }
+        self.write_late_frames(out);
         self.inputs.iter_mut().for_each(|input| input.part_micros = None);
         self.pending_bytes = 0;
-        core::mem::take(&mut self.pending)
-    }
-
-    fn end_part(&mut self, next: Option<&Unit>, out: &mut Vec<RecordingEvent>) {
-        let frames = self.take_pending();
         if let Some(open) = &mut self.open {
-            open.write_part(&frames, next, out);
+            open.write_part(&self.pending, next, out);
         }
+        self.pending.clear();
     }
 
-    /// Writes the late frames to the open segment, ends it, and continues with the next one.
-    fn switch_segments(&mut self, out: &mut Vec<RecordingEvent>) {
-        let Some(mut next) = self.next.take() else { return };
-        let (cut_micros, frames) = (next.start_micros, self.take_pending());
+    /// Moves the pending frames from before the cut to the previous segment.
+    fn write_late_frames(&mut self, out: &mut Vec<RecordingEvent>) {
+        let cut_micros = self.cut_micros();
+        let Some(previous) = &mut self.previous else { return };
         let is_late = |frame: &Unit| self.inputs[usize::from(frame.track.0)].micros(frame) < cut_micros;
-        let (late, rest): (Vec<Unit>, Vec<Unit>) = frames.into_iter().partition(is_late);
-        self.hold_in_parts(late, out);
-        self.end_part(None, out);
-        next.ts_muxer = self.open.as_mut().and_then(|open| open.ts_muxer.take());
-        if let Some(ended) = self.open.replace(next) {
-            ended.end(Some(cut_micros), out);
+        let (late, rest): (Vec<Unit>, Vec<Unit>) = self.pending.drain(..).partition(is_late);
+        if let Some((bytes, duration_micros)) = previous.mux_part(&late, None, out) {
+            out.push(RecordingEvent::LatePart { bytes, duration_micros });
         }
-        self.hold_in_parts(rest, out);
+        self.inputs.iter_mut().for_each(|input| input.part_micros = None);
+        self.pending_bytes = 0;
+        rest.into_iter().for_each(|frame| self.hold(frame));
     }
 
-    fn hold_in_parts(&mut self, frames: Vec<Unit>, out: &mut Vec<RecordingEvent>) {
-        for frame in frames {
-            if self.is_part_full(&frame) {
-                self.end_part(None, out);
-            }
-            self.hold(frame);
+    fn end_previous(&mut self, out: &mut Vec<RecordingEvent>) {
+        self.write_late_frames(out);
+        if let Some((mut previous, open)) = self.previous.take().zip(self.open.as_mut()) {
+            open.ts_muxer = previous.ts_muxer.take();
+            previous.end(Some(open.start_micros), out);
         }
     }
 }

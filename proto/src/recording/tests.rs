@@ -94,17 +94,20 @@ fn aligned_recorders_cut_at_the_same_frames() {
 fn files_of(events: Vec<RecordingEvent>) -> Vec<File> {
     let mut files: Vec<File> = Vec::new();
     for event in events {
-        match (event, files.last_mut().filter(|file| file.duration_micros.is_none())) {
-            (RecordingEvent::Begin { start, header }, None) => {
+        let mut open = files.iter_mut().filter(|file| file.duration_micros.is_none());
+        let file = if let RecordingEvent::Part { .. } = event { open.last() } else { open.next() };
+        match (event, file) {
+            (RecordingEvent::Begin { start, header }, _) => {
                 let start_micros = start.unix_micros() - ZERO.unix_micros();
                 files.push(File { start_micros, bytes: header.into(), ..File::default() });
+                assert!(files.iter().filter(|file| file.duration_micros.is_none()).count() <= 2);
             }
-            (RecordingEvent::Part { bytes, .. }, Some(file)) => {
+            (RecordingEvent::Part { bytes, .. } | RecordingEvent::LatePart { bytes, .. }, Some(file)) => {
                 file.bytes.extend(bytes);
                 file.parts += 1;
             }
             (RecordingEvent::End { duration_micros }, Some(file)) => file.duration_micros = Some(duration_micros),
-            (event, file) => panic!("{event:?} after {file:?}"),
+            (event, None) => panic!("{event:?} without an open file"),
         }
     }
     files

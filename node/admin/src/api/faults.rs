@@ -89,7 +89,7 @@ pub enum Plane {
     /// WebRTC media to and from clients.
     #[serde(rename = "webrtc")]
     Clients,
-    /// Durable writes to the data folder: `delayMs`, `diskFull` and `syncFails`, with the peer `*`.
+    /// Durable writes to the data folder: `delayMs`, `diskFull` and `syncFails`, with the peer `*`. Recordings get the delay.
     Disk,
 }
 

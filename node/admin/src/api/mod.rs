@@ -43,6 +43,7 @@ mod peers_test;
 mod problems;
 mod recording_evacuation;
 mod recording_events;
+mod recording_gaps;
 mod recording_protection;
 mod recording_status;
 mod recordings;

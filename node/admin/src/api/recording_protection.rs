@@ -1,54 +1,67 @@
-//! `/v3/recordings/protect`, `unprotect` and `protected`: footage that is kept from deletion, and the notes on it.
+//! `/v3/recordings/protect`, `unprotect` and `protected`: the intervals whose footage is kept from deletion.
+//!
+//! The configuration stores the intervals. A segment may also be marked without one: by an event, by hand, or by 0.5.0.
 
+use std::collections::BTreeSet;
 use std::ops::Range;
 use std::sync::Arc;
+use std::time::SystemTime;
 
 use axum::Json;
 use axum::extract::{Path, Query, State};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
-use weft_config::{ClipNote, ClipNoteEdit, Edit};
+use weft_base::clock::unix_micros;
+use weft_config::{Edit, Protection, ProtectionEdit};
 use weft_proto::id::PathName;
-use weft_recording::archive::{Archive, ArchiveScope, Gathered};
+use weft_recording::archive::{Archive, Gathered, PathInterval, overlap, widened};
 use weft_serve::audit::AuditAct;
 
 use super::links::check_note;
 use super::openapi::{Routes, Schema, get, post};
-use super::recordings::{IntervalQuery, SEGMENTS_PER_PAGE, known, time, timestamp};
+use super::recordings::{IntervalQuery, known, time, timestamp};
 use super::shapes::Timestamp;
 use super::{ApiError, ConfigSource, WriteRequest};
 
-/// Protected segments with a shorter gap between them are listed as one interval.
-const GAP_MICROS_MAX: i64 = 2_000_000;
+/// A protection ends at most this far ahead, so that a mistyped date cannot fill the disk.
+const AHEAD_MICROS_MAX: i64 = 86_400_000_000;
 
-/// A segment is at most a day long.
-const SEGMENT_MICROS_MAX: i64 = 86_400_000_000;
+/// An end that is less far ahead means now, by the client's clock.
+const CLOCK_SLACK_MICROS: i64 = 10_000_000;
+
+/// Footage of this age may still be on its way to the disk.
+const BACKLOG_MICROS_MAX: i64 = 60_000_000;
+
+/// The most protections that an error names.
+const NAMED_MAX: usize = 10;
 
 #[derive(Clone)]
 struct ProtectionStore {
     archive: Archive,
-    /// Holds the notes.
+    /// Holds the intervals.
     config: Option<Arc<dyn ConfigSource>>,
 }
 
 pub(super) fn routes<S>(archive: Archive, config: Option<Arc<dyn ConfigSource>>) -> Routes<S> {
-    let [protects, unprotects] =
-        [
-            post("/v3/recordings/protect/{*name}", "Protect the segments that overlap an interval from deletion")
-                .query("note", "string", "The reason, in up to 100 characters"),
-            post("/v3/recordings/unprotect/{*name}", "End the protection of the segments that overlap an interval"),
-        ]
-        .map(|operation| {
-            let operation = operation.required_query("start", "date-time").required_query("end", "date-time");
-            operation.audited_as(AuditAct::Protection).returns(Schema::of::<ProtectionView>())
-        });
-    let lists = get("/v3/recordings/protected/{*name}", "The protected footage of a path, with its notes, in pages")
-        .query("start", "date-time", "The earliest start of a segment, or `next` of the previous page")
-        .query("end", "date-time", "Segments start before this time")
+    let [protects, unprotects] = [
+        post("/v3/recordings/protect/{*name}", "Protect the footage of an interval from deletion").query(
+            "note",
+            "string",
+            "The reason, in up to 100 characters",
+        ),
+        post("/v3/recordings/unprotect/{*name}", "End the protection that has exactly this interval"),
+    ]
+    .map(|operation| {
+        let operation = operation.required_query("start", "date-time").required_query("end", "date-time");
+        operation.audited_as(AuditAct::Protection).returns(Schema::of::<ProtectionView>())
+    });
+    let lists = get("/v3/recordings/protected/{*name}", "The protections of a path, with their notes, in pages")
+        .query("start", "date-time", "The earliest start, or `next` of the previous page")
+        .query("end", "date-time", "Protections start before this time")
         .returns(Schema::of::<ProtectedPageView>());
     Routes::default()
-        .route(protects, |store, name, query| protect(store, name, query, true))
-        .route(unprotects, |store, name, query| protect(store, name, query, false))
+        .route(protects, protect)
+        .route(unprotects, unprotect)
         .route(lists, list)
         .with_state(ProtectionStore { archive, config })
 }
@@ -63,7 +76,7 @@ struct ProtectionQuery {
 
 #[derive(Serialize, ToSchema)]
 struct ProtectionView {
-    /// The number of segments that overlap the interval.
+    /// The number of existing segments that are protected now, or no longer.
     segments: usize,
 }
 
@@ -78,11 +91,12 @@ struct ProtectedPageView {
     missing_nodes: Vec<String>,
 }
 
-/// Consecutive protected segments.
+/// A protected interval, or consecutive segments that are protected without one.
 #[derive(Serialize, ToSchema)]
 struct ProtectedFootageView {
     start: Timestamp,
     end: Timestamp,
+    /// Its note, if it has one.
     notes: Vec<ClipNoteView>,
 }
 
@@ -98,27 +112,78 @@ async fn protect(
     State(store): State<ProtectionStore>,
     Path(name): Path<String>,
     Query(query): Query<ProtectionQuery>,
-    is_protected: bool,
 ) -> Result<Json<ProtectionView>, ApiError> {
-    let path = known(&store.archive, &name).await?;
-    let interval = time("start", &query.start)?..time("end", &query.end)?;
-    if interval.is_empty() {
-        return Err(ApiError::BadRequest("'end' must be later than 'start'".into()));
+    let archive = &store.archive;
+    let path = known(archive, &name).await?;
+    let wanted = query.parse(&path)?;
+    let interval = wanted.interval();
+    let now = unix_micros(SystemTime::now());
+    if interval.end > now + AHEAD_MICROS_MAX {
+        return Err(ApiError::BadRequest("a protection can end at most a day from now: give an earlier 'end'".into()));
     }
-    check_note(&query.note).map_err(ApiError::BadRequest)?;
-    let Gathered { found, missing } = store.archive.protect(&path, interval.clone(), is_protected).await?;
-    // The note also labels a protection that has reached only some nodes.
-    if is_protected && !found.is_empty() && !query.note.is_empty() {
-        store.write(ClipNoteEdit::Set(Box::new(ClipNote::new(&path, &interval, query.note)))).await?;
+    let others: Vec<_> = store.protections_of(&path).iter().map(Protection::interval).collect();
+    // Marks that exist without an interval get one, or they would end with this protection.
+    let bare = archive.bare_marks_at(&path, &interval, &others).await?;
+    let mut marked = archive.protect(&path, &interval).await?;
+    let may_grow = interval.end > now - BACKLOG_MICROS_MAX;
+    if marked.found.is_empty() && marked.missing.is_empty() && !may_grow {
+        return Err(ApiError::NotFound("nothing is recorded in this interval, so nothing is protected".into()));
     }
-    if !missing.is_empty() {
-        return Err(ApiError::Unavailable(format!(
-            "not done on nodes that do not answer or cannot change their files; repeat the request later: {}",
-            Vec::from_iter(missing).join(", ")
-        )));
+    let is_ahead = interval.end > now + CLOCK_SLACK_MICROS;
+    let marks_suffice =
+        wanted.note.is_empty() && !is_ahead && !others.iter().any(|other| overlap(other, &widened(&interval)));
+    let added = bare.iter().map(|stretch| Protection::new(&path, stretch, String::new())).chain([wanted]).collect();
+    // This is stored even if some nodes are missing, and labels what the others have marked.
+    let stored = store.write(ProtectionEdit::Add(added)).await;
+    if let Some(cause) = stored.err().filter(|_| !marks_suffice) {
+        let what = "the existing segments are protected, but the interval and its note are not stored";
+        return Err(ApiError::Unavailable(format!("{what}: {cause}")));
     }
-    if !is_protected {
-        store.remove_ended_notes(&path, &widened(&interval)).await?;
+    if may_grow {
+        // The recorders mark their segments from now on, but may have closed one in between.
+        marked = archive.protect(&path, &interval).await?;
+    }
+    require_all(&marked.missing)?;
+    if is_ahead
+        && let nodes = Vec::from_iter(archive.nodes_that_cannot_protect_ahead(&path).await?)
+        && !nodes.is_empty()
+    {
+        let why = "these nodes do not answer, or run 0.5.0";
+        let message = format!("future footage may not be protected, because {why}: {}", nodes.join(", "));
+        return Err(ApiError::Unavailable(message));
+    }
+    Ok(Json(ProtectionView { segments: marked.found.len() }))
+}
+
+async fn unprotect(
+    State(store): State<ProtectionStore>,
+    Path(name): Path<String>,
+    Query(query): Query<ProtectionQuery>,
+) -> Result<Json<ProtectionView>, ApiError> {
+    let archive = &store.archive;
+    let path = known(archive, &name).await?;
+    let interval = query.parse(&path)?.interval();
+    let mut ended = store.protections_of(&path);
+    ended.retain(|protection| overlap(&protection.interval(), &interval));
+    if !ended.is_empty() && ended.iter().all(|protection| protection.interval() != interval) {
+        return Err(no_such_protection(&ended));
+    }
+    ended.retain(|protection| protection.interval() == interval);
+    let others = store.protections().into_iter().filter(|protection| !ended.contains(protection));
+    let mut kept: Vec<_> = others.filter_map(|protection| path_interval(&protection)).collect();
+    if !ended.is_empty() {
+        kept.extend(archive.protected_events_at(&path, &interval).await);
+    }
+    // The interval stays until all marks are gone, so that the request can be repeated.
+    let Gathered { found, missing } = archive.unprotect(&path, &interval, &kept).await?;
+    require_all(&missing)?;
+    if !ended.is_empty() {
+        let failed = |cause| format!("the segments are no longer protected, but the interval is still stored: {cause}");
+        store.write(ProtectionEdit::Remove(ended)).await.map_err(|cause| ApiError::Unavailable(failed(cause)))?;
+        if interval.end > unix_micros(SystemTime::now()) - BACKLOG_MICROS_MAX {
+            // A recorder may have marked another segment in between.
+            require_all(&archive.unprotect(&path, &interval, &kept).await?.missing)?;
+        }
     }
     Ok(Json(ProtectionView { segments: found.len() }))
 }
@@ -129,83 +194,78 @@ async fn list(
     Query(interval): Query<IntervalQuery>,
 ) -> Result<Json<ProtectedPageView>, ApiError> {
     let path = known(&store.archive, &name).await?;
-    let Gathered { found: (intervals, next), missing } = store.protected(&path, interval.parse()?).await?;
-    let notes = store.notes(&path);
-    let items = intervals.iter().map(|interval| ProtectedFootageView {
-        start: timestamp(interval.start),
-        end: timestamp(interval.end),
-        notes: notes.iter().filter(|note| note.overlaps(interval)).map(ClipNoteView::of).collect(),
-    });
+    let starts = interval.parse()?;
+    let protections = store.protections_of(&path);
+    let intervals: Vec<_> = protections.iter().map(Protection::interval).collect();
+    let Gathered { found: (bare, next), missing } = store.archive.bare_marks(&path, starts.clone(), &intervals).await?;
+    let in_page = starts.start..next.unwrap_or(starts.end);
+    let stored = intervals.into_iter().zip(protections).filter(|(interval, _)| in_page.contains(&interval.start));
+    let mut rows: Vec<_> = stored.map(|(interval, protection)| (interval, protection.note)).collect();
+    rows.extend(bare.into_iter().map(|stretch| (stretch, String::new())));
+    rows.sort_by_key(|(interval, _)| interval.start);
     Ok(Json(ProtectedPageView {
-        items: items.collect(),
+        items: rows.into_iter().map(|(interval, note)| ProtectedFootageView::new(&interval, note)).collect(),
         next: next.map(timestamp),
         missing_nodes: Vec::from_iter(missing),
     }))
 }
 
-/// The interval that contains every segment which overlaps this one.
-const fn widened(interval: &Range<i64>) -> Range<i64> {
-    interval.start.saturating_sub(SEGMENT_MICROS_MAX)..interval.end.saturating_add(SEGMENT_MICROS_MAX)
+fn require_all(missing: &BTreeSet<String>) -> Result<(), ApiError> {
+    if missing.is_empty() {
+        return Ok(());
+    }
+    Err(ApiError::Unavailable(format!(
+        "not done on nodes that do not answer or cannot change their files; repeat the request later: {}",
+        Vec::from_iter(missing.iter().cloned()).join(", ")
+    )))
+}
+
+fn no_such_protection(overlapping: &[Protection]) -> ApiError {
+    let describe = |Protection { start, end, note, .. }: &Protection| {
+        if note.is_empty() { format!("{start} to {end}") } else { format!("{start} to {end} ({note})") }
+    };
+    let named: Vec<_> = overlapping.iter().take(NAMED_MAX).map(describe).collect();
+    ApiError::Conflict(format!("no protection has exactly this interval; these overlap it: {}", named.join(", ")))
+}
+
+fn path_interval(protection: &Protection) -> Option<PathInterval> {
+    Some((PathName::new(&protection.path).ok()?, protection.interval()))
+}
+
+impl ProtectionQuery {
+    /// The result has whole milliseconds, as a stored protection does.
+    fn parse(self, path: &PathName) -> Result<Protection, ApiError> {
+        let interval = time("start", &self.start)?..time("end", &self.end)?;
+        if interval.is_empty() {
+            return Err(ApiError::BadRequest("'end' must be later than 'start'".into()));
+        }
+        check_note(&self.note).map_err(ApiError::BadRequest)?;
+        Ok(Protection::new(path, &(interval.start..interval.end.max(interval.start + 1000)), self.note))
+    }
 }
 
 impl ProtectionStore {
-    /// The protected intervals in one page of segments, and the start of the next page.
-    async fn protected(
-        &self,
-        path: &PathName,
-        starts: Range<i64>,
-    ) -> Result<Gathered<(Vec<Range<i64>>, Option<i64>)>, ApiError> {
-        let Gathered { found, missing } =
-            self.archive.list(ArchiveScope::Cluster, path, starts, SEGMENTS_PER_PAGE).await?;
-        let mut intervals: Vec<Range<i64>> = Vec::new();
-        let mut follows_protected = false;
-        for (segment, _) in &found.segments {
-            let start = segment.start_micros;
-            // A file that cannot be read has no duration, but must be listed too.
-            let end = start.saturating_add(segment.duration_micros.unwrap_or(GAP_MICROS_MAX));
-            match intervals.last_mut() {
-                _ if !segment.is_protected => {}
-                Some(last) if follows_protected && start.saturating_sub(last.end) < GAP_MICROS_MAX => {
-                    last.end = last.end.max(end);
-                }
-                _ => intervals.push(start..end),
-            }
-            follows_protected = segment.is_protected;
-        }
-        Ok(Gathered { found: (intervals, found.next), missing })
+    fn protections(&self) -> Vec<Protection> {
+        self.config.iter().flat_map(|config| config.in_force().records.protections.clone()).collect()
     }
 
-    fn notes(&self, path: &PathName) -> Vec<ClipNote> {
-        let all = self.config.iter().flat_map(|config| config.in_force().records.notes.clone());
-        all.filter(|note| note.path == path.as_str()).collect()
+    /// The protections of a camera's footage, under any of its names.
+    fn protections_of(&self, path: &PathName) -> Vec<Protection> {
+        let mut all = self.protections();
+        let concerns = self.archive.protection_filter(path);
+        all.retain(|protection| path_interval(protection).is_some_and(|protection| concerns(&protection)));
+        all
     }
 
-    /// Removes the notes in an interval that are known to have no protected footage left.
-    async fn remove_ended_notes(&self, path: &PathName, interval: &Range<i64>) -> Result<(), ApiError> {
-        let mut ended = self.notes(path);
-        ended.retain(|note| note.overlaps(interval));
-        let mut cursor = ended.iter().map(|note| widened(&note.interval()).start).min();
-        let end = ended.iter().map(|note| note.interval().end).max().unwrap_or_default();
-        while let Some(start) = cursor {
-            let Gathered { found: (intervals, next), missing } = self.protected(path, start..end).await?;
-            ended.retain(|note| missing.is_empty() && !intervals.iter().any(|interval| note.overlaps(interval)));
-            cursor = next;
-        }
-        if ended.is_empty() { Ok(()) } else { self.write(ClipNoteEdit::Remove(ended)).await }
-    }
-
-    async fn write(&self, edit: ClipNoteEdit) -> Result<(), ApiError> {
-        let failed =
-            |cause: String| ApiError::Unavailable(format!("the protection is changed, but its note is not: {cause}"));
-        let config = self.config.as_ref().ok_or_else(|| failed("this node stores none".into()))?;
-        config.write(Edit::ClipNote(edit), WriteRequest::default()).await.map_err(|error| failed(error.to_string()))?;
-        Ok(())
+    async fn write(&self, edit: ProtectionEdit) -> Result<(), String> {
+        let config = self.config.as_ref().ok_or("this node stores none")?;
+        config.write(Edit::Protection(edit), WriteRequest::default()).await.map(drop).map_err(|error| error.to_string())
     }
 }
 
-impl ClipNoteView {
-    fn of(note: &ClipNote) -> Self {
-        let Range { start, end } = note.interval();
-        Self { start: timestamp(start), end: timestamp(end), note: note.note.clone() }
+impl ProtectedFootageView {
+    fn new(&Range { start, end }: &Range<i64>, note: String) -> Self {
+        let note = (!note.is_empty()).then(|| ClipNoteView { start: timestamp(start), end: timestamp(end), note });
+        Self { start: timestamp(start), end: timestamp(end), notes: Vec::from_iter(note) }
     }
 }

@@ -30,7 +30,7 @@ use super::v3::{ScopeQuery, with_missing_nodes};
 use super::{OK, OkBody};
 
 /// The default `limit` of a page of segments.
-pub(super) const SEGMENTS_PER_PAGE: u32 = 1000;
+const SEGMENTS_PER_PAGE: u32 = 1000;
 
 /// This route hides the segments of a path named `delete`, so it serves those too.
 const DELETE_SEGMENT: &str = "/v3/recordings/segments/delete";
@@ -71,6 +71,7 @@ pub(super) fn routes(service: Arc<Recording>) -> Routes<Arc<dyn ApiSource>> {
         .route(verifies, verify)
         .route(deletes, delete_segment)
         .merge(super::recording_events::routes())
+        .merge(super::recording_gaps::routes())
         .with_state(service.archive().clone())
         .merge(super::recording_evacuation::routes(service.evacuations().clone()))
         .merge(super::recording_status::routes(service))
@@ -153,12 +154,9 @@ async fn list(State(archive): State<Archive>, Query(query): Query<PageQuery>) ->
     let Gathered { found: paths, mut missing } = archive.paths(scope).await?;
     let (skip, take) = window.range();
     let page: Vec<&PathName> = paths.iter().skip(skip).take(take).collect();
-    let mut items = Vec::new();
-    if let (Some(first), Some(last)) = (page.first(), page.last()) {
-        let mut starts = archive.starts(scope, first, last).await?;
-        missing.append(&mut starts.missing);
-        items.extend(page.iter().map(|path| json!(RecordingView::new(path, starts.found.remove(*path)))));
-    }
+    let mut starts = archive.starts(scope, &page).await?;
+    missing.append(&mut starts.missing);
+    let items = page.iter().map(|path| json!(RecordingView::new(path, starts.found.remove(*path)))).collect();
     let page = window.page(MergedPage { count: paths.len(), items, missing: missing.clone() });
     Ok(with_missing_nodes(&missing, Json(page).into_response()))
 }
@@ -169,7 +167,7 @@ async fn one(
     Query(query): Query<ScopeQuery>,
 ) -> Result<Response, ApiError> {
     let path = known(&archive, &name).await?;
-    let Gathered { mut found, missing } = archive.starts(scope(query.is_local()), &path, &path).await?;
+    let Gathered { mut found, missing } = archive.starts(scope(query.is_local()), &[&path]).await?;
     Ok(with_missing_nodes(&missing, Json(RecordingView::new(&path, found.remove(&path))).into_response()))
 }
 
@@ -323,7 +321,7 @@ impl RecordingView {
 impl From<ArchiveError> for ApiError {
     fn from(error: ArchiveError) -> Self {
         match error {
-            ArchiveError::NotFromEdge => Self::Conflict(error.to_string()),
+            ArchiveError::NotFromEdge | ArchiveError::OfRenamedCamera(_) => Self::Conflict(error.to_string()),
             _ => Self::Unavailable(error.to_string()),
         }
     }

@@ -61,8 +61,10 @@ struct ViewerPathView {
     kind: ViewerPathKind,
     /// For a rendition, its camera.
     original: Option<String>,
-    /// Its names before it was renamed, which keep the footage of their time.
+    /// Its names before it was renamed.
     former_names: Vec<String>,
+    /// Whether it had footage within the last five minutes. False without the permission `playback`.
+    has_footage: bool,
     /// Its warnings and errors, the most urgent first.
     problems: Vec<PathProblemView>,
     /// Those of `read`, `playback` and `publish` that the caller is allowed.
@@ -166,9 +168,13 @@ async fn list(
     let groups = BTreeSet::from_iter(folders).into_iter().take(PAGE_PATHS_MAX).map(str::to_owned).collect();
     let search = query.search();
     let folder = selection.group.map(|group| format!("{group}/")).unwrap_or_default();
+    // Only administrators see the notes of protections.
+    let notes = in_force.records.protections.iter().filter(|it| rights.is_administrator && search.matches(&it.note));
+    let noted: HashSet<&str> = notes.map(|protection| protection.path.as_str()).collect();
     paths.retain(|path| {
-        path.as_str().starts_with(&folder)
-            && (search.matches(path.as_str()) || search.matches(&in_force.title(path.as_str())))
+        let name = path.as_str();
+        name.starts_with(&folder)
+            && (search.matches(name) || search.matches(&in_force.title(name)) || noted.contains(name))
     });
     paths.retain(|path| selection.names.is_none() || named.contains(*path));
 
@@ -183,6 +189,7 @@ async fn list(
         let mut item = describe(path, kind, state, &rights, &in_force).await?;
         item.original = known.original(path, &visible).map(ToString::to_string);
         item.former_names = renames.iter().filter(|it| it.to == item.name).map(|it| it.from.clone()).collect();
+        item.has_footage = known.has_footage(path) && item.actions.contains(&Action::Playback.as_str());
         item.problems = problems_of(&item.name, state, &problems, rights.is_administrator);
         let absent_since = catalog.console.publisher_absent_since(path);
         item.offline_since = absent_since.or_else(|| reported_absence(&item.problems)).map(Timestamp);
@@ -246,6 +253,7 @@ async fn describe(
         kind,
         original: None,
         former_names: Vec::new(),
+        has_footage: false,
         problems: Vec::new(),
         actions,
         link_actions,

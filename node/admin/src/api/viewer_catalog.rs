@@ -32,7 +32,8 @@ pub(super) struct PathCatalog {
     recording: Arc<Recording>,
     /// Its version is the configuration's revision, so that a new or renamed path is listed at once.
     known: CachedNames<CatalogPaths>,
-    recorded: CachedNames<Vec<PathName>>,
+    /// Its version is the last rename.
+    recorded: CachedNames<BTreeSet<PathName>>,
 }
 
 /// The paths at one moment.
@@ -42,6 +43,7 @@ pub(super) struct CatalogPaths {
     pub(super) names: Vec<PathName>,
     /// Those with an entry of their own or an owner.
     in_use: BTreeSet<PathName>,
+    recorded: Arc<BTreeSet<PathName>>,
     /// For each rendition, the paths that name it.
     originals: BTreeMap<PathName, Vec<PathName>>,
 }
@@ -77,12 +79,13 @@ impl PathCatalog {
         let revision = in_force.revision;
         let recorded = async {
             let paths = tokio::time::timeout(RECORDED_TIMEOUT, self.recording.archive().paths(ArchiveScope::Cluster));
-            paths.await.ok().and_then(Result::ok).unwrap_or_default().found.into_iter().collect()
+            paths.await.ok().and_then(Result::ok).unwrap_or_default().found
         };
         let all = async {
             let console = self.console.clone();
-            let recorded = self.recorded.get(RECORDED_LIFETIME, 0, recorded).await;
-            let collect = move || CatalogPaths::new(console.path_names().collect(), &recorded, &in_force.config);
+            let version = in_force.config.paths.last_rename().cast_unsigned();
+            let recorded = self.recorded.get(RECORDED_LIFETIME, version, recorded).await;
+            let collect = move || CatalogPaths::new(console.path_names().collect(), recorded, &in_force.config);
             spawn_blocking(collect).await.unwrap_or_default()
         };
         self.known.get(NAMES_LIFETIME, revision, all).await
@@ -90,8 +93,8 @@ impl PathCatalog {
 }
 
 impl CatalogPaths {
-    fn new(in_use: BTreeSet<PathName>, recorded: &[PathName], config: &Config) -> Self {
-        let mut names = Vec::from_iter(in_use.iter().chain(recorded).cloned());
+    fn new(in_use: BTreeSet<PathName>, recorded: Arc<BTreeSet<PathName>>, config: &Config) -> Self {
+        let mut names = Vec::from_iter(in_use.iter().chain(&*recorded).cloned());
         names.sort_by_cached_key(|name| (natural_key(name.as_str()), name.clone()));
         names.dedup();
         let mut originals = BTreeMap::<_, Vec<_>>::new();
@@ -100,7 +103,11 @@ impl CatalogPaths {
                 originals.entry(rendition.path).or_default().push(path.clone());
             }
         }
-        Self { names, in_use, originals }
+        Self { names, in_use, recorded, originals }
+    }
+
+    pub(super) fn has_footage(&self, path: &PathName) -> bool {
+        self.recorded.contains(path)
     }
 
     /// The first visible path that has this one as a rendition.

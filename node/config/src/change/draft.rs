@@ -3,6 +3,8 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use std::time::SystemTime;
+use weft_base::clock::unix_micros;
 use weft_base::text::sanitize;
 
 use super::document::{Document, RevisionInfo};
@@ -16,7 +18,7 @@ use crate::keys::catch_all::is_catch_all;
 use crate::keys::compatibility;
 use crate::keys::shared::{Difference, SharedConfig};
 use crate::records::Contents;
-use crate::records::renames::PathRename;
+use crate::records::history::{HistoryUpdate, NameChanges};
 use crate::settings::model::Config;
 use crate::settings::paths::Paths;
 use crate::syntax::error::{EditError, Origin, Problem};
@@ -30,6 +32,8 @@ pub struct Draft {
     touched: BTreeSet<String>,
     /// The users who have chosen their own passwords.
     own_passwords: Vec<String>,
+    /// The date of renames, in Unix microseconds.
+    now: i64,
 }
 
 /// An edit that has been applied to a [`Draft`], but not validated or accepted.
@@ -51,8 +55,13 @@ pub struct AcceptedEdit {
 impl Draft {
     /// Starts without edits.
     pub fn new(base: Arc<EffectiveConfig>) -> Self {
+        Self::at(base, unix_micros(SystemTime::now()))
+    }
+
+    /// Like [`Self::new`], for edits that are made at this time in Unix microseconds.
+    pub fn at(base: Arc<EffectiveConfig>, now: i64) -> Self {
         let contents = Contents { shared: base.shared.clone(), records: base.records.clone() };
-        Self { contents, config: base.config.clone(), touched: BTreeSet::new(), own_passwords: Vec::new(), base }
+        Self { contents, config: base.config.clone(), touched: BTreeSet::new(), own_passwords: Vec::new(), now, base }
     }
 
     /// Whether [`Edit::Settle`] has anything to store. A start without the file must not end anything for good.
@@ -92,11 +101,25 @@ impl Draft {
             wanted.records.reverse_undone_renames(&before.records.renames(&before.shared), &wanted.shared);
         }
         wanted.records.update_renames(&wanted.shared, &renames);
+        self.update_history(edit, &mut wanted, &touched);
         let own_password = match edit {
             Edit::User(edit @ UserEdit::Password(..)) => Some(edit.name(&self.base)),
             _ => None,
         };
         Ok(DraftEdit { wanted, touched, own_password })
+    }
+
+    fn update_history(&self, edit: &Edit, wanted: &mut Contents, touched: &BTreeSet<String>) {
+        let update = HistoryUpdate { before: &self.contents, paths: &self.config.paths, now: self.now };
+        let steps = match edit {
+            // A backup brings its own history.
+            Edit::Restore(_) => return,
+            Edit::Rollback(_, target) => vec![update.undone_renames(wanted, Some(target))],
+            _ if edit.paths().is_none() => vec![update.undone_renames(wanted, None)],
+            _ => edit.renames().iter().map(|&(from, to)| NameChanges::from([(from.into(), to.into())])).collect(),
+        };
+        update.apply(wanted, &steps, matches!(edit, Edit::Rollback(..)));
+        update.keep_titles(wanted, touched.iter());
     }
 
     /// A protected key that the edit would change. Ask before [`Self::accept`], whose messages could reveal information
@@ -131,7 +154,7 @@ impl Draft {
         self.contents = edit.wanted;
         self.contents.records.retain_upheld(&rebuilt.config.auth);
         self.config = rebuilt.config;
-        self.config.paths.set_renames(self.contents.records.renames.iter().filter_map(PathRename::names));
+        self.contents.records.apply_to(&mut self.config.paths);
         self.touched.extend(edit.touched);
         self.own_passwords.extend(edit.own_password);
         Ok(rebuilt.warnings)

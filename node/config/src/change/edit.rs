@@ -16,7 +16,7 @@ use crate::keys::shared::{self, KeyValues, SharedConfig, is_shared, join_message
 use crate::keys::stored_keys::StoredKeys;
 use crate::keys::{self, KeyTable, Replacement, Scope, compatibility, hook_names};
 use crate::limits::PROBLEMS_LISTED;
-use crate::records::clip_notes::ClipNoteEdit;
+use crate::records::protections::ProtectionEdit;
 use crate::records::{Contents, Records};
 use crate::settings::auth::{LinkEdit, LoginEdit};
 use crate::syntax::error::{EditError, Origin, Problem};
@@ -34,7 +34,7 @@ pub enum Edit {
     /// Saves or revokes a login.
     Login(LoginEdit),
     /// Changes the notes on protected footage.
-    ClipNote(ClipNoteEdit),
+    Protection(ProtectionEdit),
     /// Sets keys of `pathDefaults`.
     Defaults(EditFields),
     /// Adds a new path.
@@ -67,7 +67,7 @@ impl Edit {
             Self::User(edit) => ("user", "", canonical(edit)),
             Self::Link(edit) => ("link", "", canonical(edit)),
             Self::Login(edit) => ("login", "", canonical(edit)),
-            Self::ClipNote(edit) => ("note", "", canonical(edit)),
+            Self::Protection(edit) => ("note", "", canonical(edit)),
             Self::RenamePath(from, to) => ("rename", from.as_str(), to.clone()),
             Self::Defaults(fields) => ("defaults", "", canonical(fields)),
             Self::AddPath(name, fields) => ("add", name.as_str(), canonical(fields)),
@@ -113,7 +113,7 @@ impl Edit {
             Self::User(edit) => edit.what(before),
             Self::Link(edit) => edit.what(),
             Self::Login(edit) => edit.what(),
-            Self::ClipNote(_) => "change the notes on protected footage".into(),
+            Self::Protection(_) => "change the protection of footage".into(),
             Self::RenamePath(from, to) => format!("rename path {from} to {to}"),
             Self::Defaults(_) => "patch pathDefaults".into(),
             Self::AddPath(name, _) => format!("add path {name}"),
@@ -208,7 +208,7 @@ impl Edit {
             }
             Self::Link(edit) => edit.apply(&mut records.links)?,
             Self::Login(edit) => edit.apply(&mut records.logins)?,
-            Self::ClipNote(edit) => edit.apply(&mut records.notes)?,
+            Self::Protection(edit) => edit.apply(&mut records.protections)?,
             Self::AddPath(name, _) | Self::RenamePath(_, name) if config.paths.contains_key(name) => {
                 return Err(EditError::Exists);
             }
@@ -242,8 +242,8 @@ impl Edit {
             }
             Self::Import(_, shared) => config.clone_from(shared),
             Self::Rollback(_, target) => {
-                let Records { links, logins, notes, .. } = std::mem::take(records);
-                *records = Records { links, logins, notes, ..target.records.clone() };
+                let Records { links, logins, protections, past_names, removed, .. } = std::mem::take(records);
+                *records = Records { links, logins, protections, past_names, removed, ..target.records.clone() };
                 config.clone_from(&target.shared);
             }
             Self::Restore(backup) => contents.clone_from(backup),

@@ -22,7 +22,6 @@ use crate::keys::place::KeyPlace;
 use crate::keys::shared::{Difference, KeyValues, SharedConfig, is_shared};
 use crate::keys::{self, Key, Kind, compatibility, stored_keys};
 use crate::load::LoadedConfig;
-use crate::records::renames::PathRename;
 use crate::records::{Contents, Records};
 use crate::settings::auth::{AccessRule, Action, StoredSecret, UserConfig};
 use crate::settings::model::Config;
@@ -74,7 +73,7 @@ pub struct EffectiveConfig {
     pub warnings: Vec<Problem>,
     /// The actions that [`Self::uphold_restrictions`] has taken from anonymous clients.
     pub withheld: Vec<Action>,
-    /// The paths that have been deleted or renamed since the configuration that this one follows.
+    /// The paths that have been deleted since the configuration that this one follows.
     pub removed_paths: Vec<PathName>,
 }
 
@@ -176,7 +175,13 @@ impl EffectiveConfig {
         // Entering a cluster deletes no camera, and neither does a change of an edge's scope.
         if is_same_kind && next.shared.edge.is_none() {
             let names = changed.iter().filter_map(|name| PathName::new(name).ok());
-            let is_removed = |name: &PathName| self.config.paths.has_name(name) && !next.config.paths.has_name(name);
+            let known = self.config.paths.last_rename();
+            let is_renamed = |name: &PathName| {
+                next.config.paths.former_cameras(name).last().is_some_and(|former| former.renamed_at > known)
+            };
+            let is_removed = |name: &PathName| {
+                self.config.paths.has_name(name) && !next.config.paths.has_name(name) && !is_renamed(name)
+            };
             next.removed_paths = names.filter(is_removed).collect();
         }
         next
@@ -195,7 +200,7 @@ impl EffectiveConfig {
         });
         let warnings = problems.chain(warnings).collect();
         records.retain_upheld(&config.auth);
-        config.paths.set_renames(records.renames.iter().filter_map(PathRename::names));
+        records.apply_to(&mut config.paths);
         config.auth.links.clone_from(&records.links);
         config.auth.logins.clone_from(&records.logins);
         Self {
@@ -284,8 +289,8 @@ impl EffectiveConfig {
 
     /// A path's `title`; empty if it has none.
     pub fn title(&self, path: &str) -> String {
-        let keys = self.shared.paths.get(path).filter(|keys| keys.text().contains("title"));
-        keys.and_then(|keys| Some(keys.values().get("title")?.as_str()?.to_owned())).unwrap_or_default()
+        let removed = || self.records.removed.iter().rfind(|camera| camera.removed == path);
+        self.shared.title(path).or_else(|| Some(removed()?.title.clone())).unwrap_or_default()
     }
 
     fn shown_path_keys(&self, own: &KeyValues, secrets: Secrets) -> Map<String, Json> {

@@ -11,6 +11,7 @@ use crate::keys::shared::{KeyValues, SharedConfig};
 use crate::keys::stored_keys::{self, StoredKeys};
 use crate::keys::{ADDED_IN, compatibility};
 use crate::records::Records;
+use crate::records::history::{PastName, name_history};
 use crate::records::renames::PathRename;
 use crate::settings::model::Config;
 use crate::settings::paths::may_concern;
@@ -25,6 +26,9 @@ pub struct RecordingChange {
     /// `None` removes an entry.
     entries: BTreeMap<String, Option<KeyValues>>,
     renames: Vec<PathRename>,
+    past_names: Vec<PastName>,
+    /// The same keys before the change. 0.5.0 does not send them.
+    before: Option<Box<Self>>,
 }
 
 impl RecordingChange {
@@ -33,13 +37,28 @@ impl RecordingChange {
         let [old_defaults, defaults] =
             [before, after].map(|side| recording_keys(compatibility::expanded(side).path_defaults.clone()));
         let mut entries = BTreeMap::new();
+        let mut old_entries = BTreeMap::new();
         for name in only.map_or_else(|| before.changed_paths(after).collect(), <[_]>::to_vec) {
             let [old, new] = [before, after].map(|side| side.paths.get(name).map(|keys| recording_keys(keys.values())));
             if old != new {
                 entries.insert(name.to_owned(), new);
+                old_entries.insert(name.to_owned(), old);
             }
         }
-        Self { defaults: (defaults != old_defaults).then_some(defaults), entries, renames: records.renames(after) }
+        let changes_defaults = defaults != old_defaults;
+        let old = Self { defaults: changes_defaults.then_some(old_defaults), entries: old_entries, ..Self::default() };
+        Self {
+            defaults: changes_defaults.then_some(defaults),
+            entries,
+            renames: records.renames(after),
+            past_names: records.past_names.clone(),
+            before: Some(Box::new(old)),
+        }
+    }
+
+    /// The change that restores the settings from before this one.
+    pub fn reverse(&self) -> Option<&Self> {
+        self.before.as_deref()
     }
 
     /// Whether recordings are unaffected.
@@ -60,6 +79,8 @@ impl RecordingChange {
         let mut part = self.clone();
         part.entries.retain(|entry, _| may_concern(scope, entry));
         part.renames.retain(|rename| scope.contains(&rename.from) && scope.contains(&rename.to));
+        part.past_names.retain(|past| scope.contains(&past.name) && scope.contains(&past.camera));
+        part.before = part.before.map(|before| Box::new(before.within(scope)));
         part
     }
 
@@ -74,7 +95,7 @@ impl RecordingChange {
         }
         let changed = self.entries.keys().cloned().collect();
         let mut config = present.local.rebuild(&shared, (&present.config.paths, &changed), &Origin::Request).config;
-        config.paths.set_renames(self.renames.iter().filter_map(PathRename::names));
+        config.paths.set_history(name_history(&self.renames, &self.past_names));
         config
     }
 }

@@ -27,9 +27,7 @@ impl EffectiveConfig {
     /// and the earlier names of all those.
     pub fn paths_with_video_of(&self, camera: &PathName) -> BTreeSet<PathName> {
         let mut paths = self.live_paths_of(camera);
-        let renames = self.records.renames(&self.shared);
-        let former = renames.iter().filter_map(|rename| rename.names()).filter(|(_, to)| paths.contains(to));
-        let former: Vec<_> = former.map(|(from, _)| from).collect();
+        let former: Vec<_> = paths.iter().flat_map(|path| self.config.paths.former_names(path)).cloned().collect();
         paths.extend(former);
         paths
     }

@@ -62,6 +62,12 @@ pub(crate) fn is_shared(key: &Key) -> bool {
 }
 
 impl SharedConfig {
+    /// The `title` of a path's own entry.
+    pub(crate) fn title(&self, path: &str) -> Option<String> {
+        let keys = self.paths.get(path).filter(|keys| keys.text().contains("title"))?;
+        Some(keys.values().get("title")?.as_str()?.to_owned())
+    }
+
     /// Extracts the shared settings from the layers.
     pub(crate) fn of(layers: &Layers) -> Self {
         let global = layers.global.iter().filter(|(name, _)| keys::GLOBAL.find(name).is_some_and(is_shared));

@@ -21,13 +21,17 @@ impl Records {
             Some((derived.parse().ok()?, original.parse().ok()?))
         };
         let RecordKeys { links, logins, notes, user_ids, former_paths, renames } = &RECORD_KEYS;
+        // 0.5.0 skips the entries of this key that it cannot read, but would warn of another key.
+        let names = take(renames);
         Self {
             links: take(links).iter().filter_map(AccessLink::parse).collect(),
             logins: take(logins).iter().flat_map(Deserialize::deserialize).collect(),
-            notes: take(notes).iter().flat_map(Deserialize::deserialize).collect(),
+            protections: take(notes).iter().flat_map(Deserialize::deserialize).collect(),
             user_ids: take(user_ids).iter().filter_map(id_pair).collect(),
             former_paths: take(former_paths).iter().flat_map(Deserialize::deserialize).collect(),
-            renames: take(renames).iter().flat_map(Deserialize::deserialize).collect(),
+            renames: names.iter().flat_map(Deserialize::deserialize).collect(),
+            past_names: names.iter().flat_map(Deserialize::deserialize).collect(),
+            removed: names.iter().flat_map(Deserialize::deserialize).collect(),
         }
     }
 
@@ -35,7 +39,12 @@ impl Records {
     /// file from returning with a downgrade.
     pub(crate) fn store_in(&self, global: &mut KeyValues, are_edits: bool) {
         let hides_file = |key: &Key| are_edits && key.name == RECORD_KEYS.links.name;
-        let used = self.lists().into_iter().filter(|(key, list)| !list[0].is_null() || hides_file(key));
+        let mut lists = self.lists();
+        if let [.., (_, Json::Array(names))] = &mut lists {
+            names.extend(self.past_names.iter().map(|past| json!(past)));
+            names.extend(self.removed.iter().map(|camera| json!(camera)));
+        }
+        let used = lists.into_iter().filter(|(key, list)| !list[0].is_null() || hides_file(key));
         global.extend(used.map(|(key, list)| (key.name.to_owned(), list)));
     }
 
@@ -49,7 +58,7 @@ impl Records {
         [
             (links, self.links.iter().map(AccessLink::record).collect()),
             (logins, json!(self.logins)),
-            (notes, json!(self.notes)),
+            (notes, json!(self.protections)),
             (user_ids, self.user_ids.iter().map(|(derived, original)| format!("{derived}={original}")).collect()),
             (former_paths, json!(self.former_paths)),
             (renames, json!(self.renames)),

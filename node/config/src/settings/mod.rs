@@ -8,6 +8,7 @@ pub mod audio;
 pub mod auth;
 pub(crate) mod balance;
 pub(crate) mod build;
+pub(crate) mod cameras;
 pub(crate) mod devices;
 pub mod filler;
 pub mod forward;

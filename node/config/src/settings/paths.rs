@@ -4,6 +4,7 @@
 //! used, and stay for as long as the entry does.
 
 use std::collections::{BTreeMap, HashMap};
+use std::ops::Range;
 use std::sync::{Arc, OnceLock};
 
 use regex::Regex;
@@ -11,6 +12,7 @@ use weft_cluster::ownership::{PathScope, SourceRule, State};
 use weft_proto::id::{PathKind, PathName};
 
 use super::build::{self, PathDefaults};
+use super::cameras::NameHistory;
 use super::devices::DeviceIndex;
 use super::hooks::HookKind;
 use super::model::PathConfig;
@@ -44,8 +46,9 @@ pub struct Paths {
     /// The entries that have a second storage.
     uploading: PathMap<()>,
     devices: DeviceIndex,
-    /// The present name for each former one.
-    renames: Arc<BTreeMap<PathName, PathName>>,
+    history: Arc<NameHistory>,
+    /// The protected intervals, by the path that they were requested for.
+    protections: Arc<BTreeMap<PathName, Vec<Range<i64>>>>,
     /// On an edge, no other path has an entry.
     scope: Option<PathScope>,
 }
@@ -230,18 +233,21 @@ impl Paths {
         keys.values().get(ADDED_IN)?.as_u64().filter(|revision| *revision > 0)
     }
 
-    /// The present name of a path that has been renamed, while no entry has its old name.
-    pub fn renamed_to(&self, name: &PathName) -> Option<&PathName> {
-        self.renames.get(name).filter(|to| self.has_name(to) && !self.has_name(name))
+    /// The protected intervals in Unix microseconds, by the path that they were requested for.
+    pub fn protections(&self) -> &BTreeMap<PathName, Vec<Range<i64>>> {
+        &self.protections
     }
 
-    /// The former names of a path.
-    pub fn former_names(&self, name: &PathName) -> impl Iterator<Item = &PathName> {
-        self.renames.keys().filter(move |from| self.renamed_to(from) == Some(name))
+    pub(super) fn history(&self) -> &NameHistory {
+        &self.history
     }
 
-    pub(crate) fn set_renames(&mut self, renames: impl Iterator<Item = (PathName, PathName)>) {
-        self.renames = Arc::new(renames.collect());
+    pub(crate) fn set_history(&mut self, history: NameHistory) {
+        self.history = Arc::new(history);
+    }
+
+    pub(crate) fn set_protections(&mut self, protections: BTreeMap<PathName, Vec<Range<i64>>>) {
+        self.protections = Arc::new(protections);
     }
 
     fn entry(&self, name: &PathName) -> Option<(&str, &PathEntry)> {

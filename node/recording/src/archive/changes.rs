@@ -1,4 +1,4 @@
-//! The changes that users request: events, protection and deletion.
+//! The changes that users request: events and deletion.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -7,10 +7,12 @@ use std::time::Duration;
 
 use tracing::warn;
 use weft_cluster::task::spawn_blocking;
+use weft_config::Paths;
 use weft_proto::id::PathName;
 use weft_proto::wire::recording::{EventCommand, EventStart, EventStatus};
 
 use super::holders::{Audience, HolderKind, STORAGE_LABEL};
+use super::protection::{is_protected, mark};
 use super::{Archive, ArchiveError, ArchiveScope, Deletion, Gathered};
 use crate::holder::{Holder, OverlapQuery};
 
@@ -52,6 +54,18 @@ impl Archive {
         }
     }
 
+    /// Moves the running events of the cameras that have been renamed since an earlier configuration.
+    pub(crate) fn follow_renames(&self, earlier: &Paths) {
+        let paths = &self.config().paths;
+        let new_name = |name: &PathName| {
+            let former = paths.former_cameras(name).iter().find(|former| former.renamed_at > earlier.last_rename())?;
+            Some(former.camera.clone())
+        };
+        for (path, status) in self.recorders.move_events(new_name) {
+            self.saved_events.note(&path, &status, self.fabric.clock().wall().unix_micros());
+        }
+    }
+
     fn change_event(&self, path: &PathName, command: EventCommand) -> io::Result<Option<EventStatus>> {
         let status = self.recorders.change_event(path, command)?;
         if let Some(status) = &status {
@@ -78,7 +92,7 @@ impl Archive {
         });
         if let Some((EventStatus { dates, is_protected: true, .. }, _)) = &event.found {
             let storages = self.storages(ArchiveScope::Cluster);
-            let protected = protect_on(&storages, &OverlapQuery::new(path, dates.clone()), true).await;
+            let protected = mark(&storages, &OverlapQuery::new(path, dates.clone())).await;
             event.missing.extend(protected.map_or_else(|_| [STORAGE_LABEL.to_owned()].into(), |it| it.missing));
         }
         match self.owner_label(path).filter(|owner| event.missing.contains(owner)) {
@@ -97,7 +111,7 @@ impl Archive {
     ) -> Result<Option<EventStatus>, ArchiveError> {
         let status = self.change_event(path, command)?;
         if let Some(status) = &status {
-            self.log_event(path.clone(), status.dates.clone()).await;
+            self.log_event(path.clone(), status.clone()).await;
         }
         if let Some(EventStatus { dates, is_protected: true, .. }) = &status {
             <dyn Holder>::protect_all(&self.local, &OverlapQuery::new(path, dates.clone()), true).await?;
@@ -106,32 +120,27 @@ impl Archive {
     }
 
     /// Waits briefly, so that an event's requests are noted in order.
-    async fn log_event(&self, path: PathName, dates: Range<i64>) {
-        let retention = self.config().paths.record(&path).and_then(|(_, record)| match record.upload() {
-            Some(_) => Some(record.delete_after?.max(record.upload_delete_after?)),
-            None => record.delete_after,
-        });
+    async fn log_event(&self, path: PathName, event: EventStatus) {
+        let retention = self.retention_of(&path);
         let (log, now) = (self.events.clone(), self.fabric.clock().wall().unix_micros());
         let note = spawn_blocking(move || {
-            if let Err(error) = log.note(&path, &dates, now, retention) {
+            if let Err(error) = log.note(&path, &event, now, retention) {
                 warn!(%path, "an event is recorded, but will not be marked on the timeline: {error}");
             }
         });
         let _ = tokio::time::timeout(EVENT_LOG_WAIT, note).await;
     }
 
-    /// Protects the segments that overlap an interval on all holders, or ends their protection. Returns their starts.
-    pub async fn protect(
-        &self,
-        path: &PathName,
-        interval: Range<i64>,
-        is_protected: bool,
-    ) -> Result<Gathered<BTreeSet<i64>>, ArchiveError> {
-        if !is_protected && self.cluster.is_edge() {
-            return Err(ArchiveError::NotFromEdge);
-        }
-        let holders = self.holders(ArchiveScope::Cluster, Some(path));
-        protect_on(&holders, &OverlapQuery::new(path, interval), is_protected).await
+    /// The events of a camera that overlap an interval, as this node has noted them. Oldest first.
+    pub(crate) async fn events_within(&self, path: &PathName, interval: Range<i64>) -> Vec<Range<i64>> {
+        let footage = self.config().paths.footage_of(path);
+        let log = self.events.clone();
+        let read = move || {
+            footage.iter().filter_map(|it| Some(log.within(&it.name, &it.clip(&interval)?))).flatten().collect()
+        };
+        let mut events: Vec<Range<i64>> = spawn_blocking(read).await.unwrap_or_default();
+        events.sort_by_key(|event| event.start);
+        events
     }
 
     /// Deletes a segment and its copies wherever they are, unless one is protected. A holder that is missing may
@@ -142,8 +151,29 @@ impl Archive {
         path: &PathName,
         start_micros: i64,
     ) -> Result<Gathered<Deletion>, ArchiveError> {
+        // A pattern may record another camera under a former name, and then that name leads to the footage of both.
+        let paths = &self.config().paths;
+        let camera = paths.camera_of(path, start_micros);
+        if camera != path && paths.renamed_to(path) == Some(camera) && paths.is_recorded(path) {
+            return Err(ArchiveError::OfRenamedCamera(camera.clone()));
+        }
+        let mut all = Gathered::<Deletion>::default();
+        for name in self.names_at(path, start_micros) {
+            let Gathered { found, missing } = self.delete_under(scope, &name, start_micros).await?;
+            all.found = all.found.max(found);
+            all.missing.extend(missing);
+        }
+        Ok(all)
+    }
+
+    async fn delete_under(
+        &self,
+        scope: ArchiveScope,
+        path: &PathName,
+        start_micros: i64,
+    ) -> Result<Gathered<Deletion>, ArchiveError> {
         let Gathered { found: files, missing } = self.with_copies(scope, path, start_micros).await?;
-        if files.iter().any(|(_, file)| file.is_protected) {
+        if files.iter().any(|(_, file)| is_protected(&self.config().paths, path, file)) {
             return Ok(Gathered { found: Deletion::Protected, missing });
         }
         // An edge deletes only what nobody else has.
@@ -177,13 +207,4 @@ impl Archive {
         let owner = self.fabric.owner(path)?;
         self.cluster.state().read().members().get(owner).map(|member| member.facts.name.clone())
     }
-}
-
-async fn protect_on(
-    holders: &Audience,
-    query: &OverlapQuery,
-    is_protected: bool,
-) -> Result<Gathered<BTreeSet<i64>>, ArchiveError> {
-    let answers = holders.ask(|holder| async move { holder.protect_all(query, is_protected).await }).await?;
-    Ok(answers.map(|all| all.into_iter().flat_map(|(_, starts)| starts).collect()))
 }

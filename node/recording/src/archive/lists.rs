@@ -5,10 +5,12 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use futures_util::future::join_all;
+use weft_config::NamedFootage;
 use weft_proto::id::PathName;
 use weft_proto::wire::recording::{ListedSegment, ListedStart, SegmentHealth};
 
 use super::holders::{Answers, LabelledHolder};
+use super::protection::is_protected;
 use super::twins::{HeldSegment, TwinRule};
 use super::{Archive, ArchiveError, ArchiveScope, Gathered};
 
@@ -29,35 +31,59 @@ pub(crate) struct CheckedFile {
 }
 
 impl Archive {
-    /// The paths that have segments.
+    /// The cameras that have segments, by their present names.
     pub async fn paths(&self, scope: ArchiveScope) -> Result<Gathered<BTreeSet<PathName>>, ArchiveError> {
-        let answers = self.holders(scope, None).ask(|holder| async move { holder.paths().await }).await?;
-        Ok(answers.map(|all| all.into_iter().flat_map(|(_, paths)| paths).collect()))
+        let paths = &self.config().paths;
+        let holders = self.holders(scope, None);
+        let answers = holders.ask(|holder| async move {
+            let (renamed, mut cameras): (BTreeSet<_>, _) =
+                holder.paths().await?.into_iter().partition(|name| paths.was_renamed(name));
+            for name in &renamed {
+                let starts = holder.all_starts(name, name).await?.into_iter().flat_map(|(_, starts)| starts);
+                cameras.extend(starts.map(|start| paths.camera_of(name, start.micros).clone()));
+            }
+            Ok(cameras)
+        });
+        Ok(answers.await?.map(|all| all.into_iter().flat_map(|(_, cameras)| cameras).collect()))
     }
 
-    /// Returns the segment starts in Unix microseconds of the paths from `first` to `last` inclusive.
+    /// Returns the segment starts of some cameras in Unix microseconds. They must be sorted, and should be neighbours.
     pub async fn starts(
         &self,
         scope: ArchiveScope,
-        first: &PathName,
-        last: &PathName,
+        cameras: &[&PathName],
     ) -> Result<Gathered<BTreeMap<PathName, BTreeSet<i64>>>, ArchiveError> {
+        let Some((&first, &last)) = cameras.first().zip(cameras.last()) else { return Ok(Gathered::default()) };
+        let config = self.config();
+        let footage: Vec<_> = cameras.iter().map(|camera| config.paths.footage_of(camera)).collect();
+        let names = footage.iter().flatten().map(|footage| &footage.name);
+        let outside: &BTreeSet<_> = &names.filter(|name| !(first..=last).contains(name)).collect();
         let holders = self.holders(scope, None);
-        let answers = holders.ask(|holder| async move { holder.all_starts(first, last).await }).await?;
-        Ok(answers.map(|answers| {
-            let mut all = BTreeMap::<PathName, Vec<ListedStart>>::new();
-            for (path, starts) in answers.into_iter().flat_map(|(_, paths)| paths) {
-                all.entry(path).or_default().extend(starts);
+        let answers = holders.ask(|holder| async move {
+            let mut starts = holder.all_starts(first, last).await?;
+            for name in outside {
+                starts.extend(holder.all_starts(name, name).await?);
             }
-            let merged = |(path, starts): (PathName, Vec<ListedStart>)| {
-                let starts = self.twin_rule(&path).merge_starts(&starts);
-                (path, starts)
+            Ok(starts)
+        });
+        Ok(answers.await?.map(|answers| {
+            let mut by_name = BTreeMap::<PathName, Vec<ListedStart>>::new();
+            for (name, starts) in answers.into_iter().flat_map(|(_, paths)| paths) {
+                by_name.entry(name).or_default().extend(starts);
+            }
+            let merged = |(&camera, footage): (&&PathName, &Vec<NamedFootage>)| {
+                let mut starts = Vec::new();
+                for NamedFootage { name, dates } in footage {
+                    starts
+                        .extend(by_name.get(name).into_iter().flatten().filter(|start| dates.contains(&start.micros)));
+                }
+                (camera.clone(), self.twin_rule(camera).merge_starts(&starts))
             };
-            all.into_iter().map(merged).collect()
+            cameras.iter().zip(&footage).map(merged).collect()
         }))
     }
 
-    /// Returns up to `limit` segments that start in an interval. A page may be shorter although more follow.
+    /// Returns up to `limit` of a camera's segments that start in an interval. A page may be shorter although more follow.
     pub async fn list(
         &self,
         scope: ArchiveScope,
@@ -65,12 +91,28 @@ impl Archive {
         starts: Range<i64>,
         limit: u32,
     ) -> Result<Gathered<SegmentList>, ArchiveError> {
-        let Gathered { found: (by_start, next), missing } = self.listed(scope, path, &starts, limit).await?;
-        let segments = self.twin_rule(path).merge(by_start.into_values());
-        // The page ends where the first holder's does, because that holder's later segments are unknown.
-        let next = next.into_iter().chain(segments.get(limit as usize).map(|(it, _)| it.start_micros)).min();
-        let segments = segments.into_iter().take_while(|(it, _)| next.is_none_or(|next| it.start_micros < next));
-        Ok(Gathered { found: SegmentList { segments: segments.collect(), next }, missing })
+        let mut all = Gathered::<BTreeMap<i64, HeldSegment>>::default();
+        let mut cursors = Vec::new();
+        for footage in self.config().paths.footage_of(path) {
+            let Some(starts) = footage.clip(&starts) else { continue };
+            all.extend(self.listed(scope, &footage.name, &starts, limit).await?.map(|(by_start, next)| {
+                cursors.extend(next);
+                by_start
+            }));
+        }
+        Ok(all.map(|by_start| {
+            let segments = self.twin_rule(path).merge(by_start.into_values());
+            // The page ends where the first holder's does, because that holder's later segments are unknown.
+            let next = cursors.into_iter().chain(segments.get(limit as usize).map(|(it, _)| it.start_micros)).min();
+            let segments = segments.into_iter().take_while(|(it, _)| next.is_none_or(|next| it.start_micros < next));
+            SegmentList { segments: segments.collect(), next }
+        }))
+    }
+
+    /// The names under which a camera may have a segment with this start.
+    pub(crate) fn names_at(&self, path: &PathName, start_micros: i64) -> Vec<PathName> {
+        let footage = self.config().paths.footage_of(path).into_iter();
+        footage.filter(|footage| footage.dates.contains(&start_micros)).map(|footage| footage.name).collect()
     }
 
     /// Checks a segment and its copies wherever they are. Returns each holder's label and result.
@@ -80,7 +122,10 @@ impl Archive {
         path: &PathName,
         start_micros: i64,
     ) -> Result<Gathered<Vec<(String, SegmentHealth)>>, ArchiveError> {
-        let checked = self.check_files(scope, path, start_micros).await?;
+        let mut checked = Gathered::<Vec<CheckedFile>>::default();
+        for name in self.names_at(path, start_micros) {
+            checked.extend(self.check_files(scope, &name, start_micros).await?);
+        }
         Ok(checked.map(|files| files.into_iter().map(|file| (file.holder.label.clone(), file.health)).collect()))
     }
 
@@ -152,7 +197,7 @@ impl Archive {
     }
 
     /// The segments that start in an interval with the labels of their holders, and the first cursor of any holder.
-    async fn listed(
+    pub(crate) async fn listed(
         &self,
         scope: ArchiveScope,
         path: &PathName,
@@ -161,13 +206,14 @@ impl Archive {
     ) -> Result<Gathered<(BTreeMap<i64, HeldSegment>, Option<i64>)>, ArchiveError> {
         let holders = self.holders(scope, Some(path));
         let answers = holders.ask(|holder| async move { holder.first_segments(path, starts, limit).await }).await?;
+        let config = self.config();
         Ok(answers.map(|answers| {
             let next = answers.iter().filter_map(|(_, (_, next))| *next).min();
             let mut by_start: BTreeMap<i64, HeldSegment> = BTreeMap::new();
             for (holder, (segments, _)) in answers {
                 for segment in segments {
                     let (known, labels) = by_start.entry(segment.start_micros).or_insert((segment.clone(), Vec::new()));
-                    let is_protected = known.is_protected || segment.is_protected;
+                    let is_protected = known.is_protected || is_protected(&config.paths, path, &segment);
                     // One of the files may have been cut short.
                     if segment.bytes > known.bytes {
                         *known = segment;

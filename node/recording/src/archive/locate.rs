@@ -17,7 +17,7 @@ use super::read_ahead::ReadAhead;
 use super::{Archive, ArchiveError, ArchiveScope, Gathered};
 use crate::bucket::Claim;
 use crate::files::END_SLACK_MICROS;
-use crate::holder::{HolderResult, OverlapQuery};
+use crate::holder::{HolderResult, OverlapQuery, SEGMENT_MARGIN_MICROS};
 
 /// A recorder writes a frame within this time and one part.
 const GROWING_FOR: Duration = Duration::from_secs(10);
@@ -49,7 +49,7 @@ impl Archive {
     /// Returns the segments from which to play an interval of a path, in the order that `spans` expects. They include
     /// copies only where the originals are missing.
     pub(crate) async fn segments(&self, query: &OverlapQuery) -> HolderResult<Gathered<Vec<LocatedSegment>>> {
-        let mut all = self.all_segments(query).await?;
+        let mut all = self.camera_segments(query).await?;
         keep_needed_copies(&mut all.found, &query.interval, self.growing_after(&query.path));
         add_read_ahead(&mut all.found);
         Ok(all)
@@ -64,7 +64,7 @@ impl Archive {
         let find = async |is_poll| {
             let query =
                 OverlapQuery { is_poll, ..OverlapQuery::new(path, start_micros..start_micros.saturating_add(1)) };
-            let all = self.all_segments(&query).await?;
+            let all = self.camera_segments(&query).await?;
             HolderResult::Ok(all.map(|all| all.into_iter().find(|it| it.summary.start_micros == start_micros)))
         };
         let mut first = find(true).await?;
@@ -75,7 +75,21 @@ impl Archive {
         Ok(first)
     }
 
-    /// Returns the originals and copies that may overlap an interval.
+    /// Returns a camera's originals and copies that may overlap an interval, under all of its names.
+    pub(super) async fn camera_segments(&self, query: &OverlapQuery) -> HolderResult<Gathered<Vec<LocatedSegment>>> {
+        let mut all = Gathered::<Vec<LocatedSegment>>::default();
+        // The last segment under a name may reach a moment beyond the rename.
+        let reach = query.interval.start.saturating_sub(SEGMENT_MARGIN_MICROS)..query.interval.end;
+        for footage in self.config().paths.footage_of(&query.path).iter().filter(|it| it.clip(&reach).is_some()) {
+            let mut named = self.all_segments(&OverlapQuery { path: footage.name.clone(), ..query.clone() }).await?;
+            named.found.retain(|segment| footage.dates.contains(&segment.summary.start_micros));
+            all.extend(named);
+        }
+        all.found.sort_by_key(|segment| segment.summary.sort_key());
+        Ok(all)
+    }
+
+    /// Returns the originals and copies under one name that may overlap an interval.
     pub(crate) async fn all_segments(&self, query: &OverlapQuery) -> HolderResult<Gathered<Vec<LocatedSegment>>> {
         let mut all = self.segments_by_holder(query).await?;
         drop_foreign_overlaps(&mut all.found);
@@ -157,6 +171,17 @@ impl LocatedSegment {
             return Ok(fragments);
         }
         self.ask(|holder, file| holder.fragments(file, offset)).await
+    }
+
+    /// The same for a reader that may need only `count` of them. On this node, each costs a seek; elsewhere, each request does.
+    pub(crate) async fn some_fragments(&self, offset: u64, count: usize) -> HolderResult<Vec<StoredFragment>> {
+        let (holder, file) = &self.sources[self.active.load(Ordering::Relaxed)];
+        if let HolderKind::Here(local) = &holder.kind
+            && let Ok(fragments) = local.some_fragments(file.clone(), offset, count).await
+        {
+            return Ok(fragments);
+        }
+        self.fragments(offset).await
     }
 
     /// Reads at most [`RECORDING_READ_BYTES_MAX`](crate::limits::RECORDING_READ_BYTES_MAX).

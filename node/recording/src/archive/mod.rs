@@ -3,11 +3,15 @@
 //!
 //! Nodes may share a folder. A segment that several holders report counts once, and is read locally if possible.
 //!
+//! Holders know only the names of folders. A request for a camera asks them for each name that
+//! [`Paths::footage_of`](weft_config::Paths::footage_of) gives.
+//!
 //! | File | Job |
 //! |---|---|
 //! | `holders`, `paging` | Choose the holders of a request; fetch long answers in pages |
 //! | `lists`, `twins` | List and check segments; show an original and its copies as one |
-//! | `changes` | Events, protection and deletion on request |
+//! | `changes`, `protection` | Events and deletion on request; the marks of protected intervals |
+//! | `gaps`, `intervals` | List the footage that is missing; arithmetic for that and for protection |
 //! | `edges` | Knows which paths an absent edge may have |
 //! | `damage` | Remembers the files that hold less than they claim |
 //! | `locate`, `read_ahead` | Find and read the segments to play; pipeline downloads |
@@ -15,16 +19,20 @@
 mod changes;
 mod damage;
 mod edges;
+mod gaps;
 mod holders;
+mod intervals;
 mod lists;
 mod locate;
 mod paging;
+mod protection;
 mod read_ahead;
 mod sole;
 mod twins;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 
 use weft_cluster::Fabric;
 use weft_cluster::membership::Cluster;
@@ -32,14 +40,17 @@ use weft_config::Config;
 use weft_proto::id::PathName;
 
 use self::damage::DamageLog;
-use self::edges::EdgePaths;
+pub(crate) use self::edges::EdgePaths;
 pub(crate) use self::holders::{HolderKind, LabelledHolder};
+pub use self::intervals::overlap;
 pub use self::lists::SegmentList;
 pub(crate) use self::locate::LocatedSegment;
+pub use self::protection::{PathInterval, widened};
 use crate::bucket::Buckets;
 pub use crate::files::verify::is_remuxed;
 pub use crate::holder::{ArchiveError, Deletion};
 use crate::local::{EventLog, LocalHolder, template_of};
+pub use crate::local::{FootageGap, GapCause};
 use crate::write::{Recorders, SavedEvents};
 
 /// Finds, reads and deletes segments on any node. Cheap to clone.
@@ -93,12 +104,31 @@ impl Archive {
         template_of(&self.config(), path).is_some()
     }
 
+    /// The longest time for which a path's footage is kept in any place, unless that is for ever.
+    fn retention_of(&self, path: &PathName) -> Option<Duration> {
+        let config = self.config();
+        let (_, record) = config.paths.record(path)?;
+        match record.upload() {
+            Some(_) => Some(record.delete_after?.max(record.upload_delete_after?)),
+            None => record.delete_after,
+        }
+    }
+
     pub(crate) fn config(&self) -> Arc<Config> {
         self.local.files.config.load_full()
     }
 }
 
 impl<T> Gathered<T> {
+    /// Adds the result of another request.
+    pub(crate) fn extend<U: IntoIterator>(&mut self, other: Gathered<U>)
+    where
+        T: Extend<U::Item>,
+    {
+        self.found.extend(other.found);
+        self.missing.extend(other.missing);
+    }
+
     pub(crate) fn map<U>(self, merge: impl FnOnce(T) -> U) -> Gathered<U> {
         Gathered { found: merge(self.found), missing: self.missing }
     }

@@ -46,6 +46,14 @@ impl Archive {
         path: &PathName,
         start_micros: i64,
     ) -> Result<Gathered<Vec<RepairOutcome>>, ArchiveError> {
+        let mut all = Gathered::<Vec<RepairOutcome>>::default();
+        for name in self.names_at(path, start_micros) {
+            all.extend(self.repair_under(&name, start_micros).await?);
+        }
+        Ok(all)
+    }
+
+    async fn repair_under(&self, path: &PathName, start_micros: i64) -> HolderResult<Gathered<Vec<RepairOutcome>>> {
         let Gathered { found: files, missing } = self.check_files(ArchiveScope::Cluster, path, start_micros).await?;
         let mut outcomes = Vec::new();
         for file in &files {

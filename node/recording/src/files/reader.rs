@@ -114,12 +114,18 @@ impl SegmentReader {
     }
 
     /// Returns the next fragments from `offset`, or none at the end.
-    pub(crate) fn fragments(&mut self, mut offset: u64) -> io::Result<Vec<StoredFragment>> {
+    pub(crate) fn fragments(&mut self, offset: u64) -> io::Result<Vec<StoredFragment>> {
+        self.some_fragments(offset, usize::MAX)
+    }
+
+    /// The same, with at most `count` fragments of an MP4 file.
+    pub(crate) fn some_fragments(&mut self, mut offset: u64, count: usize) -> io::Result<Vec<StoredFragment>> {
         if self.is_transport_stream()? {
             return self.seek_points(offset);
         }
         let (mut fragments, mut bytes) = (Vec::new(), 0);
         while bytes < RECORDING_READ_BYTES_MAX
+            && fragments.len() < count
             && let Some(moof) = self.find_header(b"moof", offset)?
             && let Some(mdat) = self.find(b"mdat", moof.content.end)?
         {

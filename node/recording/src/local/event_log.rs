@@ -2,6 +2,7 @@
 //!
 //! Every node is told of an event, and notes it in its data folder: one folder for each path, one file for each day, and a
 //! line with start and end in Unix microseconds for each request. A later line moves the end of the event that it overlaps.
+//! The line of a protected event ends with a word that says so, and its day is never dropped.
 
 use std::fs;
 use std::io::{self, Write as _};
@@ -14,10 +15,13 @@ use weft_base::state::files::EVENTS;
 use weft_base::sys::{self, ReadAccess};
 use weft_config::users::id_of;
 use weft_proto::id::PathName;
+use weft_proto::wire::recording::EventStatus;
 
 use crate::limits::{EVENT_LOG_DAY_BYTES_MAX, EVENT_LOG_DAYS_MAX};
 
 const DAY_MICROS: i64 = 86_400_000_000;
+
+const PROTECTED: &str = "protected";
 
 /// The most days that one request reads. The timeline shows at most 30.
 const READ_DAYS_MAX: i64 = 34;
@@ -37,7 +41,7 @@ impl EventLog {
     pub(crate) fn note(
         &self,
         path: &PathName,
-        dates: &Range<i64>,
+        EventStatus { dates, is_protected, .. }: &EventStatus,
         now: i64,
         retention: Option<Duration>,
     ) -> io::Result<()> {
@@ -51,7 +55,10 @@ impl EventLog {
             days.sort_unstable();
             let kept = retention.map_or(EVENT_LOG_DAYS_MAX, |kept| (kept.as_secs() / 86_400 + 1) as usize);
             for day in days.iter().rev().skip(kept) {
-                fs::remove_file(folder.join(day.to_string()))?;
+                let old = folder.join(day.to_string());
+                if !fs::read_to_string(&old).is_ok_and(|text| text.contains(PROTECTED)) {
+                    fs::remove_file(old)?;
+                }
             }
         }
         let mut file = sys::fs::private_file().create(true).append(true).open(file)?;
@@ -59,7 +66,20 @@ impl EventLog {
             return Err(io::Error::other("the path has had too many events today"));
         }
         // The line break comes first, so that a line that a crash has cut short spoils no other.
-        file.write_all(format!("\n{} {} .", dates.start, dates.end).as_bytes())
+        let last_word = if *is_protected { PROTECTED } else { "." };
+        file.write_all(format!("\n{} {} {last_word}", dates.start, dates.end).as_bytes())
+    }
+
+    /// The requests for protected events that overlap an interval, of any length.
+    pub(crate) fn protected_within(&self, path: &PathName, interval: &Range<i64>) -> Vec<Range<i64>> {
+        let Some(root) = self.data_folder.path() else { return Vec::new() };
+        let mut events = Vec::new();
+        for day in fs::read_dir(folder_of(&root.join(EVENTS), path)).into_iter().flatten().flatten() {
+            let text = fs::read_to_string(day.path()).unwrap_or_default();
+            let protected = text.lines().filter(|line| line.ends_with(PROTECTED)).filter_map(parse_line);
+            events.extend(protected.filter(|event| event.start < interval.end && event.end > interval.start));
+        }
+        events
     }
 
     /// The events that overlap an interval, oldest first.
@@ -102,13 +122,18 @@ mod tests {
 
     use super::*;
 
+    const fn event(dates: Range<i64>, is_protected: bool) -> EventStatus {
+        EventStatus { dates, is_protected, is_recording: true }
+    }
+
     #[test]
     fn later_requests_move_the_end() {
         let folder = tempfile::tempdir().unwrap();
         let log = EventLog::new(&DataFolder::at(folder.path()));
         let midnight = 100 * DAY_MICROS;
         for (dates, now) in [(-50..-40, -45), (-10..5, -5), (-9..30, 2), (-10..20, 20), (60..70, 65)] {
-            log.note(&cam(), &(midnight + dates.start..midnight + dates.end), midnight + now, None).unwrap();
+            log.note(&cam(), &event(midnight + dates.start..midnight + dates.end, false), midnight + now, None)
+                .unwrap();
         }
         let found = log.within(&cam(), &(midnight..midnight + 100));
         assert_eq!(found, [midnight - 10..midnight + 20, midnight + 60..midnight + 70]);
@@ -119,10 +144,11 @@ mod tests {
     fn old_days_are_dropped_by_their_number() {
         let folder = tempfile::tempdir().unwrap();
         let log = EventLog::new(&DataFolder::at(folder.path()));
-        for now in [1, 2, 3, 4, 9000].map(|day| day * DAY_MICROS) {
-            log.note(&cam(), &(now..now + 1), now, Some(Duration::from_secs(2 * 86_400))).unwrap();
+        for now in [0, 1, 2, 3, 4, 9000].map(|day| day * DAY_MICROS) {
+            log.note(&cam(), &event(now..now + 1, now == 0), now, Some(Duration::from_secs(2 * 86_400))).unwrap();
         }
         let days: Vec<_> = log.within(&cam(), &(0..i64::MAX)).iter().map(|event| event.start / DAY_MICROS).collect();
-        assert_eq!(days, [2, 3, 4]);
+        assert_eq!(days, [0, 2, 3, 4]);
+        assert_eq!(log.protected_within(&cam(), &(0..i64::MAX)), Vec::from_iter(Some(0..1)));
     }
 }

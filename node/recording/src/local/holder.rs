@@ -47,6 +47,16 @@ impl LocalHolder {
         Ok(job.await.map_err(io::Error::other)??)
     }
 
+    /// Like [`Holder::fragments`], but reads at most `count` of them.
+    pub(crate) async fn some_fragments(
+        &self,
+        file: SegmentFile,
+        offset: u64,
+        count: usize,
+    ) -> HolderResult<Vec<StoredFragment>> {
+        self.with_reader(file, move |mut reader| reader.some_fragments(offset, count)).await
+    }
+
     /// Opens a file if it is a segment of its path, and reads from it.
     async fn with_reader<T: Send + 'static>(
         &self,
@@ -106,7 +116,7 @@ impl Holder for LocalHolder {
     }
 
     async fn fragments(&self, file: SegmentFile, offset: u64) -> HolderResult<Vec<StoredFragment>> {
-        self.with_reader(file, move |mut reader| reader.fragments(offset)).await
+        self.some_fragments(file, offset, usize::MAX).await
     }
 
     async fn read(&self, file: SegmentFile, range: Range<u64>) -> HolderResult<Vec<u8>> {
@@ -146,18 +156,23 @@ impl LocalFiles {
     }
 
     fn delete(&self, places: &Places, path: &PathName, start_micros: i64) -> io::Result<Deletion> {
-        let found = self.starting_at(places, path, start_micros)?;
-        let template = found.as_ref().and_then(|found| places.template_of_file(path, &found.file));
-        let Some((found, template)) = found.zip(template) else { return Ok(Deletion::NotFound) };
-        if is_protected(&found.file) {
+        // The same segment may lie on an old disk and on a new one.
+        let all = self.all_starting_at(places, path, start_micros)?;
+        if all.iter().any(|found| is_protected(&found.file)) {
             return Ok(Deletion::Protected);
         }
-        self.ledger.cancel(&found.file);
-        // The path's folder stays, because a link may lead to it.
-        match self.remove(template, &found.file, Some(path)) {
-            // Another node that shares the folder was faster.
-            Err(error) if error.kind() == ErrorKind::NotFound => Ok(Deletion::NotFound),
-            removed => removed.map(|()| Deletion::Deleted),
+        let mut outcome = Deletion::NotFound;
+        for FoundSegment { file, .. } in &all {
+            let Some(template) = places.template_of_file(path, file) else { continue };
+            self.ledger.cancel(file);
+            // The path's folder stays, because a link may lead to it.
+            match self.remove(template, file, Some(path)) {
+                Ok(()) => outcome = Deletion::Deleted,
+                // Another node that shares the folder was faster.
+                Err(error) if error.kind() == ErrorKind::NotFound => {}
+                Err(error) => return Err(error),
+            }
         }
+        Ok(outcome)
     }
 }

@@ -30,9 +30,12 @@ pub(crate) struct KnownPlaces {
     pub(crate) markers: BTreeMap<String, String>,
     /// The mount point above each folder of recordings.
     pub(crate) mounts: BTreeMap<String, PathBuf>,
-    /// One segment of each folder on each disk, which shows whether a mount [hides](super::hidden) footage.
+    /// One segment of each folder on each disk, which shows whether a mount [hides](super::folders) footage.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(super) samples: Vec<SampleSegment>,
+    /// By `recordPath`, the paths whose folder was a link while they alone used it. That link stays a fixed part of it.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) own_links: BTreeMap<String, BTreeSet<String>>,
 }
 
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]

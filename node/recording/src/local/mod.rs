@@ -3,21 +3,21 @@
 //! | File | Job |
 //! |---|---|
 //! | `places` | The present and earlier values of `recordPath` |
-//! | `disks`, `hidden` | Notice that one has lost its disk; that a disk was mounted over it |
+//! | `folders` | Notices that one has lost its disk, or that a disk was mounted over it |
 //! | `index`, `search` | Find segments by their names, in one place and in all |
 //! | `lists` | Lists them in pages |
 //! | `placing` | Gives an existing file its name as a segment |
 //! | `protection`, `fallback` | Marks that keep segments from being deleted; that let them go under `stop` |
-//! | `event_log` | The times of past events |
+//! | `event_log`, `gaps` | The times of past events; of footage that is missing |
 //! | `ledger` | The files that are finished, being uploaded, or safe in the second storage |
 //! | `memory` | What the data folder remembers about the places of recordings |
 //! | `segment` | Describes a file as the second storage would know it |
 //! | `holder` | Serves the archive and other nodes |
 
-mod disks;
 mod event_log;
 mod fallback;
-mod hidden;
+mod folders;
+mod gaps;
 mod holder;
 mod index;
 mod ledger;
@@ -31,7 +31,7 @@ mod protection;
 mod search;
 mod segment;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::io;
 use std::path::{Component, Path, PathBuf};
@@ -48,9 +48,12 @@ use weft_problems::Problems;
 use weft_proto::id::PathName;
 use weft_proto::recording::FileTemplate;
 
-pub(crate) use self::disks::folder_of;
 pub(crate) use self::event_log::EventLog;
 pub(crate) use self::fallback::is_fallback;
+pub(crate) use self::folders::folder_of;
+use self::gaps::GapLog;
+pub use self::gaps::{FootageGap, GapCause};
+pub(crate) use self::gaps::{GAP_MICROS_MIN, RECONNECT_MICROS};
 pub(crate) use self::holder::LocalHolder;
 pub(crate) use self::index::FileChange;
 use self::index::SegmentIndex;
@@ -61,7 +64,7 @@ pub(crate) use self::placing::{free_name, segment_names};
 pub(crate) use self::protection::is_protected;
 pub(crate) use self::search::Reach;
 pub(crate) use self::segment::LocalSegment;
-use crate::files::HeldFiles;
+use crate::files::{FoundSegment, HeldFiles};
 
 /// The index and state of this node's own files. Its methods block.
 pub(crate) struct LocalFiles {
@@ -70,7 +73,10 @@ pub(crate) struct LocalFiles {
     pub(crate) index: SegmentIndex,
     pub(crate) ledger: UploadLedger,
     pub(crate) memory: NodeMemory,
+    pub(crate) gaps: GapLog,
     pub(crate) problems: Arc<Problems>,
+    /// By device, the space that other files than footage took at the last count.
+    pub(crate) foreign_bytes: Mutex<BTreeMap<u64, u64>>,
     /// The names of the files that are being written.
     pub(crate) open: Mutex<BTreeSet<String>>,
     /// The files that have been begun since the retention last looked.
@@ -136,6 +142,8 @@ impl LocalFiles {
             index: SegmentIndex::default(),
             ledger: UploadLedger::load(data_folder),
             memory: NodeMemory::load(data_folder),
+            gaps: GapLog::load(data_folder),
+            foreign_bytes: Mutex::default(),
             data_folder: data_folder.clone(),
             problems,
             open: Mutex::default(),
@@ -177,6 +185,11 @@ impl LocalFiles {
 
     pub(crate) fn is_open(&self, file: &str) -> bool {
         self.open.lock().contains(file)
+    }
+
+    /// The duration of a segment, or zero if it cannot be read.
+    pub(crate) fn length_of(&self, segment: &FoundSegment) -> i64 {
+        self.index.summary(segment.clone()).map_or(0, |summary| summary.duration_micros)
     }
 
     /// Deletes a segment, and any folders that become empty below the template's root, or below the folder of `kept`.

@@ -167,10 +167,10 @@ impl Series {
         (Arc::as_ptr(&self.place).addr(), self.path.clone(), self.format.extension())
     }
 
-    /// Whether a configuration records the path into this series.
-    pub(crate) fn is_current_in(&self, config: &Config) -> bool {
-        template_of(config, &self.path).is_some_and(|template| template.for_search() == self.place.template)
-            && config.record(&self.path).options.format == self.format
+    /// Whether a configuration records a path in the place and the format of this series.
+    pub(crate) fn is_place_of(&self, config: &Config, path: &PathName) -> bool {
+        template_of(config, path).is_some_and(|template| template.for_search() == self.place.template)
+            && config.record(path).options.format == self.format
     }
 
     /// The deepest folder that has all of its files.
@@ -189,6 +189,11 @@ impl Series {
     /// Names the series among those of its path below one root.
     pub(crate) fn pattern(&self) -> String {
         format!("{}.{}", self.place.pattern, self.format.extension())
+    }
+
+    /// The [`Place::pattern`] in a result of [`Self::pattern`].
+    pub(crate) fn place_pattern(pattern: &str) -> Option<&str> {
+        Some(pattern.rsplit_once('.')?.0)
     }
 }
 

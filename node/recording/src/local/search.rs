@@ -126,14 +126,21 @@ impl LocalFiles {
                 debug!("cannot search for recordings: {error}");
             }
         };
-        let mut named = match &place.users {
-            PlaceUsers::Many => return walk(WalkScope::All, &|_| true),
-            PlaceUsers::One(path) => BTreeSet::from([path.clone()]),
-            PlaceUsers::None => BTreeSet::new(),
-        };
-        named.extend(self.noted.lock().get(&place.template).into_iter().flatten().cloned());
+        let mut named = BTreeSet::new();
+        if place.users == PlaceUsers::Many {
+            let linked = self.memory.read(|known| known.own_links.get(&place.template.to_string()).cloned());
+            named.extend(linked.iter().flatten().flat_map(|name| PathName::new(name)));
+        } else {
+            named.extend(self.noted.lock().get(&place.template).into_iter().flatten().cloned());
+        }
+        if let PlaceUsers::One(path) = &place.users {
+            named.extend(self.config.load().paths.footage_of(path).into_iter().map(|footage| footage.name));
+            named.insert(path.clone());
+        }
         named.iter().for_each(|path| walk(WalkScope::Path(path), &|_| true));
-        if reach == Reach::Nearby {
+        if place.users == PlaceUsers::Many {
+            walk(WalkScope::All, &|path| !named.contains(path));
+        } else if reach == Reach::Nearby {
             walk(WalkScope::Cautious, &|path| !named.contains(path));
         }
     }

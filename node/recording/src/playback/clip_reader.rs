@@ -1,7 +1,9 @@
 //! Walks through the fragments of a span, and finds the samples of an interval in them.
 
 use std::collections::VecDeque;
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use weft_proto::mp4::{Movie, Sample, TrackEntry};
 use weft_proto::recording::{Clip, ClipSample, PlacedSegment, Span};
 use weft_proto::wire::recording::StoredFragment;
@@ -9,11 +11,17 @@ use weft_proto::wire::recording::StoredFragment;
 use super::aac::OutputTracks;
 use super::body::{MediaFiles, MediaPart};
 use super::query::PlaybackAudio;
+use super::scan::ScanCache;
+use super::seek;
+use super::state::PlaybackState;
 use super::timeline::read_movie;
 use crate::archive::{ArchiveError, LocatedSegment};
 
 /// The fragments that are searched for the first sample of each track of a run.
 const RUN_START_FRAGMENTS_MAX: usize = 64;
+
+/// Enough fragments for a preview.
+const FIRST_BATCH: usize = 4;
 
 /// The samples of one download.
 pub(super) struct ClipReader {
@@ -25,6 +33,7 @@ pub(super) struct ClipReader {
     /// The number of segments that have been opened.
     opened: usize,
     cursor: Option<SegmentCursor>,
+    scans: Arc<Mutex<ScanCache>>,
 }
 
 /// The read position in one segment.
@@ -35,12 +44,15 @@ struct SegmentCursor {
     /// Where the fragments that have been returned end, in the file and in its time.
     offset: u64,
     end_micros: i64,
+    /// The number of fragments to read next. It doubles, so that a short clip reads little beyond its end.
+    batch: usize,
     is_over: bool,
 }
 
 impl ClipReader {
     /// Reads `span` from its start, into the kind of clip that `new_clip` creates.
     pub(super) async fn open(
+        state: &PlaybackState,
         span: &Span<'_, LocatedSegment>,
         new_clip: fn(&[TrackEntry], i64) -> Clip,
         audio: PlaybackAudio,
@@ -48,7 +60,7 @@ impl ClipReader {
         let (tracks, (segments, duration_micros)) = (read_movie(span.first()).await?.tracks, span.layout());
         let clip = new_clip(&tracks, duration_micros);
         let tracks = OutputTracks::new(&tracks, audio);
-        Ok(Self { segments, tracks, duration_micros, clip, opened: 0, cursor: None })
+        Ok(Self { segments, tracks, duration_micros, clip, opened: 0, cursor: None, scans: state.scans.clone() })
     }
 
     /// After the last sample: the date up to which a recording that is still growing will not change. `None` if that
@@ -96,15 +108,19 @@ impl ClipReader {
             }
             let Some((placed, later)) = self.segments[self.opened..].split_first() else { return Ok(None) };
             if placed.begins_run {
-                match later.iter().find(|next| next.begins_run) {
+                let next_run = later.iter().find(|next| next.begins_run);
+                match next_run {
                     Some(next) => {
                         let first = SegmentCursor::open(&next.segment).await?.first_samples().await?;
                         self.clip.begin_run(Some((&first, next.shift_micros)));
                     }
                     None => self.clip.begin_run(None),
                 }
+                self.clip.set_floors(placed.floor_micros, next_run.and_then(|next| next.floor_micros));
             }
-            self.cursor = Some(SegmentCursor::open(&placed.segment).await?);
+            let mut cursor = SegmentCursor::open(&placed.segment).await?;
+            cursor.seek(&self.scans, placed.floor_micros.unwrap_or(0).saturating_sub(placed.shift_micros)).await?;
+            self.cursor = Some(cursor);
             self.opened += 1;
         }
     }
@@ -113,14 +129,33 @@ impl ClipReader {
 impl SegmentCursor {
     async fn open(segment: &LocatedSegment) -> Result<Self, ArchiveError> {
         let (movie, fragments) = (read_movie(segment).await?, VecDeque::new());
-        Ok(Self { segment: segment.clone(), movie, fragments, offset: 0, end_micros: 0, is_over: false })
+        Ok(Self {
+            segment: segment.clone(),
+            movie,
+            fragments,
+            offset: 0,
+            end_micros: 0,
+            batch: FIRST_BATCH,
+            is_over: false,
+        })
+    }
+
+    /// Skips the fragments that are not needed to play from a time in the segment.
+    async fn seek(&mut self, scans: &Mutex<ScanCache>, micros: i64) -> Result<(), ArchiveError> {
+        self.offset = seek::offset(scans, &self.segment, &self.movie, micros).await?;
+        if self.offset > 0 {
+            // Damage that is found here says nothing about the footage before it.
+            self.end_micros = micros;
+        }
+        Ok(())
     }
 
     /// The samples of the next fragment; `None` at the end. Fails if the file is damaged and has no intact twin.
     async fn next(&mut self) -> Result<Option<Vec<Sample>>, ArchiveError> {
         while !self.is_over {
             if self.fragments.is_empty() {
-                self.fragments = self.segment.fragments(self.offset).await?.into();
+                self.fragments = self.segment.some_fragments(self.offset, self.batch).await?.into();
+                self.batch = self.batch.saturating_mul(2);
             }
             if let Some(StoredFragment { offset, moof, data }) = self.fragments.pop_front()
                 && let Ok(samples) = self.movie.samples(&moof, offset, &data)

@@ -27,7 +27,7 @@ pub(super) async fn respond(
     permit: Permit,
 ) -> Result<Response, PlaybackError> {
     let slot = DownloadSlot::take(state)?;
-    let mut reader = ClipReader::open(span, Clip::fragmented, request.audio(&permit.path)?).await?;
+    let mut reader = ClipReader::open(state, span, Clip::fragmented, request.audio(&permit.path)?).await?;
     let part = reader.next().await?.ok_or(PlaybackError::NoSegments)?;
     let headers = [(CONTENT_TYPE, "video/mp4"), (ACCEPT_RANGES, "none")];
     if request.is_head() {

@@ -18,6 +18,9 @@ pub(super) struct ListEntry {
     url: String,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     gaps: Vec<ListedInterval>,
+    /// The seconds of footage that repeat earlier dates. A download is that much longer.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    overlap: Option<f64>,
 }
 
 #[derive(Serialize)]
@@ -44,7 +47,8 @@ pub(super) fn entries(
         };
         let query = form_urlencoded::Serializer::new(String::new()).extend_pairs(pairs).extend_pairs(more).finish();
         let gaps = span.gaps().map(|gap| ListedInterval::of(&gap)).collect();
-        ListEntry { url: format!("{base_url}/get?{query}"), interval, gaps }
+        let overlap = Some(span.overlap_micros()).filter(|micros| *micros > 0).map(|micros| micros as f64 / 1e6);
+        ListEntry { url: format!("{base_url}/get?{query}"), interval, gaps, overlap }
     };
     spans.iter().map(entry).collect()
 }

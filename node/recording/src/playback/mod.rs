@@ -16,7 +16,7 @@
 //! | `plan` | Lays out a plain MP4, so that any range of it can be served |
 //! | `playlist`, `chunk` | `GET /get` as HLS: the playlists; their media |
 //! | `scan`, `session` | Find the chunks of a file; admit a playlist's requests by a token |
-//! | `clip_reader`, `body` | Find the samples of a span; stream them from their files |
+//! | `seek`, `clip_reader`, `body` | Find where to begin in a file; the samples of a span; stream them from their files |
 //! | `aac` | Converts PCM tracks for `audio=aac` |
 
 mod aac;
@@ -34,6 +34,7 @@ mod playlist;
 mod query;
 mod request;
 mod scan;
+mod seek;
 mod session;
 mod snapshot;
 mod state;

@@ -5,7 +5,8 @@
 //! - `list` is how a page finds out whether to show a timeline, so "no" is not an error. It has the node's time too.
 //! - `link` opens a session for an interval, and `get` accepts that, because a download cannot send credentials in a
 //!   header and its URL stays in the browser's history.
-//! - `events` lists the starts and ends of the events in an interval, in Unix milliseconds.
+//! - `events` lists the starts and ends of the events in an interval, in Unix milliseconds. `gaps` does the same for
+//!   the gaps, and adds the reason for each.
 
 use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
@@ -19,7 +20,7 @@ use hyper::header::{CACHE_CONTROL, HeaderValue};
 use hyper::{Method, StatusCode};
 use serde_json::json;
 use tokio::sync::{oneshot, watch};
-use weft_cluster::task::{spawn_blocking, spawn_local};
+use weft_cluster::task::spawn_local;
 use weft_proto::query::parameter;
 use weft_serve::auth::AuthError;
 use weft_serve::auth::web::LoginPrompt;
@@ -86,6 +87,7 @@ async fn answer(handler: &PlaybackHandler, request: &PlaybackRequest) -> Result<
     match (&request.head.method, route(request)) {
         (&Method::GET, "/list") => list(handler, request).await,
         (&Method::GET, "/events") => events(handler, request).await,
+        (&Method::GET, "/gaps") => gaps(handler, request).await,
         (&Method::GET, "/link") => link(handler, request).await,
         (&Method::GET | &Method::HEAD, "/get") if has("session") && has("from") => download(handler, request).await,
         (_, route) => handler.route(request, route).await,
@@ -109,10 +111,17 @@ async fn list(handler: &PlaybackHandler, request: &PlaybackRequest) -> Result<Re
 
 async fn events(handler: &PlaybackHandler, request: &PlaybackRequest) -> Result<Response, PlaybackError> {
     let (path, interval) = (handler.permit(request).await?.path, query::list_interval(request.query())?);
-    let log = handler.state.archive.events.clone();
-    let events = spawn_blocking(move || log.within(&path, &interval)).await.unwrap_or_default();
+    let events = handler.state.archive.events_within(&path, interval).await;
     let events: Vec<_> = events.iter().map(|dates| [dates.start / 1000, dates.end / 1000]).collect();
     Ok(([(CACHE_CONTROL, "no-store")], Json(events)).into_response())
+}
+
+async fn gaps(handler: &PlaybackHandler, request: &PlaybackRequest) -> Result<Response, PlaybackError> {
+    let path = handler.permit(request).await?.path;
+    let gaps = handler.state.archive.gaps(&path, &query::list_interval(request.query())?).await?.found;
+    let gaps: Vec<_> =
+        gaps.iter().map(|(gap, _)| (gap.dates.start / 1000, gap.dates.end / 1000, gap.cause.reason())).collect();
+    Ok(([(CACHE_CONTROL, "no-store")], Json(gaps)).into_response())
 }
 
 async fn link(handler: &PlaybackHandler, request: &PlaybackRequest) -> Result<Response, PlaybackError> {

@@ -29,7 +29,7 @@ pub(super) async fn respond(
     permit: Permit,
 ) -> Result<Response, PlaybackError> {
     let slot = DownloadSlot::take(state)?;
-    let plan = state.plans.plan(span, request.audio(&permit.path)?).await?;
+    let plan = state.plans.plan(state, span, request.audio(&permit.path)?).await?;
     let (interval, wanted) = (span.interval(), request.header(RANGE));
     let is_recent = from_unix_micros(interval.end) + GROWS_WITHIN > SystemTime::now();
     match plan.settled_date.filter(|_| is_recent) {

@@ -21,6 +21,7 @@ use super::body::Piece;
 use super::clip_reader::ClipReader;
 use super::error::PlaybackError;
 use super::query::PlaybackAudio;
+use super::state::PlaybackState;
 use crate::archive::LocatedSegment;
 use crate::limits::{PLAYBACK_MP4_HEADERS_MAX, PLAYBACK_MP4_SAMPLES_MAX, PLAYBACK_PLANS_BYTES_MAX};
 
@@ -56,6 +57,7 @@ impl PlanCache {
     /// Returns the kept plan of a span, or looks up all its samples.
     pub(super) async fn plan(
         &self,
+        state: &PlaybackState,
         span: &Span<'_, LocatedSegment>,
         audio: PlaybackAudio,
     ) -> Result<Arc<FilePlan>, PlaybackError> {
@@ -69,7 +71,7 @@ impl PlanCache {
             return Ok(kept.clone());
         }
         let _turn = self.planners.acquire().await;
-        let mut reader = ClipReader::open(span, Clip::plain, audio).await?;
+        let mut reader = ClipReader::open(state, span, Clip::plain, audio).await?;
         let mut media = reader.next().await?.ok_or(PlaybackError::NoSegments)?;
         while let Some(more) = reader.next().await? {
             if media.samples.len() + more.samples.len() > PLAYBACK_MP4_SAMPLES_MAX {

@@ -197,7 +197,9 @@ impl PlaybackHandler {
         around_damage(async || {
             let timeline = PathTimeline::load(&self.state.archive, OverlapQuery::new(path, interval.clone())).await?;
             let spans = timeline.spans(policy);
-            let span = spans.first().ok_or_else(|| PlaybackError::not_found(&timeline.missing))?;
+            // Spans may overlap, and the URL of each names its start.
+            let named = spans.iter().find(|span| span.first().summary.start_micros == interval.start);
+            let span = named.or(spans.first()).ok_or_else(|| PlaybackError::not_found(&timeline.missing))?;
             if span.first().format() == RecordingFormat::Mpegts {
                 return Err(not_mp4(&spans));
             }

@@ -31,7 +31,7 @@ pub(super) async fn respond(
     let format = SnapshotFormat::jpeg(parameter(query, "width"), parameter(query, "height"))?;
     let SnapshotFormat::Jpeg { width, height } = format else { return Err(SnapshotError::NotBuilt.into()) };
     let slot = DownloadSlot::take(state)?;
-    let mut reader = ClipReader::open(span, Clip::fragmented, PlaybackAudio::Original).await?;
+    let mut reader = ClipReader::open(state, span, Clip::fragmented, PlaybackAudio::Original).await?;
     let track = reader.tracks.entries.iter().position(|track| track.is_video).ok_or(SnapshotError::NoVideo)?;
     let (sample, piece) = loop {
         if let Some(found) = first_sample(&reader.next().await?.ok_or(PlaybackError::NoSegments)?, track) {

@@ -15,7 +15,7 @@ pub(super) struct PlaybackState {
     pub(super) archive: Archive,
     pub(super) downloads: Arc<Semaphore>,
     pub(super) plans: Arc<PlanCache>,
-    pub(super) scans: Mutex<ScanCache>,
+    pub(super) scans: Arc<Mutex<ScanCache>>,
     pub(super) rechecked: RecheckedPermits,
 }
 
@@ -25,7 +25,7 @@ impl PlaybackState {
             archive,
             downloads: Arc::new(Semaphore::new(PLAYBACK_DOWNLOADS_MAX)),
             plans: Arc::new(PlanCache::new()),
-            scans: Mutex::default(),
+            scans: Arc::default(),
             rechecked: RecheckedPermits::default(),
         }
     }

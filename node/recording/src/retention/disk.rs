@@ -96,27 +96,30 @@ impl Retention {
         }
         let retention = self.clone();
         let delete = move || {
-            files.iter().for_each(|file| retention.delete_file(file, &judged_by, &mut deletions));
+            for file in &files {
+                retention.delete_file(file, &judged_by, &mut deletions);
+            }
             deletions
         };
         Ok(spawn_blocking(delete).await?)
     }
 
-    /// Blocks.
+    /// Returns whether it has deleted the file. Blocks.
     pub(super) fn delete_file(
         &self,
         Candidate { series, follows, file, bytes, has_twin, .. }: &Candidate,
         judged_by: &Config,
         deletions: &mut Deletions,
-    ) {
+    ) -> bool {
         let path = &series.path;
         if self.files.config.load().record(follows) != judged_by.record(follows) || self.is_pinned(file) {
-            return;
+            return false;
         }
         match self.files.remove(&series.place.template, file, has_twin.then_some(path)) {
             Ok(()) => {
                 deletions.done.add(path, Amount::of(*bytes));
                 debug!(%path, file, "segment deleted");
+                return true;
             }
             // Another node that shares the folder was faster.
             Err(error) if error.kind() == ErrorKind::NotFound => {}
@@ -126,5 +129,6 @@ impl Retention {
                 deletions.fail(path, *bytes, format!("{file}: {error}: let this node's user write its folder"));
             }
         }
+        false
     }
 }

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
+use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -11,6 +12,7 @@ use tokio::time::timeout;
 use tracing::{debug, info};
 use weft_cluster::task::{spawn, spawn_blocking};
 use weft_config::Config;
+use weft_proto::time::WallClock;
 
 use super::Retention;
 use super::disk::CHECKS_AT_ONCE;
@@ -19,6 +21,8 @@ use super::rules::{EvictionRank, choose_evictions};
 use super::scan::{Candidate, ScanGoal};
 use super::shortlist::FILES_MIN;
 use crate::amount::Amount;
+use crate::files::FoundSegment;
+use crate::local::GapCause;
 use crate::write::{SpaceNeed, SpaceRequest, SpaceRequests};
 
 /// How long the storage is asked before space is freed. After that, the earlier confirmations count.
@@ -144,6 +148,13 @@ impl Retention {
         Ok(Some((chosen, config)))
     }
 
+    /// Blocks.
+    fn dates_of(&self, Candidate { file, date, .. }: &Candidate) -> Range<i64> {
+        let start = WallClock::from_unix_micros(*date);
+        let segment = FoundSegment { start, file: file.clone(), is_linked: false, is_fallback: false };
+        *date..date.saturating_add(self.files.length_of(&segment).max(1))
+    }
+
     /// Returns the number of files that it has deleted. Blocks.
     fn delete_for_space(&self, request: &SpaceRequest, files: &[Candidate], judged_by: &Config) -> io::Result<u64> {
         let mut by_kind = BTreeMap::<&str, Deletions>::new();
@@ -154,7 +165,15 @@ impl Retention {
                     EvictionRank::Expired => ", which had expired",
                     EvictionRank::Oldest => "",
                 };
-                self.delete_file(file, judged_by, by_kind.entry(kind).or_default());
+                // The storage keeps what it has confirmed.
+                let is_lost = file.rank == EvictionRank::Oldest && file.confirmed_by.is_none();
+                let dates = is_lost.then(|| self.dates_of(file));
+                if self.delete_file(file, judged_by, by_kind.entry(kind).or_default())
+                    && let Some(dates) = dates
+                {
+                    self.files.gaps.note(&file.series.path, dates, GapCause::Evicted);
+                    request.disk.add_loss(file.bytes);
+                }
             }
             by_kind.values().map(|deletions| deletions.done.total()).sum()
         })?;

@@ -7,14 +7,6 @@ use weft_proto::id::PathName;
 use super::memory::{ChangeContext, FOREVER, RetentionMemory, RetentionSetting, Tier};
 use super::rules::{DeletionOptions, RenamedFootage, SeriesRules, UploadRules};
 
-/// A path that has lost its entry. The configuration forgets that when the name is used again.
-#[derive(Clone, Debug)]
-pub(super) struct PathRemoval {
-    pub(super) path: PathName,
-    pub(super) renamed_to: Option<PathName>,
-    pub(super) at_micros: i64,
-}
-
 /// Applies one configuration to rules.
 #[derive(Clone, Copy)]
 pub(super) struct Follower<'a> {
@@ -30,24 +22,47 @@ impl Follower<'_> {
     pub(super) fn begin(&self, path: &PathName) -> Option<SeriesRules> {
         let mut rules = SeriesRules::new(self.new_memory(path, self.tier)?, DeletionOptions::default());
         self.take_settings(&mut rules, path, true);
-        Some(rules)
+        Some(SeriesRules { last_rename: self.last_rename(), ..rules })
+    }
+
+    /// The rules for footage under a name that has no note. `is_here` tells whether a path records in that place.
+    pub(super) fn adopt(&self, name: &PathName, is_here: impl Fn(&PathName) -> bool) -> Option<SeriesRules> {
+        let own = is_here(name).then(|| self.begin(name)).flatten();
+        let mut renamed = Vec::new();
+        for (dates, camera) in self.config.paths.cameras_under(name) {
+            if (camera != name || dates.end != FOREVER)
+                && (own.is_some() || is_here(camera))
+                && let Some(rules) = self.begin(camera)
+            {
+                let rules = SeriesRules { is_in_step: true, last_rename: None, ..rules };
+                renamed.push(RenamedFootage {
+                    before_micros: dates.end,
+                    vacant_micros: 0..0,
+                    to: camera.to_string(),
+                    rules,
+                });
+            }
+        }
+        let own = own.or_else(|| Some(renamed.last()?.rules.clone()))?;
+        Some(SeriesRules { renamed, last_rename: self.last_rename(), ..own })
     }
 
     /// Updates the rules of the footage under a name. `is_current` tells whether new footage goes to the same place.
-    pub(super) fn follow(&self, rules: &mut SeriesRules, name: &PathName, removed: &[PathRemoval], is_current: bool) {
+    pub(super) fn follow(&self, rules: &mut SeriesRules, name: &PathName, removed: &[PathName], is_current: bool) {
         let paths = &self.config.paths;
-        for PathRemoval { path, renamed_to, at_micros } in removed {
+        self.follow_new_renames(rules, name);
+        for path in removed {
             for footage in rules.renamed.iter_mut().filter(|footage| footage.to == path.as_str()) {
-                self.move_on(footage, path, renamed_to.as_ref());
-            }
-            if path == name {
-                // A path that has taken the name may have recorded since.
-                let before_micros = if paths.has_name(name) { *at_micros } else { FOREVER };
-                self.lose_entry(rules, name, renamed_to.as_ref(), before_micros);
+                self.move_on(footage, path, None);
             }
         }
-        if paths.lacks_name(name) {
-            self.lose_entry(rules, name, paths.renamed_to(name), FOREVER);
+        // 0.5.0 makes renames without a date, and earlier notes record one as a deletion.
+        let is_new = rules.retention.follows_entry(name) || rules.retention.is_vacated() && rules.renamed.is_empty();
+        if let Some(camera) = paths.renamed_to(name).filter(|_| is_new && paths.lacks_name(name)) {
+            self.hand_over(rules, name, camera, FOREVER);
+        }
+        if paths.lacks_name(name) || removed.contains(name) {
+            rules.memories().for_each(|memory| memory.vacate(name));
         }
         for footage in &mut rules.renamed {
             self.follow_renamed(footage);
@@ -69,17 +84,44 @@ impl Follower<'_> {
         }
     }
 
-    fn lose_entry(&self, rules: &mut SeriesRules, name: &PathName, renamed_to: Option<&PathName>, before_micros: i64) {
-        let is_new = rules.retention.follows_entry(name);
-        // Notes that were stored before 0.5.0 record a rename as a deletion.
-        let was_missed = rules.retention.is_vacated() && rules.renamed.is_empty();
-        if renamed_to.is_some() && (is_new || was_missed) {
-            // The node may have been stopped, so the footage of a named entry counts as in step wherever it is.
-            let own = SeriesRules { renamed: Vec::new(), is_in_step: is_new, ..rules.clone() };
-            let mut footage = RenamedFootage { before_micros, to: name.to_string(), rules: own };
-            self.move_on(&mut footage, name, renamed_to);
-            rules.renamed.push(footage);
+    fn last_rename(&self) -> Option<i64> {
+        Some(self.config.paths.last_rename()).filter(|at| *at > 0)
+    }
+
+    /// Follows the renames since the last call, however many there were, and even if the names are in use again.
+    fn follow_new_renames(&self, rules: &mut SeriesRules, name: &PathName) {
+        let paths = &self.config.paths;
+        let known = rules.last_rename;
+        rules.last_rename = known.max(self.last_rename());
+        let since = |name: &PathName| {
+            let all = paths.former_cameras(name).iter();
+            all.filter(|former| former.renamed_at > known.unwrap_or(0)).cloned().collect::<Vec<_>>()
+        };
+        for footage in &mut rules.renamed {
+            if let Ok(path) = PathName::new(&footage.to)
+                && let Some(former) = since(&path).first()
+            {
+                self.move_on(footage, &path, Some(&former.camera));
+                // 0.5.0 may have followed this rename already, so another retention must not count as a decision.
+                footage.rules.is_in_step &= known.is_some();
+            }
         }
+        let renames = since(name);
+        for (index, former) in renames.iter().enumerate() {
+            // A path that has taken the name may have recorded since.
+            let is_reused = paths.has_name(name) || index + 1 < renames.len();
+            self.hand_over(rules, name, &former.camera, if is_reused { former.until } else { FOREVER });
+        }
+    }
+
+    /// Lets the footage before a date follow the camera that has given up its name.
+    fn hand_over(&self, rules: &mut SeriesRules, name: &PathName, camera: &PathName, before_micros: i64) {
+        // The node may have been stopped, so the footage of a named entry counts as in step wherever it is.
+        let is_in_step = rules.retention.follows_entry(name);
+        let own = SeriesRules { renamed: Vec::new(), last_rename: None, is_in_step, ..rules.clone() };
+        let mut footage = RenamedFootage { before_micros, vacant_micros: 0..0, to: name.to_string(), rules: own };
+        self.move_on(&mut footage, name, Some(camera));
+        rules.renamed.push(footage);
         rules.memories().for_each(|memory| memory.vacate(name));
     }
 

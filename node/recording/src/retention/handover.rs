@@ -89,8 +89,15 @@ impl Retention {
         let pattern = series.pattern();
         self.change_notes(&mut state, &series.place.root, |notes| {
             let noted = notes.paths.get(series.path.as_str()).and_then(|all| all.get(&pattern)).cloned();
-            let fresh =
-                || Some(notes.apply((&series.path, &pattern), Tier::Disk, history, |_| series.is_current)?.rules);
+            let fresh = || {
+                Some(
+                    notes
+                        .apply((&series.path, &pattern), Tier::Disk, history, |config, path| {
+                            series.is_place_of(config, path)
+                        })?
+                        .rules,
+                )
+            };
             if let Some(mut rules) = noted.or_else(fresh).or_else(|| terms.rules.clone()) {
                 terms.impose(&mut rules, shift, &self.timekeeper.read());
                 notes.paths.entry(series.path.to_string()).or_default().insert(pattern.clone(), rules);

@@ -21,6 +21,7 @@ use super::clock::{ClockLog, ClockView, Opinion};
 use super::eviction::take_evictions;
 use super::rules::EvictionRank;
 use super::scan::{Candidate, DiskScan, ScanGoal};
+use crate::files::NOTES_FILE;
 use crate::testing::Disk;
 use crate::write::SpaceNeed;
 
@@ -121,7 +122,7 @@ impl Recorder {
     }
 
     fn draft(&self, edit: &Edit) -> Draft {
-        let mut draft = Draft::new(self.config.clone());
+        let mut draft = Draft::at(self.config.clone(), self.now);
         draft.accept(draft.prepare(edit).unwrap()).unwrap();
         draft
     }
@@ -133,12 +134,37 @@ impl Recorder {
         self.disk.node.services.config.store(Arc::new(self.config.config.clone()));
         self.retention.note_removed(&self.config.removed_paths);
         self.retention.set_revision(self.config.revision);
+        let steps = if let Edit::Batch(edits) = edit { &edits[..] } else { std::slice::from_ref(edit) };
         for (_, camera) in self.files.values_mut() {
-            match edit {
-                Edit::RenamePath(from, to) if camera.as_ref() == Some(from) => *camera = Some(to.clone()),
-                Edit::DeletePath(name) if camera.as_ref() == Some(name) => *camera = None,
-                _ => {}
+            for step in steps {
+                match step {
+                    Edit::RenamePath(from, to) if camera.as_ref() == Some(from) => *camera = Some(to.clone()),
+                    Edit::DeletePath(name) if camera.as_ref() == Some(name) => *camera = None,
+                    _ => {}
+                }
             }
+        }
+    }
+
+    fn rollback(&self) -> Edit {
+        Edit::Rollback(0, self.config.document.over(&self.config.local.shared).into())
+    }
+
+    /// Fails unless requests and the cleanup both take each file for that of the camera which has recorded it.
+    fn check_cameras(&self) {
+        let paths = &self.config.config.paths;
+        for (file, (date, camera)) in &self.files {
+            let Some(camera) = camera else { continue };
+            let name =
+                PathName::new(NAMES.into_iter().find(|name| file.contains(&format!("/{name}/"))).unwrap()).unwrap();
+            let finds_it =
+                |path: &PathName| paths.footage_of(path).iter().any(|it| it.name == name && it.dates.contains(date));
+            let found_by: Vec<_> = paths.names().filter(finds_it).map(|path| path.to_string()).collect();
+            let places = self.retention.files.places(&self.retention.files.config.load());
+            let series = places.series_of_file(&name, file).unwrap();
+            let follows = self.retention.rules_of(&series, |rules| rules.followed_path(&name, *date)).unwrap();
+            let answers = [&found_by.join(" "), paths.camera_of(&name, *date).as_str(), follows.as_str()];
+            assert_eq!(answers, [camera; 3], "{file}: {}", self.history);
         }
     }
 
@@ -216,7 +242,7 @@ async fn undone_change_leaves_footage_as_it_was() {
             };
             let (evictable, expired) = outlook(&recorder);
             let cameras = recorder.files.clone();
-            let undo = Edit::Rollback(0, recorder.config.document.over(&recorder.config.local.shared).into());
+            let undo = recorder.rollback();
             let edit = recorder.random_edit(&["2d", "9d", "27d", "50d"], &["/mistyped"]);
             recorder.apply(&edit);
             // A survey notes the change.
@@ -278,4 +304,75 @@ async fn release_follows_a_rename() {
             assert_eq!(recorder.clean().await, deleted, "release {name}, name reused: {reuses_name}");
         }
     }
+}
+
+#[actix::test]
+async fn footage_stays_its_cameras() {
+    let rename = |from: &str, to: &str| Edit::RenamePath(from.into(), to.into());
+    for mut recorder in recorders() {
+        for _ in 0..STEPS {
+            recorder.record().await;
+            let undo = recorder.rollback();
+            let cameras = recorder.files.clone();
+            // No survey runs between these, as on a node that is stopped.
+            let mut only_renames = true;
+            for _ in 0..recorder.rng.random_range(1..4) {
+                recorder.now += 1_000_000;
+                let names: Vec<_> = recorder.config.config.paths.names().map(|name| name.to_string()).collect();
+                let edit = match &names[..] {
+                    [one, other, ..] if recorder.rng.random_bool(0.3) => {
+                        Edit::Batch(vec![rename(one, "spare"), rename(other, one), rename("spare", other)])
+                    }
+                    _ => recorder.random_edit(&["50d"], &[""]),
+                };
+                only_renames &= !matches!(edit, Edit::DeletePath(_) | Edit::AddPath(..));
+                recorder.apply(&edit);
+            }
+            recorder.now += 1_000_000;
+            recorder.clean().await;
+            recorder.check_cameras();
+            if only_renames && recorder.rng.random_bool(0.3) {
+                recorder.apply(&undo);
+                recorder.files.iter_mut().for_each(|(file, known)| known.clone_from(&cameras[file]));
+                recorder.clean().await;
+                recorder.check_cameras();
+            }
+        }
+    }
+}
+
+#[actix::test]
+async fn renamed_footage_without_a_note_follows_its_camera() {
+    for seed in [0, 1] {
+        let mut recorder = Recorder::new(seed);
+        recorder.apply(&Edit::PatchPath(
+            "door".into(),
+            serde_json::from_value(json!({"recordDeleteAfter": "90d"})).unwrap(),
+        ));
+        recorder.record().await;
+        let footage = BTreeSet::from_iter(recorder.files.keys().filter(|file| file.contains("/door/")).cloned());
+        recorder.apply(&Edit::RenamePath("door".into(), "gate".into()));
+        recorder.clean().await;
+        fs::remove_file(recorder.disk.folder.path().join("r").join(NOTES_FILE)).unwrap();
+        recorder.retention = recorder.disk.retention();
+        recorder.now += 40 * DAY;
+        assert!(recorder.clean().await.is_disjoint(&footage));
+        recorder.now += 60 * DAY;
+        assert_eq!(recorder.clean().await, footage);
+    }
+}
+
+#[actix::test]
+async fn clock_that_was_ahead_gives_no_later_camera_away() {
+    let mut recorder = Recorder::new(1);
+    recorder.disk.touch(&format!("r/door/{}.mp4", (recorder.now + 365 * DAY) / 1_000_000));
+    recorder.record().await;
+    recorder.apply(&Edit::RenamePath("door".into(), "gate".into()));
+    recorder.record().await;
+    recorder.apply(&Edit::AddPath("door".into(), serde_json::from_value(json!({"recordDeleteAfter": "90d"})).unwrap()));
+    recorder.record().await;
+    recorder.check_cameras();
+    recorder.now += 40 * DAY;
+    recorder.clean().await;
+    assert!(recorder.files.values().map(|(_, camera)| camera.as_deref()).eq([Some("door")]));
 }

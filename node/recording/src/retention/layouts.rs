@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use weft_proto::id::PathName;
 
 use super::notes::RetentionNotes;
-use crate::local::Places;
+use crate::local::{Places, Series};
 
 /// Returns each `recordPath` below the roots of `places` that has had footage of one of this node's cameras.
 pub(super) fn noted_layouts(places: &Places, notes: &BTreeMap<PathBuf, RetentionNotes>) -> BTreeSet<String> {
@@ -19,7 +19,7 @@ pub(super) fn noted_layouts(places: &Places, notes: &BTreeMap<PathBuf, Retention
         let is_searched = |pattern: &str| here.iter().any(|place| place.pattern == pattern);
         for (name, series) in &notes.paths {
             let Ok(path) = PathName::new(name) else { continue };
-            let patterns = series.keys().filter_map(|key| Some(key.rsplit_once('.')?.0));
+            let patterns = series.keys().filter_map(|key| Series::place_pattern(key));
             // Another installation may share the folder, and a catch-all entry would match its cameras too.
             let is_own =
                 paths.has_name(&path) || paths.renamed_to(&path).is_some() || patterns.clone().any(is_searched);

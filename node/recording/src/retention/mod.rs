@@ -64,7 +64,6 @@ use weft_proto::id::PathName;
 
 use self::eviction::SpareCandidates;
 use self::findings::Leftovers;
-use self::follow::PathRemoval;
 pub use self::forecast::DiskStatus;
 pub(crate) use self::forecast::FootageUsage;
 pub(crate) use self::handover::SegmentTerms;
@@ -72,8 +71,8 @@ use self::memory::Tier;
 use self::note_files::SurveyState;
 use self::notes::RetentionNotes;
 pub use self::plan::PlannedChange;
-use self::rules::SeriesRules;
 pub(crate) use self::rules::may_replace;
+use self::rules::{SegmentFacts, SeriesRules};
 use self::timekeeper::Timekeeper;
 use crate::bucket::Buckets;
 use crate::local::{LocalFiles, LocalSegment, Series};
@@ -99,7 +98,7 @@ pub(crate) struct Retention {
     /// The releases that the disks and the storages have yet to carry out.
     releases: Mutex<[Option<Release>; 2]>,
     /// The removed paths that they have yet to note. A name can be used again before the next survey.
-    removed: Mutex<[Vec<PathRemoval>; 2]>,
+    removed: Mutex<[Vec<PathName>; 2]>,
     /// The last count of the footage on the disks.
     pub(crate) usage: ArcSwap<FootageUsage>,
     /// Makes the uploader survey the disks.
@@ -139,16 +138,11 @@ impl Retention {
         self.revision.store(revision, Ordering::Relaxed);
     }
 
-    /// Reports paths that have lost their entries.
+    /// Reports paths that have been deleted. The configuration forgets that when a name is used again.
     pub(crate) fn note_removed(&self, paths: &[PathName]) {
         let config = self.files.config.load();
-        let at_micros = self.timekeeper.read().now();
-        let removal = |path: &PathName| PathRemoval {
-            path: path.clone(),
-            renamed_to: config.paths.renamed_to(path).cloned(),
-            at_micros,
-        };
-        self.removed.lock().iter_mut().for_each(|pending| pending.extend(paths.iter().map(removal)));
+        let deleted = paths.iter().filter(|path| config.paths.renamed_to(path).is_none());
+        self.removed.lock().iter_mut().for_each(|pending| pending.extend(deleted.clone().cloned()));
     }
 
     /// Has the held footage of one path deleted, or that of all. The latter also makes this node believe its clock.
@@ -175,11 +169,20 @@ impl Retention {
     pub(crate) fn is_past_storage(&self, local: &LocalSegment) -> bool {
         let clock = self.timekeeper.read();
         let is_past = |rules: &SeriesRules| {
-            let date = if rules.options.uses_capture_time { unix_micros(local.modified) } else { local.listed_micros };
-            rules.at(date).is_past_storage(date, &clock)
+            let (date, length) = match rules.options.uses_capture_time {
+                true => (unix_micros(local.modified), 0),
+                false => (local.listed_micros, local.summary.duration_micros),
+            };
+            rules.at(date).is_past_storage(&SegmentFacts { date, length, ..SegmentFacts::default() }, &clock)
         };
         let present = SeriesRules::fresh(&self.files.config.load(), &local.path);
         !local.is_protected && present.iter().all(is_past) && self.remembered(&local.path).iter().all(is_past)
+    }
+
+    /// When a segment of this date expires on the disk. It is `i64::MAX` if it never does.
+    pub(crate) fn expiry(&self, series: &Series, date: i64) -> i64 {
+        let kept = self.rules_of(series, |rules| rules.at(date).retention.kept_micros(date));
+        date.max(0).saturating_add(kept.unwrap_or(i64::MAX))
     }
 
     /// Whether a file's date may be too early, because this node's clock was behind.
@@ -215,7 +218,7 @@ impl Retention {
         self.notes.load().get(&series.place.root).map(|notes| notes.id.clone()).unwrap_or_default()
     }
 
-    fn take_removed(&self, tier: Tier) -> Vec<PathRemoval> {
+    fn take_removed(&self, tier: Tier) -> Vec<PathName> {
         std::mem::take(&mut self.removed.lock()[tier as usize])
     }
 

@@ -319,10 +319,10 @@ impl<'a> World<'a> {
             *notes = RetentionNotes::default();
         }
         let history = ConfigHistory { previous: config, config, revision: self.revision, removed: &[] };
-        let applied = notes.apply((&cam(), ""), TIERS[tier], history, |config| config.path(&cam()).is_some());
+        let applied = notes.apply((&cam(), ""), TIERS[tier], history, |config, path| config.path(path).is_some());
         let dates = self.segments.iter().filter(|segment| segment.bytes[tier].is_some()).map(|segment| segment.date);
         let horizon = dates.clone().map(|date| date + 1).fold(self.now + self.clock_error, i64::max);
-        notes.settle((&cam(), ""), dates.min().unwrap_or(i64::MAX), horizon);
+        notes.settle((&cam(), ""), dates.min().unwrap_or(i64::MAX), horizon, 0..0);
         applied.map(|applied| applied.rules)
     }
 
@@ -353,7 +353,9 @@ impl<'a> World<'a> {
     fn upload(&mut self, rules: &SeriesRules, clock: &ClockView) -> Outcome {
         for segment in &mut self.segments {
             let [Some(local), stored] = segment.bytes else { continue };
-            if !segment.is_protected && rules.is_past_storage(segment.date, clock) {
+            if !segment.is_protected
+                && rules.is_past_storage(&SegmentFacts { date: segment.date, ..SegmentFacts::default() }, clock)
+            {
                 continue;
             }
             let is_careless = self.without == Some(Without::KeepingLongerObjects);
@@ -389,7 +391,8 @@ impl<'a> World<'a> {
         let segment = &self.segments[index];
         let upload = segment.upload.filter(|_| tier == 1);
         let local = SegmentFacts { date: segment.date, ..SegmentFacts::default() };
-        let dated = upload.map_or(local, |(at, is_misdated)| rules.stored_facts(segment.date, at, is_misdated, clock));
+        let dated =
+            upload.map_or(local, |(at, is_misdated)| rules.stored_facts((segment.date, 0), at, is_misdated, clock));
         let facts = SegmentFacts { is_pinned: segment.is_protected, is_uploaded: segment.is_confirmed, ..dated };
         segment.bytes[tier].map(|_| facts)
     }

@@ -32,6 +32,14 @@ impl SurveyState {
         Self { previous: config, roots: BTreeMap::new() }
     }
 
+    /// The notes of a root whose file could be read. Unsaved ones count only if they continue it. Those that were begun while
+    /// it could not be read, or while its disk was not mounted, have another id and know nothing of it.
+    fn latest_notes(&self, root: &Path, stored: Option<&RetentionNotes>) -> RetentionNotes {
+        let continues = |notes: &RetentionNotes| stored.is_none_or(|stored| stored.id == notes.id);
+        let unsaved = self.roots.get(root).filter(|(notes, is_unsaved)| *is_unsaved && continues(notes));
+        RetentionNotes::of(unsaved.map(|(notes, _)| notes).or(stored).cloned(), false)
+    }
+
     pub(super) fn notes(&self) -> BTreeMap<PathBuf, RetentionNotes> {
         self.roots.iter().map(|(root, (notes, _))| (root.clone(), notes.clone())).collect()
     }
@@ -64,14 +72,10 @@ impl Retention {
         for root in roots {
             let file = root.join(NOTES_FILE);
             let read = json::read::<RetentionNotes>(&file);
-            let known = state.roots.remove(root).filter(|(notes, is_unsaved)| match &read {
-                Ok(stored) => *is_unsaved && notes.continues(stored.as_ref()),
-                Err(_) => true,
-            });
-            let notes = known.map_or_else(
-                || RetentionNotes::of(read.as_ref().ok().cloned().flatten(), read.is_err()),
-                |(notes, _)| notes,
-            );
+            let notes = match &read {
+                Ok(stored) => state.latest_notes(root, stored.as_ref()),
+                Err(_) => state.roots.remove(root).map_or_else(|| RetentionNotes::of(None, true), |(notes, _)| notes),
+            };
             self.files.memory.change(|known| {
                 for (storage, id) in &notes.markers {
                     known.markers.entry(storage.clone()).or_insert_with(|| id.clone());
@@ -110,10 +114,7 @@ impl Retention {
     ) -> io::Result<()> {
         let file = root.join(NOTES_FILE);
         let stored = json::read::<RetentionNotes>(&file)?;
-        let unsaved =
-            state.roots.get(root).filter(|(notes, is_unsaved)| *is_unsaved && notes.continues(stored.as_ref()));
-        let unsaved = unsaved.map(|(notes, _)| notes.clone());
-        let mut notes = RetentionNotes::of(unsaved.or_else(|| stored.clone()), false);
+        let mut notes = state.latest_notes(root, stored.as_ref());
         change(&mut notes);
         if stored.as_ref() != Some(&notes) {
             json::write(&file, &notes, ReadAccess::All)?;
@@ -159,7 +160,7 @@ impl Retention {
     ) {
         let mut noted = BTreeMap::<_, BTreeSet<PathName>>::new();
         for place in &places.all {
-            let is_here = |pattern: &String| pattern.rsplit_once('.').is_some_and(|(stem, _)| stem == place.pattern);
+            let is_here = |pattern: &String| Series::place_pattern(pattern) == Some(&place.pattern);
             let paths = notes.get(&place.root).into_iter().flat_map(|notes| &notes.paths);
             let paths =
                 paths.filter(|(_, series)| series.keys().any(is_here)).filter_map(|(path, _)| PathName::new(path).ok());
@@ -212,7 +213,15 @@ impl Retention {
             (is_in_doubt && self.files.paths_in(places, place).is_empty()).then_some(text)
         });
         let emptied: Vec<_> = emptied.collect();
+        let has_own_link = |series: &&&Series| {
+            let is_link = || Path::new(&series.folder()).components().as_path().is_symlink();
+            series.place.users == PlaceUsers::One(series.path.clone()) && is_link()
+        };
+        let linked: Vec<_> = found.iter().filter(has_own_link).collect();
         self.files.memory.change(|known| {
+            for Series { path, place, .. } in linked {
+                known.own_links.entry(place.template.to_string()).or_default().insert(path.to_string());
+            }
             known.record_paths.retain(|text| !emptied.contains(text));
             known.record_paths.extend(filled);
         });

@@ -1,6 +1,7 @@
 //! The file in which footage remembers its rules: one at the root of each `recordPath`, and one in each second storage.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
@@ -9,7 +10,7 @@ use weft_config::{Config, Paths};
 use weft_proto::id::PathName;
 
 use super::clock::SlowInterval;
-use super::follow::{Follower, PathRemoval};
+use super::follow::Follower;
 use super::memory::{FOREVER, Tier};
 use super::rules::{SeriesRules, UploadRules};
 use crate::bucket::StorageRegistry;
@@ -42,8 +43,8 @@ pub(super) struct ConfigHistory<'a> {
     pub(super) previous: &'a Config,
     pub(super) config: &'a Config,
     pub(super) revision: u64,
-    /// The paths that have lost their entries in between, in order.
-    pub(super) removed: &'a [PathRemoval],
+    /// The paths that have been deleted in between.
+    pub(super) removed: &'a [PathName],
 }
 
 /// The rules for some footage in one survey.
@@ -60,39 +61,42 @@ impl RetentionNotes {
         stored.unwrap_or_else(|| Self { id: Uuid::new_v4().simple().to_string(), is_lost, ..Self::default() })
     }
 
-    /// Updates the rules for some footage, and returns them. `is_assigned` tells whether a configuration puts the
+    /// Updates the rules for some footage, and returns them. `is_assigned` tells whether a configuration puts a
     /// path's footage there. Footage that none has done so for has no rules, and stays.
     pub(super) fn apply(
         &mut self,
         (path, pattern): (&PathName, &str),
         tier: Tier,
         ConfigHistory { previous, config, revision, removed }: ConfigHistory<'_>,
-        is_assigned: impl Fn(&Config) -> bool,
+        is_assigned: impl Fn(&Config, &PathName) -> bool,
     ) -> Option<AppliedRules> {
         let follower = Follower { config, tier, revision, is_lost: self.is_lost };
         let mut before = self.paths.get(path.as_str()).and_then(|series| series.get(pattern)).cloned();
-        if before.is_none() && is_assigned(previous) {
-            before = Follower { config: previous, ..follower }.begin(path);
+        if before.is_none() && is_assigned(previous, path) {
+            before = Follower { config: previous, ..follower }.adopt(path, |path| is_assigned(previous, path));
         }
         let old_values = before.as_ref().map(SeriesRules::values);
-        let is_current = is_assigned(config);
+        let is_current = is_assigned(config, path);
         let mut rules = match before {
             Some(mut rules) => {
-                rules.is_in_step |= is_current || is_assigned(previous);
+                rules.is_in_step |= is_current || is_assigned(previous, path);
                 follower.follow(&mut rules, path, removed, is_current);
                 rules
             }
-            None if is_current => follower.begin(path)?,
-            None => return None,
+            None => follower.adopt(path, |path| is_assigned(config, path))?,
         };
         self.paths.entry(path.to_string()).or_default().insert(pattern.to_owned(), rules.clone());
         follower.add_defaults(&mut rules, path);
         Some(AppliedRules { is_changed: old_values != Some(rules.values()), rules })
     }
 
-    /// Reports the date of the oldest footage of a series, and a date after its newest.
-    pub(super) fn settle(&mut self, (path, pattern): (&PathName, &str), oldest: i64, horizon: i64) {
+    /// Reports the date of the oldest footage of a series, a date after its newest, and the dates from now until any
+    /// footage that lies ahead.
+    pub(super) fn settle(&mut self, (path, pattern): (&PathName, &str), oldest: i64, horizon: i64, vacant: Range<i64>) {
         if let Some(rules) = self.paths.get_mut(path.as_str()).and_then(|series| series.get_mut(pattern)) {
+            for footage in rules.renamed.iter_mut().filter(|footage| footage.before_micros == FOREVER) {
+                footage.vacant_micros = vacant.clone();
+            }
             rules.settle(oldest, horizon);
         }
     }
@@ -128,12 +132,6 @@ impl RetentionNotes {
                 }
             }
         }
-    }
-
-    /// Whether these unsaved notes may replace what the file has. Notes that were begun while it could not be read, or
-    /// while its disk was not mounted, have another id and know nothing of it.
-    pub(super) fn continues(&self, stored: Option<&Self>) -> bool {
-        stored.is_none_or(|stored| stored.id == self.id)
     }
 }
 

@@ -1,10 +1,11 @@
 //! Decides every deletion by a rule, on a disk and in a second storage. Pure functions; times are microseconds.
 //!
-//! 1. **Age.** Footage goes when it is older than its [retention](super::memory).
+//! 1. **Age.** Footage goes when the end of its segment is older than its [retention](super::memory).
 //! 2. **Space.** Expired footage goes first, and then the oldest that may go.
 //! 3. **Uploads.** A file waits for its upload. For space, only a storage that has worked and is not forgotten counts.
 
 use std::cmp::Reverse;
+use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
 use weft_proto::id::PathName;
@@ -15,6 +16,9 @@ use super::memory::{FOREVER, RetentionMemory};
 /// The keys that allow further deletions. They are off by default, so that an upgrade deletes no footage.
 pub(super) const WHEN_OFF: &str = "recordDeleteWhenOff";
 pub(super) const THROUGH_LINKS: &str = "recordDeleteThroughLinks";
+
+/// Twice the highest `recordSegmentDuration`, and the wait for a keyframe.
+const SEGMENT_MICROS_MAX: i64 = 49 * 3_600_000_000;
 
 /// The settings for the segments of one path in one place. They are stored beside the segments.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -32,6 +36,9 @@ pub(super) struct SeriesRules {
     /// The footage that follows another path, oldest first. The fields above apply to the rest.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) renamed: Vec<RenamedFootage>,
+    /// The [last rename](weft_config::Paths::last_rename) that these rules have followed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) last_rename: Option<i64>,
 }
 
 /// Footage whose path has been renamed. Its old name may be in use again.
@@ -40,6 +47,9 @@ pub(super) struct SeriesRules {
 pub(super) struct RenamedFootage {
     /// It is the footage before this date.
     pub(super) before_micros: i64,
+    /// The dates between the rename and the footage of a clock that was ahead. They are a later camera's.
+    #[serde(default, skip_serializing_if = "Range::is_empty")]
+    pub(super) vacant_micros: Range<i64>,
     pub(super) to: String,
     pub(super) rules: SeriesRules,
 }
@@ -78,6 +88,8 @@ pub(super) struct DeletionOptions {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct SegmentFacts {
     pub(super) date: i64,
+    /// The time from its date to its end.
+    pub(super) length: i64,
     /// The date that a slow clock gave it, if it ages by another. Promises for either date cover it.
     pub(super) misdated_as: Option<i64>,
     /// It is protected, or being written.
@@ -126,7 +138,7 @@ impl UploadRules {
 
 impl SeriesRules {
     pub(super) const fn new(retention: RetentionMemory, options: DeletionOptions) -> Self {
-        Self { retention, upload: None, options, is_in_step: false, renamed: Vec::new() }
+        Self { retention, upload: None, options, is_in_step: false, renamed: Vec::new(), last_rename: None }
     }
 
     /// The rules for the footage of a date.
@@ -153,7 +165,7 @@ impl SeriesRules {
     }
 
     fn renamed_at(&self, date: i64) -> Option<usize> {
-        self.renamed.iter().position(|footage| date < footage.before_micros)
+        self.renamed.iter().position(|footage| date < footage.before_micros && !footage.vacant_micros.contains(&date))
     }
 
     /// Whether a segment of this date is young enough to stay, whatever else is known about it.
@@ -210,26 +222,42 @@ impl SeriesRules {
     }
 
     /// The dates of an object in the second storage.
-    pub(super) fn stored_facts(&self, start: i64, uploaded: i64, is_misdated: bool, clock: &ClockView) -> SegmentFacts {
+    pub(super) fn stored_facts(
+        &self,
+        (start, length): (i64, i64),
+        uploaded: i64,
+        is_misdated: bool,
+        clock: &ClockView,
+    ) -> SegmentFacts {
         let (date, misdated_as) = match (self.options.uses_capture_time, is_misdated) {
             (true, _) => (uploaded, None),
             // After jumps of the clock, the later date can be the older one.
             (false, true) => (std::cmp::min_by_key(uploaded.max(start), start, |date| clock.age(*date)), Some(start)),
             (false, false) => (start, None),
         };
-        SegmentFacts { date, misdated_as, ..SegmentFacts::default() }
+        // An upload follows the end of its segment.
+        let length = if date == start { length } else { 0 };
+        SegmentFacts { date, length, misdated_as, ..SegmentFacts::default() }
     }
 
     /// Whether a segment is too old for the second storage or was recorded without one, so that it is not uploaded.
-    pub(super) fn is_past_storage(&self, date: i64, clock: &ClockView) -> bool {
-        self.fate_in_storage(date, clock) == SegmentFate::Delete
+    pub(super) fn is_past_storage(&self, segment: &SegmentFacts, clock: &ClockView) -> bool {
+        self.fate_in_storage(segment, clock) == SegmentFate::Delete
     }
 
-    /// What the second storage does with a segment of this date.
-    pub(super) fn fate_in_storage(&self, date: i64, clock: &ClockView) -> SegmentFate {
-        let segment = SegmentFacts { date, ..SegmentFacts::default() };
-        let upload = self.upload.as_ref().filter(|upload| upload.covers(date));
-        upload.map_or(SegmentFate::Delete, |upload| by_age(&upload.retention, &segment, clock))
+    /// The fate that a local segment would have in the second storage.
+    pub(super) fn fate_in_storage(&self, segment: &SegmentFacts, clock: &ClockView) -> SegmentFate {
+        let upload = self.upload.as_ref().filter(|upload| upload.covers(segment.date));
+        upload.map_or(SegmentFate::Delete, |upload| by_age(&upload.retention, segment, clock))
+    }
+
+    /// Whether the fate of a segment depends on its length, which takes a read to find out.
+    pub(super) fn needs_length(&self, segment: &SegmentFacts, clock: &ClockView) -> bool {
+        let [shortest, longest] = [0, SEGMENT_MICROS_MAX].map(|length| {
+            let segment = SegmentFacts { length, ..*segment };
+            (self.judge(&segment, clock), self.fate_in_storage(&segment, clock))
+        });
+        shortest != longest
     }
 
     const fn is_behind_link(&self, segment: &SegmentFacts) -> bool {
@@ -246,7 +274,7 @@ impl SeriesRules {
     }
 
     pub(super) fn awaits_upload(&self, segment: &SegmentFacts, clock: &ClockView) -> bool {
-        !segment.is_uploaded && !self.is_past_storage(segment.date, clock)
+        !segment.is_uploaded && !self.is_past_storage(segment, clock)
     }
 }
 
@@ -277,15 +305,17 @@ pub(super) fn choose_evictions<T>(
 }
 
 fn by_age(retention: &RetentionMemory, segment: &SegmentFacts, clock: &ClockView) -> SegmentFate {
-    let (date, after) = (segment.date, retention.setting.after_micros);
-    if clock.apparent_age(date) < after {
+    let date = segment.date;
+    let after = retention.setting.after_micros;
+    let apparent_age = clock.apparent_age(date).saturating_sub(segment.length);
+    if apparent_age < after {
         return SegmentFate::Keep;
     }
     let promised = retention.promised_micros(date.min(segment.misdated_as.unwrap_or(date)));
-    match clock.age(date) {
+    match clock.age(date).saturating_sub(segment.length) {
         age if age >= after.max(promised) => SegmentFate::Delete,
         age if age < after && clock.is_unset(date) => SegmentFate::Keep,
-        _ if clock.apparent_age(date) < promised => SegmentFate::Held(HoldCause::EarlierRetention),
+        _ if apparent_age < promised => SegmentFate::Held(HoldCause::EarlierRetention),
         _ => SegmentFate::Held(HoldCause::Clock),
     }
 }

@@ -50,6 +50,7 @@ pub(super) struct Candidate {
     /// The path whose settings it follows.
     pub(super) follows: PathName,
     pub(super) file: String,
+    pub(super) date: i64,
     /// See [`ClockView::likely_age`].
     pub(super) age: i64,
     pub(super) bytes: u64,
@@ -88,6 +89,8 @@ pub(super) struct ScannedSeries {
     twins: Vec<Twin>,
     pub(super) oldest: i64,
     pub(super) newest: i64,
+    /// The earliest date that is not in the past.
+    pub(super) first_ahead: Option<i64>,
 }
 
 impl DiskScan<'_> {
@@ -129,6 +132,7 @@ impl DiskScan<'_> {
                     applied: rules_of(series),
                     oldest: i64::MAX,
                     newest: i64::MIN,
+                    first_ahead: None,
                 }
             });
             if let Some(candidate) = self.judge_file(scanned, segment, goal, &shortlist, &mut findings) {
@@ -146,8 +150,8 @@ impl DiskScan<'_> {
     pub(super) fn rules(&self, series: &Series, notes: &mut BTreeMap<PathBuf, RetentionNotes>) -> Option<AppliedRules> {
         let path = &series.path;
         let notes = notes.entry(series.place.root.clone()).or_default();
-        let mut apply =
-            |history| notes.apply((path, &series.pattern()), Tier::Disk, history, |it| series.is_current_in(it));
+        let is_here = |config: &Config, path: &PathName| series.is_place_of(config, path);
+        let mut apply = |history| notes.apply((path, &series.pattern()), Tier::Disk, history, is_here);
         let mut applied = apply(self.history);
         if let Some(planned) = self.planned {
             applied = apply(self.history.followed_by(planned));
@@ -193,6 +197,9 @@ impl DiskScan<'_> {
         let named = segment.start.unix_micros();
         scanned.oldest = scanned.oldest.min(named);
         scanned.newest = scanned.newest.max(named);
+        if named >= clock.now() {
+            scanned.first_ahead = Some(scanned.first_ahead.map_or(named, |first| first.min(named)));
+        }
         let rules = all_rules.at(named);
         if let Some(bytes) = self.stranded_bytes(rules, &segment) {
             findings.stranded.add(&series.path, Amount::of(bytes));
@@ -213,7 +220,10 @@ impl DiskScan<'_> {
             return None;
         }
 
-        let facts = self.facts(rules, &segment, goal);
+        let mut facts = self.facts(rules, &segment, goal);
+        // This node may have been away when the marks were set.
+        let length = || self.retention.files.length_of(&segment);
+        facts.is_pinned = facts.is_pinned || self.history.config.paths.protects(&series.path, date, length);
         let bytes = fs::metadata(&segment.file).ok()?.len();
         let follows = all_rules.followed_path(&series.path, date);
         let (fate, mut rank) = self.decide(&follows, rules, &facts, goal);
@@ -234,12 +244,13 @@ impl DiskScan<'_> {
         }
         let rank = rank?;
         // An object that the storage is deleting must not be looked for, or it would be uploaded again.
-        let in_storage = goal.after_release(&follows, rules.fate_in_storage(date, clock));
+        let in_storage = goal.after_release(&follows, rules.fate_in_storage(&facts, clock));
         let is_confirmed = facts.is_uploaded && in_storage != SegmentFate::Delete;
         Some(Candidate {
             series: series.clone(),
             follows,
             file: segment.file,
+            date,
             age: clock.likely_age(date),
             bytes,
             rank,
@@ -274,22 +285,28 @@ impl DiskScan<'_> {
             ScanGoal::Overdue if !upload.is_abandoned => true,
             ScanGoal::Overdue | ScanGoal::Space { .. } => ledger.is_confirmed(&upload.storage, &segment.file),
         });
-        SegmentFacts {
+        let mut facts = SegmentFacts {
             date: segment.start.unix_micros(),
+            length: 0,
             misdated_as: None,
             is_pinned: self.retention.is_pinned(&segment.file),
             is_linked: segment.is_linked,
             // The index may be older than the removal of a mark.
             is_fallback: segment.is_fallback && is_fallback(&segment.file),
             is_uploaded,
+        };
+        // The last write dates a file by its end already.
+        if !rules.options.uses_capture_time && rules.needs_length(&facts, self.clock) {
+            facts.length = self.retention.files.length_of(segment);
         }
+        facts
     }
 
     /// The size of a segment that awaits an upload which nothing will make.
     fn stranded_bytes(&self, rules: &SeriesRules, segment: &FoundSegment) -> Option<u64> {
         let storage = &rules.upload.as_ref().filter(|upload| upload.is_abandoned)?.storage;
         let is_uploaded = self.retention.files.ledger.is_confirmed(storage, &segment.file);
-        if is_uploaded || rules.is_past_storage(segment.start.unix_micros(), self.clock) {
+        if is_uploaded || rules.is_past_storage(&self.facts(rules, segment, ScanGoal::Overdue), self.clock) {
             return None;
         }
         Some(fs::metadata(&segment.file).ok()?.len())

@@ -268,6 +268,7 @@ impl Schedule {
         self.next_survey = now + ((now - begun) * SURVEY_SHARE).min(self.pause);
         if !is_settled {
             self.not_before = now + self.pause.min(GRACE_MAX);
+            self.last_round = None;
         } else if has_deleted {
             self.last_round = Some(now);
         }

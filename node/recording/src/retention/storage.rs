@@ -1,6 +1,7 @@
 //! Deletes the expired segments in one second storage. One node does so for all.
 
 use std::io::{self, ErrorKind};
+use std::ops::Range;
 use std::sync::Arc;
 
 use weft_base::json;
@@ -11,7 +12,7 @@ use weft_proto::id::PathName;
 
 use super::clock::ClockView;
 use super::findings::{Deletions, RoundFindings};
-use super::follow::{Follower, PathRemoval};
+use super::follow::Follower;
 use super::memory::{FOREVER, RetentionMemory, RetentionSetting, Tier};
 use super::notes::{AppliedRules, ConfigHistory, RetentionNotes};
 use super::rules::{DeletionOptions, RenamedFootage, SegmentFacts, SegmentFate, SeriesRules};
@@ -40,9 +41,9 @@ pub(super) struct StorageRound<'a> {
 
 /// A storage's state between rounds.
 pub(super) struct StorageState {
-    /// The configuration of the last update of the notes, and the paths that have lost their entries since.
+    /// The configuration of the last update of the notes, and the paths that have been deleted since.
     previous: Arc<Config>,
-    pub(super) removed: Vec<PathRemoval>,
+    pub(super) removed: Vec<PathName>,
     /// Whether the storage was down a moment ago.
     pub(super) was_down: bool,
     /// The notes, while the storage's own file lacks them.
@@ -118,10 +119,10 @@ impl StorageRound<'_> {
                 continue;
             };
             if applied.rules.has_history()
-                && let Ok(Some((oldest, newest))) = self.dates(&path).await
+                && let Ok(Some((oldest, newest, vacant))) = self.dates(&path).await
             {
                 let oldest = if applied.rules.options.uses_capture_time { i64::MIN } else { oldest };
-                notes.settle((&path, PATTERN), oldest, self.clock.now().max(newest.saturating_add(1)));
+                notes.settle((&path, PATTERN), oldest, self.clock.now().max(newest.saturating_add(1)), vacant);
             }
             all.push((path, applied));
         }
@@ -154,7 +155,7 @@ impl StorageRound<'_> {
         path: &PathName,
         history: ConfigHistory<'_>,
     ) -> Option<AppliedRules> {
-        let is_assigned = |config: &Config| {
+        let is_assigned = |config: &Config, path: &PathName| {
             let target = config.paths.record(path).and_then(|(_, it)| it.upload());
             target.is_some_and(|target| target.identity() == self.bucket.target.identity())
         };
@@ -165,7 +166,7 @@ impl StorageRound<'_> {
                 revision: self.revision,
                 is_lost: notes.is_lost,
             };
-            let rules = match is_assigned(history.config) {
+            let rules = match is_assigned(history.config, path) {
                 true => self.rules_with_renames(path, follower),
                 false => self.rules_from_disk(path).or_else(|| self.rules_from_registry(path)),
             };
@@ -201,7 +202,7 @@ impl StorageRound<'_> {
                 .renamed
                 .into_iter()
                 .filter_map(|it| Some(RenamedFootage { rules: in_storage(&it.rules)?, ..it }));
-            Some(SeriesRules { renamed: renamed.collect(), ..rules })
+            Some(SeriesRules { renamed: renamed.collect(), last_rename: on_disk.last_rename, ..rules })
         })
     }
 
@@ -248,12 +249,19 @@ impl StorageRound<'_> {
         saved.is_ok()
     }
 
-    /// The start of a path's first day, and that of its last segment.
-    async fn dates(&self, path: &PathName) -> io::Result<Option<(i64, i64)>> {
+    /// The start of a path's first day, that of its last segment, and the dates from now until any footage that lies ahead.
+    async fn dates(&self, path: &PathName) -> io::Result<Option<(i64, i64, Range<i64>)>> {
         let days = self.bucket.days(path, Freshness::RECENT).await?;
         let Some(((first, _), (last, _))) = days.first().zip(days.last()) else { return Ok(None) };
         let (entries, _) = self.bucket.page(path, *last..last + DAY_MICROS, usize::MAX, Freshness::RECENT).await?;
-        Ok(Some((*first, entries.last().map_or(*last, |entry| entry.segment.listed_micros))))
+        let newest = entries.last().map_or(*last, |entry| entry.segment.listed_micros);
+        let now = self.clock.now();
+        let mut vacant = 0..0;
+        if newest > now {
+            let (ahead, _) = self.bucket.page(path, now..i64::MAX, 1, Freshness::RECENT).await?;
+            vacant = ahead.first().map_or(0..0, |entry| now..entry.segment.listed_micros);
+        }
+        Ok(Some((*first, newest, vacant)))
     }
 
     async fn clean_path(
@@ -294,16 +302,24 @@ impl StorageRound<'_> {
         if shortest == FOREVER {
             return Ok((Vec::new(), None));
         }
-        let dating = rules.all().find(|rules| rules.options.uses_capture_time).unwrap_or(rules);
-        let end = if dating.options.uses_capture_time { i64::MAX } else { self.clock.now().saturating_sub(shortest) };
+        let uses_capture_time = rules.all().any(|rules| rules.options.uses_capture_time);
+        let end = if uses_capture_time { i64::MAX } else { self.clock.now().saturating_sub(shortest) };
         let (entries, next) = self.bucket.page(path, from..end, RECORDING_PAGE_SEGMENTS_MAX, Freshness::RECENT).await?;
         let judge = |entry: CatalogEntry| {
-            let facts =
-                dating.stored_facts(entry.segment.listed_micros, entry.uploaded_micros, entry.is_misdated, self.clock);
-            let fate = rules.at(facts.date).judge(&SegmentFacts { is_pinned: entry.is_protected, ..facts }, self.clock);
-            JudgedObject { entry, follows: rules.followed_path(path, facts.date), fate }
+            let (follows, fate) = self.judge(path, rules, &entry);
+            JudgedObject { entry, follows, fate }
         };
         Ok((entries.into_iter().map(judge).collect(), next))
+    }
+
+    /// Returns the path whose settings an object follows, and its fate.
+    pub(super) fn judge(&self, path: &PathName, rules: &SeriesRules, entry: &CatalogEntry) -> (PathName, SegmentFate) {
+        let dating = rules.all().find(|rules| rules.options.uses_capture_time).unwrap_or(rules);
+        let extent = (entry.segment.listed_micros, entry.segment.summary.duration_micros);
+        let facts = dating.stored_facts(extent, entry.uploaded_micros, entry.is_misdated, self.clock);
+        let is_pinned = entry.is_protected || self.config.paths.protects(path, extent.0, || extent.1);
+        let fate = rules.at(facts.date).judge(&SegmentFacts { is_pinned, ..facts }, self.clock);
+        (rules.followed_path(path, facts.date), fate)
     }
 
     /// Fails if the storage is down, or the path's retention has changed since the round began.

@@ -48,10 +48,12 @@ impl Retention {
         let scan = DiskScan { retention: self, places: &places, clock, history, planned: None, notes, proven };
         let ScanResult { candidates, findings, series: all, mut notes } = scan.run(goal);
 
-        for ScannedSeries { series, oldest, newest, .. } in &all {
+        for ScannedSeries { series, oldest, newest, first_ahead, .. } in &all {
             let horizon = clock.now().max(newest.saturating_add(1));
             let notes = notes.entry(series.place.root.clone()).or_default();
-            notes.settle((&series.path, &series.pattern()), oldest.saturating_sub(ZONE_ERROR_MICROS_MAX), horizon);
+            let oldest = oldest.saturating_sub(ZONE_ERROR_MICROS_MAX);
+            let vacant = first_ahead.map_or(0..0, |first| clock.now()..first);
+            notes.settle((&series.path, &series.pattern()), oldest, horizon, vacant);
         }
         let found: Vec<&Series> = all.iter().map(|scanned| &*scanned.series).collect();
         let is_complete = self.report_unreadable();

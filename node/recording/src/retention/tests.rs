@@ -101,6 +101,36 @@ async fn cleaner_uses_the_true_start() {
 }
 
 #[actix::test]
+async fn segment_expires_by_its_end() {
+    let disk = Disk::new("paths: {cam: {recordDeleteAfter: 10s}}");
+    let file = disk.record_in_zone(0);
+    for (seconds, is_kept) in [(12, true), (13, false)] {
+        disk.clean(seconds).await;
+        assert_eq!(Path::new(&file).exists(), is_kept, "{seconds} s after the start of 3 s");
+    }
+}
+
+#[actix::test]
+async fn second_camera_leaves_the_link_of_the_first() {
+    let disk = Disk::new("paths: {cam: {record: yes}}");
+    ["second/1800000000.mp4", "r/notes"].into_iter().for_each(|name| disk.touch(name));
+    symlink(disk.folder.path().join("second"), disk.folder.path().join("r/cam")).unwrap();
+    disk.clean(0).await;
+    disk.configure(&format!("{DEFAULTS}paths: {{cam: , yard: }}"));
+    disk.clean(2 * DAY_SECONDS).await;
+    assert!(!disk.has("second/1800000000.mp4"));
+}
+
+#[actix::test]
+async fn deletion_covers_an_old_disk_and_a_new_one() {
+    let disk = with_month().await;
+    disk.touch(&AGES[0].replacen('r', "new", 1));
+    disk.configure("paths: {cam: {record: yes, recordDeleteAfter: 30d, recordPath: 'FOLDER/new/%path/%s'}}");
+    assert_eq!(disk.holder.delete(cam(), 1_798_272_000_000_000).await.unwrap(), Deletion::Deleted);
+    assert_eq!(disk.starts().await, [1_799_136_000_000_000]);
+}
+
+#[actix::test]
 async fn creation_time_dates_mpegts() {
     let disk = Disk::named(LOCAL_TIME, "paths: {cam: {recordFormat: mpegts}}");
     let now = SystemTime::now();
@@ -388,8 +418,8 @@ fn dropped_storage_gets_no_later_footage() {
         ["{recordUploadPath: /nas}", ""].map(|keys| weft_config::testing::config(&format!("paths: {{cam: {keys}}}")));
     let history = notes::ConfigHistory { previous: &previous, config: &config, revision: 0, removed: &[] };
     let mut notes = RetentionNotes::default();
-    notes.apply((&cam(), ""), Tier::Disk, history, |_| true);
-    notes.settle((&cam(), ""), START - HOUR, START);
+    notes.apply((&cam(), ""), Tier::Disk, history, |_, _| true);
+    notes.settle((&cam(), ""), START - HOUR, START, 0..0);
     let upload = notes.paths["cam"][""].upload.as_ref().unwrap();
     assert_eq!([HOUR, START - HOUR, START].map(|date| upload.covers(date)), [false, true, false]);
 }
@@ -403,7 +433,7 @@ fn moved_footage_keeps_its_age() {
         &clock(0),
     );
     let is_deleted =
-        |hours: u64| rules.judge(&rules::SegmentFacts::default(), &clock(hours * 3600)) == rules::SegmentFate::Delete;
+        |hours: u64| rules.judge(&SegmentFacts::default(), &clock(hours * 3600)) == rules::SegmentFate::Delete;
     assert_eq!([22, 48].map(is_deleted), [false, true]);
 }
 
@@ -427,6 +457,6 @@ fn backlog_outside_the_scope_stays_under_stop() {
     let config = weft_config::testing::config("paths: {cam: {record: yes, recordUploadPath: /nas}}");
     let mut rules = SeriesRules::fresh(&config, &cam()).unwrap();
     rules.direct_to(None, &["/nas".to_owned()].into());
-    let expired = rules::SegmentFacts { date: START - 48 * HOUR, ..Default::default() };
+    let expired = SegmentFacts { date: START - 48 * HOUR, ..Default::default() };
     assert_eq!(rules.eviction_rank(&expired, &clock(0)), None);
 }

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant, SystemTime};
 
 use parking_lot::Mutex;
 use tracing::warn;
-use weft_base::clock::unix_micros;
+use weft_base::clock::{rfc3339_millis, unix_micros};
 use weft_base::state::files::RECORDING_CLOCK;
 use weft_base::state::{DataFolder, StateFile};
 use weft_base::text::length;
@@ -87,6 +87,10 @@ impl Timekeeper {
                 "this node's clock is {} {} those of its peers or its bucket, so recordings expire by the slower one: run NTP",
                 length(Duration::from_micros(offset.unsigned_abs())),
                 if offset < 0 { "ahead of" } else { "behind" }
+            )),
+            _ if state.is_used && state.view.now() < EARLIEST_MICROS => Some(format!(
+                "this node's clock has not been set, so new recordings get dates like {}: run NTP",
+                rfc3339_millis(SystemTime::now())
             )),
             _ => None,
         };

@@ -182,10 +182,11 @@ impl Site<'_> {
         [0, 1].map(|name| {
             let path = PathName::new(NAMES[name]).unwrap();
             let history = ConfigHistory { previous: &previous, config: &config, revision: 0, removed: &[] };
-            let mut rules = self.notes.apply((&path, ""), Tier::Disk, history, |it| it.paths.has_name(&path))?.rules;
+            let mut rules =
+                self.notes.apply((&path, ""), Tier::Disk, history, |it, path| it.paths.has_name(path))?.rules;
             let dates = self.disk.iter().filter(|segment| segment.name == name).map(|segment| segment.date);
             let horizon = dates.clone().map(|date| date + 1).fold(self.wall, i64::max);
-            self.notes.settle((&path, ""), dates.min().unwrap_or(i64::MAX), horizon);
+            self.notes.settle((&path, ""), dates.min().unwrap_or(i64::MAX), horizon, 0..0);
             rules.upload.take_if(|upload| self.without == Some(Without::NotedStorage) && upload.until_micros.is_some());
             let destination =
                 SeriesRules::destination(std::slice::from_ref(&rules), &path, &config.paths, &self.registry);

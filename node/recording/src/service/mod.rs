@@ -13,6 +13,7 @@ use actix_rt::Arbiter;
 use arc_swap::ArcSwap;
 use prometheus::proto::MetricFamily;
 use weft_base::query::QueryRouter;
+use weft_cluster::DiskFaults;
 use weft_cluster::fitness::Task;
 use weft_cluster::membership::Cluster;
 use weft_cluster::task::{spawn_blocking, spawn_local};
@@ -23,7 +24,7 @@ use weft_serve::session::Services;
 
 pub use self::commands::StorageCommandError;
 use self::responder::Responder;
-use crate::archive::{Archive, ArchiveError, ArchiveScope, HolderKind};
+use crate::archive::{Archive, ArchiveError, ArchiveScope, EdgePaths, HolderKind};
 use crate::backup::{CopyPlacer, ThisInstallation, Uploader};
 use crate::bucket::Buckets;
 use crate::evacuation::Evacuations;
@@ -37,7 +38,7 @@ use crate::write::{Recorders, SavedEvents, WriteContext, report_unwritable};
 /// The pause between two audits of the index.
 const AUDIT_EVERY: Duration = Duration::from_secs(60);
 
-const CHECK_DISKS_EVERY: Duration = Duration::from_secs(5);
+const CHECK_FOLDERS_EVERY: Duration = Duration::from_secs(5);
 
 /// Records this node's publishers, and keeps, uploads and serves its files.
 pub struct Recording {
@@ -73,7 +74,7 @@ impl Recording {
             events: crate::local::EventLog::new(data_folder),
             saved_events: Arc::new(SavedEvents::load(data_folder)),
             damage: Arc::default(),
-            edge_paths: Arc::default(),
+            edge_paths: Arc::new(EdgePaths::load(data_folder)),
         };
         for (path, start) in archive.running_events() {
             archive.resume_event(&path, start);
@@ -112,7 +113,9 @@ impl Recording {
             spawn_local(CopyPlacer::new(archive.clone()).run());
             spawn_local(Uploader::new(archive, retention).run(changes));
             spawn_local(repeat(files.clone(), AUDIT_EVERY, |files| files.index.audit()));
-            spawn_local(repeat(files, CHECK_DISKS_EVERY, LocalFiles::check_disks));
+            spawn_local(files.clone().save_gaps());
+            spawn_local(files.clone().report_gaps());
+            spawn_local(repeat(files, CHECK_FOLDERS_EVERY, LocalFiles::check_folders));
         });
         recording
     }
@@ -132,10 +135,16 @@ impl Recording {
         // This registers the storages, even if the next change follows at once.
         self.archive.buckets.registry();
         self.retention.note_removed(&effective.removed_paths);
-        self.effective.store(Arc::new(effective.clone()));
+        let earlier = self.effective.swap(Arc::new(effective.clone()));
         self.retention.set_revision(effective.revision);
+        self.archive.follow_renames(&earlier.config.paths);
         self.archive.recorders.reconfigure();
         self.retention.storages_changed.send_replace(());
+    }
+
+    /// Lets injected faults delay the writes of recorders too.
+    pub fn follow_faults(&self, faults: DiskFaults) {
+        self.archive.recorders.context.faults.get_or_init(|| faults);
     }
 
     /// Completes all open segments at shutdown.
@@ -154,6 +163,8 @@ impl Recording {
         let recording = self.clone();
         self.retention.add_queries(router, move || recording.effective.load_full());
         self.evacuations.add_queries(router);
+        self.archive.add_gap_queries(router);
+        Archive::add_protection_queries(router);
         self.add_command_queries(router);
         self.add_event_queries(router);
     }

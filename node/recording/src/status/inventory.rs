@@ -8,15 +8,16 @@ use std::time::{Duration, Instant, SystemTime};
 
 use serde::{Deserialize, Serialize};
 use weft_base::clock::unix_micros;
+use weft_config::Paths;
 use weft_proto::id::PathName;
 use weft_proto::time::WallClock;
 
 use super::DiskStatus;
 use crate::amount::Amount;
-use crate::bucket::{Bucket, Freshness};
+use crate::bucket::{Bucket, CatalogEntry, Freshness};
 use crate::files::zone;
 use crate::limits::RECORDING_PAGE_STARTS_MAX;
-use crate::local::Reach;
+use crate::local::{Reach, is_protected};
 use crate::retention::{FootageUsage, Retention};
 
 /// The footage of one path in one folder or storage.
@@ -25,6 +26,8 @@ use crate::retention::{FootageUsage, Retention};
 pub(super) struct FootageCount {
     pub(super) all: Amount,
     pub(super) oldest_micros: Option<i64>,
+    /// When the last of it expires. Only the disks count that, and only for a path that is no longer recorded.
+    pub(super) expires_micros: Option<i64>,
     pub(super) upload_backlog: Amount,
 }
 
@@ -32,7 +35,7 @@ pub(super) struct FootageCount {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct DiskInventory {
-    /// By path, and then by the id of the folder.
+    /// By camera, and then by the id of the folder.
     pub(super) paths: BTreeMap<String, BTreeMap<String, FootageCount>>,
     pub(super) disks: Vec<DiskStatus>,
     /// The time that the count took.
@@ -43,7 +46,8 @@ pub(super) struct DiskInventory {
 /// The objects of one storage.
 #[derive(Default)]
 pub(super) struct StorageInventory {
-    pub(super) paths: BTreeMap<PathName, FootageCount>,
+    /// By the name of the folder, and then by the camera at the time of the count.
+    pub(super) paths: BTreeMap<(PathName, PathName), FootageCount>,
     /// The number of folders that were listed.
     pub(super) listings: u32,
 }
@@ -53,11 +57,12 @@ impl FootageCount {
         self.all += other.all;
         self.upload_backlog += other.upload_backlog;
         self.oldest_micros = self.oldest_micros.into_iter().chain(other.oldest_micros).min();
+        self.expires_micros = self.expires_micros.max(other.expires_micros);
     }
 
     const fn of(start_micros: i64, bytes: u64, awaits_upload: bool) -> Self {
         let upload_backlog = if awaits_upload { Amount::of(bytes) } else { Amount { segments: 0, bytes: 0 } };
-        Self { all: Amount::of(bytes), oldest_micros: Some(start_micros), upload_backlog }
+        Self { all: Amount::of(bytes), oldest_micros: Some(start_micros), expires_micros: None, upload_backlog }
     }
 }
 
@@ -71,7 +76,9 @@ impl DiskInventory {
         let mut all = BTreeMap::new();
         files.visit(&files.places(&config), Reach::Nearby, |series, mut segment| {
             let Ok(metadata) = fs::metadata(&segment.file) else { return };
-            let (_, count) = all.entry(series.key()).or_insert_with(|| (series.clone(), FootageCount::default()));
+            let camera = config.paths.camera_of(&series.path, segment.start.unix_micros());
+            let (_, count) =
+                all.entry((camera.clone(), series.key())).or_insert_with(|| (series.clone(), FootageCount::default()));
             if count.oldest_micros.is_none_or(|oldest| segment.start.unix_micros() < oldest) {
                 zone::correct(&series.place.template, &mut segment);
             }
@@ -79,7 +86,9 @@ impl DiskInventory {
             let is_confirmed = |storage: String| files.ledger.is_confirmed(&storage, &segment.file);
             let awaits_upload =
                 !retention.storage_of(series, start).is_none_or(is_confirmed) && !files.is_open(&segment.file);
-            count.add(FootageCount::of(start, metadata.len(), awaits_upload));
+            let may_expire = !config.paths.has_name(camera) && !is_protected(&segment.file);
+            let expires_micros = may_expire.then(|| retention.expiry(series, start));
+            count.add(FootageCount { expires_micros, ..FootageCount::of(start, metadata.len(), awaits_upload) });
             // Its name then follows the publisher's clock.
             if config.record(&series.path).uses_capture_time
                 && let Some(written) = [metadata.created(), metadata.modified()].into_iter().flatten().min()
@@ -89,10 +98,11 @@ impl DiskInventory {
             usage.add(series, &segment, metadata.len(), awaits_upload);
         });
 
+        *files.foreign_bytes.lock() = usage.foreign_bytes();
         retention.usage.store(Arc::new(usage));
         let mut inventory = Self { cost: begun.elapsed(), disks: retention.forecast(), paths: BTreeMap::new() };
-        for (series, count) in all.into_values() {
-            let folders = inventory.paths.entry(series.path.to_string()).or_default();
+        for ((camera, _), (series, count)) in all {
+            let folders = inventory.paths.entry(camera.to_string()).or_default();
             folders.entry(retention.folder_id(&series)).or_default().add(count);
         }
         inventory
@@ -101,10 +111,9 @@ impl DiskInventory {
 
 impl StorageInventory {
     /// A path that cannot be listed is left out.
-    pub(super) async fn count(bucket: &Arc<Bucket>) -> io::Result<Self> {
+    pub(super) async fn count(bucket: &Arc<Bucket>, paths: &Paths) -> io::Result<Self> {
         let mut inventory = Self { listings: 1, ..Self::default() };
         for path in bucket.paths().await? {
-            let mut count = FootageCount::default();
             inventory.listings += 1 + bucket.days(&path, Freshness::RECENT).await.map_or(0, |days| days.len() as u32);
             let mut cursor = Some(i64::MIN);
             while let Some(from) = cursor {
@@ -113,12 +122,12 @@ impl StorageInventory {
                     .page(&path, from..i64::MAX, RECORDING_PAGE_STARTS_MAX, Freshness::RECENT)
                     .await
                     .unwrap_or_default();
-                entries
-                    .iter()
-                    .for_each(|entry| count.add(FootageCount::of(entry.segment.listed_micros, entry.bytes, false)));
+                for CatalogEntry { segment, bytes, .. } in &entries {
+                    let key = (path.clone(), paths.camera_of(&path, segment.listed_micros).clone());
+                    inventory.paths.entry(key).or_default().add(FootageCount::of(segment.listed_micros, *bytes, false));
+                }
             }
             bucket.check_up()?;
-            inventory.paths.insert(path, count);
         }
         Ok(inventory)
     }

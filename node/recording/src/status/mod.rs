@@ -64,6 +64,9 @@ pub struct PathFootage {
     /// The start of its oldest segment in any place.
     #[schema(format = DateTime)]
     pub oldest: Option<String>,
+    /// If it has no entry of its own: when the last of its unprotected footage on the disks expires. Null if that is never.
+    #[schema(format = DateTime)]
+    pub expires: Option<String>,
     /// How long its new recordings stay on the disks; 0 is for ever. Null if it is not configured.
     pub retention_seconds: Option<u64>,
     /// On the disks of all nodes.

@@ -166,10 +166,12 @@ impl StatusReporter {
         for (bucket, (storage, inventory)) in buckets.iter().zip(storages) {
             let is_own =
                 |path: &PathName| storage.state != "foreign" || config.record(path).upload() == Some(&bucket.target);
-            for (path, count) in
-                inventory.iter().flat_map(|inventory| &inventory.paths).filter(|(path, _)| is_own(path))
-            {
-                paths.entry(path.to_string()).or_default().stored.add(*count);
+            for ((name, _), count) in inventory.iter().flat_map(|inventory| &inventory.paths) {
+                // The count may be older than a rename.
+                let camera = config.paths.camera_of(name, count.oldest_micros.unwrap_or_default());
+                if is_own(camera) {
+                    paths.entry(camera.to_string()).or_default().stored.add(*count);
+                }
             }
             status.storages.push(storage);
         }
@@ -202,8 +204,9 @@ impl StatusReporter {
         let location = bucket.target.identity();
         let cached = self.storages.lock().entry(location.clone()).or_default().clone();
         let counted = bucket.clone();
+        let config = self.archive.config();
         let count = async move {
-            let inventory = StorageInventory::count(&counted).await.ok();
+            let inventory = StorageInventory::count(&counted, &config.paths).await.ok();
             let listings = inventory.as_ref().map_or(1, |inventory| inventory.listings);
             (inventory, (LISTING_INTERVAL * listings).min(STORAGE_COUNT_LIFETIME_MAX))
         };
@@ -232,6 +235,7 @@ impl StatusReporter {
         Some(PathFootage {
             name,
             oldest: oldest.map(|micros| rfc3339(from_unix_micros(micros))),
+            expires: local.expires_micros.filter(|at| *at != i64::MAX).map(|at| rfc3339(from_unix_micros(at))),
             retention_seconds: config.paths.record(&path).map(|(_, it)| it.delete_after.unwrap_or_default().as_secs()),
             local: local.all,
             stored: (is_counted || stored.all.segments > 0).then_some(stored.all),
@@ -260,7 +264,7 @@ impl NodeRecordingReport {
             }
         }
         for (name, held) in self.held_on_disks {
-            // A renamed path may have footage only under its former name, and so no folder of its own.
+            // The count may be older than a rename.
             let folders = inventory.paths.get(&name).or_else(|| inventory.paths.values().next());
             if let Some(id) = folders.and_then(|folders| folders.keys().next()) {
                 paths.entry(name).or_default().held.insert(shared_id(id), held);

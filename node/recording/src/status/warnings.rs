@@ -1,6 +1,7 @@
 //! Warns before a disk costs footage.
 
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -11,6 +12,7 @@ use weft_config::Config;
 use weft_problems::{ProblemCode, Problems, SubjectKind};
 
 use super::{DiskStatus, StatusReporter};
+use crate::problems::replace;
 use crate::retention::{FootageUsage, Retention};
 use crate::write::WriteContext;
 
@@ -56,6 +58,9 @@ impl StatusReporter {
             // A recording that has stopped already is a problem of its own.
             report_forecast(problems, if stopped == 0 { &forecast.disks } else { &[] });
 
+            for disk in &forecast.disks {
+                report_shrinking(context, disk).await;
+            }
             let requests = context.space_requests.clone();
             let mut causes = BTreeMap::new();
             for (folder, bytes) in spawn_blocking(move || requests.unreturned()).await.unwrap_or_default() {
@@ -81,18 +86,23 @@ impl StandingForecast {
     }
 }
 
+/// Reports a disk that has given up as much footage as it still has.
+async fn report_shrinking(context: &WriteContext, DiskStatus { folder, recorded_bytes, .. }: &DiskStatus) {
+    let requests = context.space_requests.clone();
+    let location = PathBuf::from(folder);
+    let disk = spawn_blocking(move || requests.disk_of(&location)).await.ok().flatten();
+    if let Some(lost) = disk.and_then(|disk| disk.take_loss_of(*recorded_bytes)) {
+        let left = size(*recorded_bytes);
+        let cause =
+            format!("{} of unexpired footage in {folder} were deleted for space, and {left} were left", size(lost));
+        context.files.gaps.note_shrunk_disk(folder, cause);
+    }
+}
+
 fn report_forecast(problems: &Problems, disks: &[DiskStatus]) {
     let stops = disks.iter().filter_map(|disk| Some((disk.folder.clone(), disk.stop_cause()?)));
     replace(problems, ProblemCode::RecordingWillStop, SubjectKind::File, stops.collect(), DiskStatus::REMEDY);
     let short =
         disks.iter().flat_map(|disk| disk.short_paths.iter().map(|path| (path.clone(), disk.short_cause(path))));
     replace(problems, ProblemCode::RetentionShort, SubjectKind::Path, short.collect(), DiskStatus::REMEDY);
-}
-
-/// Makes these subjects the only ones with a problem of this code.
-fn replace(problems: &Problems, code: ProblemCode, kind: SubjectKind, causes: BTreeMap<String, String>, remedy: &str) {
-    problems.resolve_if(code, |subject| !causes.contains_key(subject));
-    for (subject, cause) in causes {
-        problems.set(code, kind, &subject, Some(cause), remedy);
-    }
 }

@@ -17,6 +17,9 @@ const RETURN_WITHIN: Duration = Duration::from_secs(45);
 /// The time that a search has to find a segment that was closed to be deleted.
 const FOUND_WITHIN: Duration = Duration::from_secs(5);
 
+/// Footage that shrinks more slowly is the forecast's concern.
+const LOSS_WINDOW: Duration = Duration::from_secs(86_400);
+
 /// One disk that is recorded to.
 pub(crate) struct DiskSpace {
     pub(crate) device: u64,
@@ -27,6 +30,8 @@ pub(crate) struct DiskSpace {
     first_deletion: Mutex<Option<(SpaceNeed, Instant)>>,
     /// When a segment last waited for its next keyframe, to be closed and deleted.
     closing_at: Mutex<Option<Instant>>,
+    /// The unexpired footage that has been deleted and not replaced by new, and when that began.
+    loss: Mutex<(u64, Instant)>,
 }
 
 /// Free bytes.
@@ -56,6 +61,7 @@ impl DiskSpace {
             account: Mutex::default(),
             first_deletion: Mutex::default(),
             closing_at: Mutex::default(),
+            loss: Mutex::new((0, Instant::now())),
         }
     }
 
@@ -75,6 +81,23 @@ impl DiskSpace {
 
     pub(super) fn add_written(&self, bytes: u64) {
         self.account.lock().written += bytes;
+        let (lost, _) = &mut *self.loss.lock();
+        *lost = lost.saturating_sub(bytes);
+    }
+
+    /// Counts footage that was deleted before it expired.
+    pub(crate) fn add_loss(&self, bytes: u64) {
+        let mut loss = self.loss.lock();
+        if loss.0 == 0 || loss.1.elapsed() > LOSS_WINDOW {
+            *loss = (0, Instant::now());
+        }
+        loss.0 += bytes;
+    }
+
+    /// Returns the loss, and begins to count again, if it exceeds the bytes of footage that remain.
+    pub(crate) fn take_loss_of(&self, remaining: u64) -> Option<u64> {
+        let (lost, _) = &mut *self.loss.lock();
+        (*lost > remaining).then(|| std::mem::take(lost))
     }
 
     /// Blocks.

@@ -6,7 +6,8 @@
 //! | `publisher`, `recorder` | Select one publisher's units in the log; cut them |
 //! | `events`, `protected` | Clips on request, with their pre-roll; the segments that they protect |
 //! | `saved_events` | Keeps running events across a restart |
-//! | `writer` | Creates, appends to and closes the files |
+//! | `writer`, `synced_file` | Create, append to and close the files; sync them |
+//! | `gap_watch` | Finds the dates of what a recorder has not stored |
 //! | `space`, `space_requests` | Keep `recordMinFree` free; ask for files to be deleted |
 //! | `disk_space` | Measures what deleting has freed |
 //! | `probe` | Finds the folders that cannot be written, and tells the cluster |
@@ -15,6 +16,7 @@
 
 mod disk_space;
 mod events;
+mod gap_watch;
 mod probe;
 mod protected;
 mod publisher;
@@ -27,12 +29,14 @@ mod saved_events;
 mod space;
 mod space_requests;
 mod stop;
+mod synced_file;
 mod writer;
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use weft_base::sys::file_names;
+use weft_cluster::DiskFaults;
 use weft_proto::id::PathName;
 use weft_proto::recording::is_copy;
 use weft_serve::hooks::Hooks;
@@ -54,12 +58,21 @@ pub(crate) struct WriteContext {
     pub(crate) metrics: Arc<RecordMetrics>,
     pub(crate) space_requests: Arc<SpaceRequests>,
     pub(crate) readings: SpaceReadings,
+    /// Delays writes in chaos experiments.
+    pub(crate) faults: OnceLock<DiskFaults>,
     hooks: Arc<Hooks>,
 }
 
 impl WriteContext {
     pub(crate) fn new(files: Arc<LocalFiles>, metrics: Arc<RecordMetrics>, hooks: Arc<Hooks>) -> Self {
-        Self { files, metrics, space_requests: Arc::default(), readings: SpaceReadings::default(), hooks }
+        Self {
+            files,
+            metrics,
+            space_requests: Arc::default(),
+            readings: SpaceReadings::default(),
+            faults: OnceLock::new(),
+            hooks,
+        }
     }
 
     /// Passes a finished segment to the uploader, and to the hooks unless it is a copy.

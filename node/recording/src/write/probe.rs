@@ -227,7 +227,7 @@ fn check_space(
     let Some(volume) = sys::resources::volume(folder).ok().filter(|volume| volume.total_bytes > 0) else {
         return Ok(());
     };
-    let need = SpaceNeed::new(folder, volume.total_bytes, record.min_free_bytes(volume.total_bytes));
+    let need = SpaceNeed::of(&context.files, folder, volume.total_bytes, record);
     let is_short = if is_suspect { volume.free_bytes < need.wanted() } else { need.is_due(volume.free_bytes) };
     let can_free = || {
         let (requests, need) = (&context.space_requests, SpaceNeed { needed: need.wanted(), ..need.clone() });

@@ -5,6 +5,8 @@
 //!
 //! With `record: no`, dated units go to the pre-roll instead, except during an [event](super::events).
 
+use std::io::ErrorKind;
+use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -27,10 +29,12 @@ use weft_proto::time::{Now, WallClock};
 
 use super::WriteContext;
 use super::events::{EventWindow, HeldUnit, PreRoll, SharedEvent};
+use super::gap_watch::GapWatch;
 use super::protected::ProtectedSegments;
 use super::publisher::RecordedPublisher;
 use super::stop::StopReport;
 use super::writer::{SegmentWriter, WriteError};
+use crate::local::GapCause;
 
 /// The pause after a failure, as in MediaMTX.
 const RETRY_AFTER: Duration = Duration::from_secs(2);
@@ -96,6 +100,7 @@ pub(super) struct Recorder {
     /// Whether the open clip is recorded only because the camera's events are down.
     is_fallback: bool,
     protected: ProtectedSegments,
+    gaps: GapWatch,
     has_warned_of_memory: bool,
 }
 
@@ -145,6 +150,7 @@ impl Recorder {
             clip: ClipState::Closed(None),
             is_fallback: false,
             protected: ProtectedSegments::default(),
+            gaps: GapWatch::default(),
             has_warned_of_memory: false,
         }
     }
@@ -211,6 +217,10 @@ impl Recorder {
         self.open_clip(event);
         self.close_clip(event).await;
         self.end_run().await;
+        if let Some(date) = self.gaps.stored_until().filter(|_| fabric.is_draining() && !self.publisher.is_copy()) {
+            self.context.files.gaps.note_end(&self.path, date);
+        }
+        self.end_gap_watch();
         if self.config.enabled {
             self.report_state("stopped");
         }
@@ -251,7 +261,7 @@ impl Recorder {
         let state = subscription.read(&mut batch);
         if let skipped @ 1.. = subscription.take_skipped() {
             self.report_skipped(skipped);
-            self.interrupt(subscription).await;
+            self.interrupt(subscription, GapCause::DiskSlow).await;
         }
         for entry in batch.iter().map(|delivery| &delivery.entry) {
             self.read_until = entry.arrived;
@@ -263,7 +273,7 @@ impl Recorder {
                 if !self.publisher.is_copy() {
                     self.report_slow_conversion();
                 }
-                self.interrupt(subscription).await;
+                self.interrupt(subscription, GapCause::ConversionSlow).await;
             }
             self.awaits_group &= !entry.group_start;
             if self.awaits_group {
@@ -275,6 +285,7 @@ impl Recorder {
         }
         self.report_late();
         self.write().await;
+        self.list_gap(self.gaps.open_gap());
         let has_successor = batch.last().is_some_and(|last| self.publisher.order(&last.entry).is_gt());
         self.is_superseded = has_successor && self.publisher.is_copy();
         state.more && !has_successor
@@ -291,10 +302,14 @@ impl Recorder {
     }
 
     /// Ends the run because units are missing, so that playback can take them from another recorder.
-    async fn interrupt(&mut self, subscription: &Subscription) {
+    async fn interrupt(&mut self, subscription: &Subscription, cause: GapCause) {
         self.dates.release();
         self.push_dated(subscription).await;
         self.end_run().await;
+        // Between two clips, nothing was to be stored.
+        if self.config.enabled || matches!(self.clip, ClipState::Open { .. }) {
+            self.gaps.lose(cause);
+        }
         self.pre_roll.clear();
         self.awaits_group = self.publisher.is_copy();
     }
@@ -339,6 +354,7 @@ impl Recorder {
         let was_enabled = std::mem::replace(&mut self.config, self.updates.borrow_and_update().clone()).enabled;
         (self.segmenter, self.left_out) = (segmenter(&self.config, &self.publisher), None);
         if self.config.enabled != was_enabled {
+            self.end_gap_watch();
             self.pre_roll.clear();
             self.report_state(if was_enabled { "stopped" } else { "started" });
         }
@@ -392,6 +408,7 @@ impl Recorder {
         if let ClipState::Open { .. } = self.clip {
             self.clip = ClipState::Closed(served.map(|event| event.requested));
             self.end_run().await;
+            self.end_gap_watch();
             self.is_fallback = false;
             info!(path = %self.path, "clip ended");
         }
@@ -405,12 +422,31 @@ impl Recorder {
     }
 
     fn push(&mut self, entry: &Entry, zero: WallClock, is_protected: bool) {
+        let date = zero.unix_micros().saturating_add(entry.dts_micros);
+        self.gaps.observe(date);
         if self.retry_at.is_none_or(|at| at <= Instant::now()) {
             self.report_left_out(&entry.tracks);
-            self.protected.observe(zero.unix_micros().saturating_add(entry.dts_micros), is_protected);
+            self.protected.observe(date, is_protected);
             self.segmenter.set_audio_absent_since(self.audio_absent_since);
             self.segmenter.push(&entry.unit, &entry.tracks, zero, &mut self.events);
         }
+    }
+
+    fn segments_to_protect(&mut self, events: &[RecordingEvent]) -> Vec<WallClock> {
+        let config = self.context.files.config.load();
+        self.protected.due(events, config.paths.protections().get(&self.path).map_or(&[], Vec::as_slice))
+    }
+
+    /// A copy lists no gaps, because the original may be whole.
+    fn list_gap(&self, gap: Option<(Range<i64>, GapCause)>) {
+        if let Some((dates, cause)) = gap.filter(|_| !self.publisher.is_copy()) {
+            self.context.files.gaps.note(&self.path, dates, cause);
+        }
+    }
+
+    fn end_gap_watch(&mut self) {
+        let gap = std::mem::take(&mut self.gaps).open_gap();
+        self.list_gap(gap);
     }
 
     /// Completes the open segment. The next segment starts a new span.
@@ -424,7 +460,10 @@ impl Recorder {
         let events = std::mem::take(&mut self.events);
         let Some(mut writer) = self.writer.take_if(|_| !events.is_empty()) else { return };
         writer.set_fallback(self.is_fallback, self.config.pre_roll + self.config.options.part_duration);
-        let (config, path, protected) = (self.config.clone(), self.path.clone(), self.protected.due(&events));
+        let config = self.config.clone();
+        let path = self.path.clone();
+        let protected = self.segments_to_protect(&events);
+        let dates = self.gaps.dates_in(&events);
         let mut job = spawn_blocking(move || {
             let Ok(template) = &config.template else { return (writer, Ok(())) };
             let written = writer.write(template, events);
@@ -444,6 +483,8 @@ impl Recorder {
         // A panic has been logged, and has closed the file.
         let Ok((writer, written)) = done else { return };
         if written.is_ok() {
+            let gap = self.gaps.store(dates);
+            self.list_gap(gap);
             self.stop.iter_mut().for_each(StopReport::resume);
         }
         if writer.is_oversized() || writer.is_displaced() {
@@ -474,6 +515,10 @@ impl Recorder {
             return info!(path = %self.path, "{error}");
         }
         self.context.metrics.errors.inc();
+        self.gaps.lose(match error {
+            WriteError::Io { error, .. } if error.kind() != ErrorKind::StorageFull => GapCause::WriteFailed,
+            _ => GapCause::DiskFull,
+        });
         self.report_stop(&error.to_string());
         if self.retry_at.replace(Instant::now() + RETRY_AFTER).is_none() {
             error!(path = %self.path, "cannot record: {error}; the stream goes on, and recording is retried");
@@ -515,6 +560,7 @@ impl Recorder {
             warn!(path = %self.path, codecs = names.join(", "), "not recorded: this `recordFormat` cannot carry them");
         }
         if !tracks.iter().any(|(_, track)| format.carries(&track.codec)) {
+            self.gaps.lose(GapCause::FormatUnfit);
             self.report_stop(&format!("this `recordFormat` cannot carry {}", names.join(", ")));
         }
         if self.config.omits_audio && tracks.iter().all(|(_, track)| track.kind() == Kind::Audio) {

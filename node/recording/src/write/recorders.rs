@@ -17,6 +17,7 @@ use tracing::warn;
 use weft_cluster::Fabric;
 use weft_cluster::path::PublisherObserver;
 use weft_cluster::stream::Start;
+use weft_cluster::task::spawn_blocking;
 use weft_config::record::RecordConfig;
 use weft_config::{Config, Mode};
 use weft_media::convert::Conversions;
@@ -143,6 +144,9 @@ impl Recorders {
         if tokio::time::timeout(FINISH_TIMEOUT, self.running.closed()).await.is_err() {
             warn!("the disk is too slow: some recordings end with their last written part");
         }
+        let files = self.context.files.clone();
+        // The data folder may be on the disk that is too slow.
+        let _ = tokio::time::timeout(FINISH_TIMEOUT, spawn_blocking(move || files.gaps.close())).await;
     }
 
     /// Starts, extends or ends a path's event, whether or not its publisher is here. Returns `None` if there is none
@@ -167,6 +171,31 @@ impl Recorders {
         };
         let is_recording = self.set_event(path, event, &mut publishers, &mut events);
         Ok(Some(event.status(now, clock.wall(), is_recording)))
+    }
+
+    /// Ends the events of the paths that have a new name, and continues them under it. Returns each change, in order.
+    pub(crate) fn move_events(
+        self: &Arc<Self>,
+        new_name: impl Fn(&PathName) -> Option<PathName>,
+    ) -> Vec<(PathName, EventStatus)> {
+        let mut publishers = self.publishers.lock();
+        let mut events = self.events.lock();
+        let clock = self.fabric.clock();
+        let now = clock.now();
+        // All of them end first, because two cameras may have swapped their names.
+        let mut ended = Vec::new();
+        let mut continued = Vec::new();
+        for (path, event) in events.iter().filter(|(_, event)| !event.is_fallback && now < event.until) {
+            if let Some(name) = new_name(path) {
+                ended.push((path.clone(), EventWindow { until: now, ..*event }));
+                continued.push((name, *event));
+            }
+        }
+        let apply = |(path, event): (PathName, EventWindow)| {
+            let is_recording = self.set_event(&path, event, &mut publishers, &mut events);
+            (path, event.status(now, clock.wall(), is_recording))
+        };
+        ended.into_iter().chain(continued).map(apply).collect()
     }
 
     /// Whether a path's event has ended within the last [`KEYFRAME_WAIT`].

@@ -10,12 +10,14 @@ use std::sync::Arc;
 
 use tracing::{debug, info, warn};
 use uuid::Uuid;
+use weft_base::clock::unix_micros;
 use weft_base::state::DataFolder;
 use weft_base::state::files::OPEN_SEGMENTS;
 use weft_base::sys;
 use weft_cluster::task::spawn_blocking;
 use weft_proto::id::PathName;
 use weft_proto::mp4::{FragmentIndex, Movie};
+use weft_proto::recording::is_copy;
 
 use super::WriteContext;
 use super::writer::complete_mp4;
@@ -62,6 +64,12 @@ fn recover(marker: &OpenMarker, context: &WriteContext) {
         Ok(micros @ 1..) => {
             info!(%path, file, "completed a segment that was open when the node ended");
             context.announce_completed(&path, file, micros);
+            if !is_copy(file)
+                && context.files.config.load().record(&path).enabled
+                && let Some(end) = end_of(file, micros)
+            {
+                context.files.gaps.note_crash(&path, end);
+            }
         }
         Err(error) if error.kind() != ErrorKind::NotFound => {
             warn!(%path, file, "cannot complete a segment that was open when the node ended: {error}");
@@ -71,10 +79,18 @@ fn recover(marker: &OpenMarker, context: &WriteContext) {
     }
 }
 
+/// After a power cut, the time of the last write may be later than the last frame.
+fn end_of(file: &str, duration_micros: i64) -> Option<i64> {
+    match SegmentReader::open(file).ok()?.header_start_micros() {
+        Some(start) => Some(start.saturating_add(duration_micros)),
+        None => Some(unix_micros(fs::metadata(file).ok()?.modified().ok()?)),
+    }
+}
+
 /// Drops a partly written part and adds the duration and the index. Returns the duration.
 fn complete(name: &str) -> io::Result<i64> {
     let mut reader = SegmentReader::open(name)?;
-    let mut file = File::options().write(true).open(name)?;
+    let file = File::options().write(true).open(name)?;
     let modified = file.metadata()?.modified()?;
     let duration_micros = if reader.is_transport_stream()? {
         file.set_len(reader.packets_end())?;
@@ -92,7 +108,7 @@ fn complete(name: &str) -> io::Result<i64> {
         // Other damage is left as it is, because tools may recover what follows it.
         if duration_micros > 0 && reader.is_unfinished_fragment(end)? {
             file.set_len(end)?;
-            complete_mp4(&mut file, duration_micros, &index)?;
+            complete_mp4(&file, duration_micros, &index)?;
         }
         duration_micros
     };

@@ -15,9 +15,12 @@ use weft_proto::id::PathName;
 use super::writer::WriteError;
 use super::{SpaceNeed, WriteContext};
 
-/// With `deleteOldest`, open segments end early once they take this fraction of the disk, since only closed ones can
+/// With `deleteOldest`, open segments end early once they take this fraction of the usable space, since only closed ones can
 /// go.
 const OPEN_SHARE: u64 = 4;
+
+/// A shorter segment ends early only if nothing else can be deleted, or a crowded disk would get a file for each keyframe.
+const SEGMENT_MICROS_MIN: i64 = 10_000_000;
 
 const FREE_SPACE: &str = "free some space, lower `recordDeleteAfter`, or set `recordWhenFull: deleteOldest`";
 const NOTHING_TO_DELETE: &str = "free some space, because the recordings that may be deleted are not enough (those \
@@ -46,6 +49,7 @@ pub(super) struct SpaceGuard {
     context: Arc<WriteContext>,
     is_stopped: bool,
     segment_bytes_max: u64,
+    must_close: bool,
     /// The latest segment that ends early to be deleted, while the disk is short of space.
     closed_early: Option<String>,
     /// Whether the recorder writes fallback footage now.
@@ -69,14 +73,15 @@ impl SpaceGuard {
             context,
             is_stopped: false,
             segment_bytes_max: u64::MAX,
+            must_close: false,
             closed_early: None,
             is_fallback: false,
         }
     }
 
-    /// The size at which the open segment should end early.
-    pub(super) const fn segment_bytes_max(&self) -> u64 {
-        self.segment_bytes_max
+    /// Whether the open segment should end early, so that it can be deleted.
+    pub(super) fn is_oversized(&self, length: u64, duration_micros: i64) -> bool {
+        self.must_close || length > self.segment_bytes_max && duration_micros >= SEGMENT_MICROS_MIN
     }
 
     /// Ensures that adding a part of `bytes` to a `file` of `length` leaves the reserve free. With zero bytes, checks that
@@ -90,8 +95,8 @@ impl SpaceGuard {
         let requests = &self.context.space_requests;
         let Some(disk) = requests.disk_of(folder) else { return Ok(()) };
         disk.observe(volume.free_bytes);
-        let reserve = settings.min_free_bytes(volume.total_bytes);
-        let mut need = SpaceNeed::new(folder, volume.total_bytes, reserve);
+        let mut need = SpaceNeed::of(&self.context.files, folder, volume.total_bytes, settings);
+        let reserve = need.reserve;
         // A stopped recorder needs the headroom before it creates a file, so that the file gets more than one part.
         need.needed = reserve.saturating_add(if self.is_stopped && bytes == 0 { need.headroom() } else { bytes });
         let makes_way = settings.deletes_oldest || self.is_fallback;
@@ -123,11 +128,8 @@ impl SpaceGuard {
             .lock()
             .insert(self.id, SpaceSample { free_bytes: volume.free_bytes, is_stopped: self.is_stopped });
         let shares = OPEN_SHARE * self.context.files.open.lock().len().max(1) as u64;
-        self.segment_bytes_max = match (must_close, makes_way) {
-            (true, _) => 0,
-            (false, true) => need.usable() / shares,
-            (false, false) => u64::MAX,
-        };
+        self.must_close = must_close;
+        self.segment_bytes_max = if makes_way { need.usable() / shares } else { u64::MAX };
         if fits {
             disk.add_written(bytes);
             return Ok(());

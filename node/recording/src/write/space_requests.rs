@@ -12,7 +12,10 @@ use parking_lot::{Condvar, Mutex};
 use tokio::sync::Notify;
 use weft_base::sys;
 
+use weft_config::record::RecordConfig;
+
 use super::disk_space::DiskSpace;
+use crate::local::LocalFiles;
 
 /// A writer that has had no answer for this long stops, and tries again later.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(60);
@@ -34,6 +37,8 @@ const HEADROOM_BYTES_MAX: u64 = 64 << 20;
 pub(crate) struct SpaceNeed {
     pub(crate) folder: PathBuf,
     pub(crate) total_bytes: u64,
+    /// The space that other files take, as far as it is known.
+    pub(crate) foreign_bytes: u64,
     /// `recordMinFree`.
     pub(crate) reserve: u64,
     /// With less, the recording stops.
@@ -75,15 +80,25 @@ enum SpaceProgress {
 impl SpaceNeed {
     /// The need of a writer that has nothing to write yet.
     pub(crate) fn new(folder: &Path, total_bytes: u64, reserve: u64) -> Self {
-        Self { folder: folder.to_owned(), total_bytes, reserve, needed: reserve }
+        Self { folder: folder.to_owned(), total_bytes, foreign_bytes: 0, reserve, needed: reserve }
     }
 
+    /// The same for a path's settings, with what the last count has found on the disk. Blocks.
+    pub(crate) fn of(files: &LocalFiles, folder: &Path, total_bytes: u64, record: &RecordConfig) -> Self {
+        let foreign_bytes = sys::fs::device(folder).and_then(|device| files.foreign_bytes.lock().get(&device).copied());
+        let need = Self::new(folder, total_bytes, record.min_free_bytes(total_bytes));
+        Self { foreign_bytes: foreign_bytes.unwrap_or(0), ..need }
+    }
+
+    /// The space for footage.
     pub(super) const fn usable(&self) -> u64 {
-        self.total_bytes.saturating_sub(self.reserve)
+        self.total_bytes.saturating_sub(self.reserve).saturating_sub(self.foreign_bytes)
     }
 
     pub(super) fn headroom(&self) -> u64 {
-        (self.usable() / HEADROOM_SHARE).min(HEADROOM_BYTES_MAX)
+        let share = |bytes: u64| (bytes / HEADROOM_SHARE).min(HEADROOM_BYTES_MAX);
+        // Other files may leave nothing, and a recorder must not stop and resume with each part then.
+        share(self.usable()).max(share(self.total_bytes.saturating_sub(self.reserve)) / HEADROOM_SHARE)
     }
 
     /// With this much free space, the next request is a while away.
@@ -99,7 +114,7 @@ impl SpaceNeed {
 
 impl SpaceRequests {
     /// Blocks.
-    pub(super) fn disk_of(&self, folder: &Path) -> Option<Arc<DiskSpace>> {
+    pub(crate) fn disk_of(&self, folder: &Path) -> Option<Arc<DiskSpace>> {
         let device = sys::fs::device(folder)?;
         Some(self.disks.lock().entry(device).or_insert_with(|| Arc::new(DiskSpace::new(device))).clone())
     }

@@ -1,6 +1,7 @@
 //! Executes a segmenter's events: creates, appends to and closes the files of one recorder. Blocks.
 //!
-//! Each part is written to the kernel immediately, so it survives a crash of the process. Nothing is synced.
+//! Each part is written to the kernel immediately, so it survives a crash of the process. It is [synced](SyncedFile)
+//! in the background.
 
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Seek as _, SeekFrom, Write as _};
@@ -18,6 +19,7 @@ use weft_proto::time::WallClock;
 use super::WriteContext;
 use super::recovery::OpenMarker;
 use super::space::SpaceGuard;
+use super::synced_file::SyncedFile;
 use crate::files::NAME_ATTEMPTS;
 use crate::local::FileChange;
 
@@ -46,14 +48,15 @@ pub(crate) struct SegmentWriter {
     space: SpaceGuard,
     /// Copies have names of their own, and run no hooks.
     is_copy: bool,
-    open: Option<OpenSegment>,
+    /// Oldest first. A segment stays open beside the next one while it waits for late frames.
+    open: Vec<OpenSegment>,
     /// The closed fallback segments that an event's pre-roll may still reach, and when each was closed.
     recent_fallbacks: Vec<(String, Instant)>,
 }
 
 struct OpenSegment {
     name: String,
-    file: File,
+    file: SyncedFile,
     /// `None` for a transport stream, which has neither an index nor a duration to fill in.
     index: Option<FragmentIndex>,
     /// The length up to the end of the last complete part.
@@ -71,7 +74,7 @@ struct OpenSegment {
 impl SegmentWriter {
     pub(crate) fn new(path: PathName, context: Arc<WriteContext>) -> Self {
         let space = SpaceGuard::new(path.clone(), context.clone());
-        Self { path, context, space, is_copy: false, open: None, recent_fallbacks: Vec::new() }
+        Self { path, context, space, is_copy: false, open: Vec::new(), recent_fallbacks: Vec::new() }
     }
 
     /// Makes it write copies.
@@ -99,31 +102,33 @@ impl SegmentWriter {
 
     /// Whether the open segment should end early because it takes too much of the disk.
     pub(crate) fn is_oversized(&self) -> bool {
-        let Some(open) = &self.open else { return false };
-        open.length > self.space.segment_bytes_max()
+        let Some(open) = self.open.last() else { return false };
+        self.space.is_oversized(open.length, open.duration_micros.unwrap_or(0))
             || open.is_fallback && open.duration_micros >= Some(FALLBACK_SEGMENT_MICROS)
     }
 
     /// Whether the open segment should end early because its name no longer leads to it. It still takes the frames up to
     /// the next keyframe, which no other file could use.
     pub(crate) fn is_displaced(&self) -> bool {
-        self.open.as_ref().is_some_and(|open| open.is_displaced)
+        self.open.last().is_some_and(|open| open.is_displaced)
     }
 
     /// After an error the open segment is complete as far as it was written, and the remaining events are dropped.
     pub(crate) fn write(&mut self, template: &FileTemplate, events: Vec<RecordingEvent>) -> Result<(), WriteError> {
+        self.context.faults.get().inspect(|faults| faults.delay());
         let written = events.into_iter().try_for_each(|event| match event {
             RecordingEvent::Begin { start, header } => self.begin(template, start, &header),
             RecordingEvent::Part { bytes, duration_micros } => {
-                let appended = self.append_part(&bytes, duration_micros);
+                let appended = self.append_part(self.open.len().saturating_sub(1), &bytes, duration_micros);
                 self.update_mark(template).and(appended)
             }
+            RecordingEvent::LatePart { bytes, duration_micros } => self.append_part(0, &bytes, duration_micros),
             RecordingEvent::End { duration_micros } => {
-                self.close(Some(duration_micros));
+                self.close_oldest(Some(duration_micros));
                 Ok(())
             }
         });
-        written.inspect_err(|_| self.close(None))
+        written.inspect_err(|_| self.close_all())
     }
 
     fn begin(&mut self, template: &FileTemplate, start: WallClock, header: &[u8]) -> Result<(), WriteError> {
@@ -146,9 +151,9 @@ impl SegmentWriter {
         };
         self.context.files.add_open(template, &self.path, &name, start.unix_micros());
         self.context.metrics.open_segments.inc();
-        let open = OpenSegment {
+        let mut open = OpenSegment {
             name,
-            file,
+            file: SyncedFile::new(file),
             index: FragmentIndex::of_header(header),
             length: 0,
             duration_micros: None,
@@ -156,11 +161,13 @@ impl SegmentWriter {
             is_fallback: false,
             is_displaced: false,
         };
-        self.open.insert(open).append(header, &self.context)
+        let appended = open.append(header, &self.context);
+        self.open.push(open);
+        appended
     }
 
-    fn append_part(&mut self, bytes: &[u8], duration_micros: i64) -> Result<(), WriteError> {
-        let Some(open) = &mut self.open else { return Ok(()) };
+    fn append_part(&mut self, index: usize, bytes: &[u8], duration_micros: i64) -> Result<(), WriteError> {
+        let Some(open) = self.open.get_mut(index) else { return Ok(()) };
         if open.is_deleted() {
             return Err(WriteError::Deleted { file: open.name.clone() });
         }
@@ -192,7 +199,7 @@ impl SegmentWriter {
             self.context.files.set_fallback(template, &file, false).map_err(|error| WriteError::Io { file, error })?;
         }
         if let Some(open) =
-            self.open.as_mut().filter(|open| open.is_fallback != is_fallback && open.duration_micros.is_some())
+            self.open.last_mut().filter(|open| open.is_fallback != is_fallback && open.duration_micros.is_some())
             && !open.is_displaced
         {
             let marked = self.context.files.set_fallback(template, &open.name, is_fallback);
@@ -202,9 +209,13 @@ impl SegmentWriter {
         Ok(())
     }
 
-    /// Closes the open segment, or removes it if it has no part. `None` uses the duration of the written parts.
-    fn close(&mut self, duration_micros: Option<i64>) {
-        let Some(mut open) = self.open.take() else { return };
+    fn close_all(&mut self) {
+        (0..self.open.len()).for_each(|_| self.close_oldest(None));
+    }
+
+    /// Closes a segment, or removes it if it has no part. `None` uses the duration of the written parts.
+    fn close_oldest(&mut self, duration_micros: Option<i64>) {
+        let Some(open) = self.open.drain(..self.open.len().min(1)).next() else { return };
         let duration_micros = duration_micros.or(open.duration_micros);
         let is_gone = open.is_deleted() || open.has_lost_name();
         let closed = match duration_micros {
@@ -234,13 +245,13 @@ impl SegmentWriter {
 impl Drop for SegmentWriter {
     /// A segment is still open only after a panic.
     fn drop(&mut self) {
-        self.close(None);
+        self.close_all();
     }
 }
 
 impl OpenSegment {
     fn append(&mut self, bytes: &[u8], context: &WriteContext) -> Result<(), WriteError> {
-        self.file.write_all(bytes).map_err(|error| WriteError::Io { file: self.name.clone(), error })?;
+        self.file.append(bytes).map_err(|error| WriteError::Io { file: self.name.clone(), error })?;
         self.length += bytes.len() as u64;
         context.metrics.bytes.inc_by(bytes.len() as u64);
         Ok(())
@@ -257,19 +268,19 @@ impl OpenSegment {
     }
 
     /// Truncates the remains of a failed write, and adds the duration and the index.
-    fn complete(&mut self, duration_micros: i64) -> io::Result<()> {
-        if self.file.stream_position()? > self.length {
+    fn complete(&self, duration_micros: i64) -> io::Result<()> {
+        if (&*self.file).stream_position()? > self.length {
             self.file.set_len(self.length)?;
         }
         if let Some(index) = &self.index {
-            complete_mp4(&mut self.file, duration_micros, index)?;
+            complete_mp4(&self.file, duration_micros, index)?;
         }
         Ok(())
     }
 }
 
 /// Fills in the duration of a file that ends with a whole part, and appends its index.
-pub(super) fn complete_mp4(file: &mut File, duration_micros: i64, index: &FragmentIndex) -> io::Result<()> {
+pub(super) fn complete_mp4(mut file: &File, duration_micros: i64, index: &FragmentIndex) -> io::Result<()> {
     let (offset, duration) = mp4::duration_field(duration_micros);
     file.seek(SeekFrom::Start(offset))?;
     file.write_all(&duration)?;

@@ -153,7 +153,7 @@ impl AdminParts {
             balance: Arc::new(BalanceApi::new(cluster.clone(), shared.policy.clone(), self.moves.clone())),
             config: self.configuration.clone(),
             others: Arc::new(MeshPeers::new(cluster.clone())),
-            faults: node_faults(shared, joined),
+            faults: node_faults(shared, joined, media),
             auth: shared.auth.clone(),
             recordings: media.recording.clone(),
             problems: self.board.clone(),
@@ -199,9 +199,10 @@ fn node_api(shared: &SharedParts, cluster: &Cluster, media: &MediaParts, moves: 
 }
 
 /// Returns the faults that the API may inject, which exist only with `chaos`.
-fn node_faults(shared: &SharedParts, joined: &JoinedNode) -> Option<Arc<NodeFaults>> {
+fn node_faults(shared: &SharedParts, joined: &JoinedNode, media: &MediaParts) -> Option<Arc<NodeFaults>> {
     let mesh = joined.mesh_faults.clone()?;
     let clients = shared.services.faults.clone()?;
     let disk = joined.storage.as_ref().map(Storage::faults).unwrap_or_default();
+    media.recording.follow_faults(disk.clone());
     Some(Arc::new(NodeFaults::new(mesh, clients, disk, joined.cluster.clone(), joined.clock)))
 }

@@ -116,23 +116,38 @@ fn overlapping_runs_stay_whole() {
     assert_eq!(span_times(&segments), [(0, 3 * SECOND), (100_000, 5_100_000)]);
 }
 
+/// The video and audio frames in the files, if the process is killed after these units.
+fn counts_after_a_kill(options: RecordingOptions, absent_since: Option<i64>, units: &[Unit]) -> [usize; 2] {
+    let mut segmenter = RecordingSegmenter::new(options, [1; 16]);
+    segmenter.set_audio_absent_since(absent_since);
+    let tracks = tracks();
+    let mut events = Vec::new();
+    units.iter().for_each(|unit| segmenter.push(unit, &tracks, ZERO, &mut events));
+    counts(&files_of(events))
+}
+
+/// Units whose audio is filled silence from this second on.
+fn units_with_silence(seconds: i64, from_second: i64) -> Vec<Unit> {
+    let is_silence = |unit: &Unit| unit.track == TrackId(1) && unit.dts >= from_second * 48_000;
+    units(seconds, 0).into_iter().map(|unit| Unit { discardable: is_silence(&unit), ..unit }).collect()
+}
+
 #[test]
 fn new_run_of_a_mute_camera_is_written_promptly() {
-    let written_micros = |absent_since| {
-        let mut segmenter =
-            RecordingSegmenter::new(RecordingOptions { segment_duration: Duration::MAX, ..OPTIONS }, [1; 16]);
-        segmenter.set_audio_absent_since(absent_since);
-        let tracks = tracks();
-        let mut events = Vec::new();
-        for unit in units(5, 0) {
-            let is_silence = unit.track == TrackId(1);
-            segmenter.push(&Unit { discardable: is_silence, ..unit }, &tracks, ZERO, &mut events);
+    let options = RecordingOptions { segment_duration: Duration::MAX, ..OPTIONS };
+    let audio_frames = |absent_since| counts_after_a_kill(options, absent_since, &units_with_silence(5, 0))[1];
+    assert_eq!(audio_frames(None), 0, "the audio may only be late");
+    assert!(audio_frames(Some(-60_000_000)) > 2 * 47);
+}
+
+#[test]
+fn video_does_not_wait_for_stopped_audio() {
+    for segment_duration in [2, 6, 3600].map(Duration::from_secs) {
+        let options = RecordingOptions { segment_duration, ..OPTIONS };
+        for seconds in 5..30 {
+            let [video, _] = counts_after_a_kill(options, None, &units_with_silence(seconds, 4));
+            assert!(video as i64 >= (seconds - 1) * 25, "{video} frames of {seconds} s, {segment_duration:?}");
         }
-        match events.last() {
-            Some(RecordingEvent::Part { duration_micros, .. }) => *duration_micros,
-            _ => 0,
-        }
-    };
-    assert_eq!(written_micros(None), 0, "the audio may only be late");
-    assert!(written_micros(Some(-60_000_000)) > 3_000_000);
+        assert_eq!(counts(&record(options, &units_with_silence(30, 4), |_| tracks())), [750, 1380]);
+    }
 }

@@ -12,7 +12,9 @@ use weft_proto::bitstream::g711;
 use weft_proto::id::PathName;
 use weft_proto::media::{AudioLayout, Codec, G711Law, Kind, Payload, Track, TrackId, Tracks, Unit};
 use weft_proto::mp4::{self, Mp4Demuxer};
-use weft_proto::recording::{FileTemplate, RecordingEvent, RecordingFormat, RecordingOptions, RecordingSegmenter};
+use weft_proto::recording::{
+    FileTemplate, RecordingEvent, RecordingFormat, RecordingOptions, RecordingSegmenter, stream_id,
+};
 use weft_proto::time::{ClockRate, WallClock};
 use weft_tests::clients::packets;
 use weft_tests::media::QUIET;
@@ -110,7 +112,8 @@ impl Footage {
     pub(crate) fn record_as(&self, folder: &Path, path: &str, format: RecordingFormat) -> Vec<PathBuf> {
         let (part_duration, segment_duration) = (Duration::from_millis(400), Duration::from_secs(3));
         let options = RecordingOptions { format, part_duration, part_bytes_max: 1 << 20, segment_duration };
-        let stream = i128::from(micros(&self.0[0])).to_be_bytes();
+        let publisher = [path.bytes().fold(0, u8::wrapping_add); 8];
+        let stream = stream_id(publisher, i128::from(micros(&self.0[0])).to_be_bytes());
         let (mut segmenter, mut events) = (RecordingSegmenter::new(options, stream), Vec::new());
         self.0.iter().for_each(|(unit, tracks)| segmenter.push(unit, tracks, ZERO, &mut events));
         segmenter.finish(&mut events);
@@ -122,7 +125,9 @@ impl Footage {
                     files.push(folder.join(template.format(&PathName::new(path).unwrap(), start, 0)));
                     content = header.into();
                 }
-                RecordingEvent::Part { bytes, .. } => content.write_all(&bytes).unwrap(),
+                RecordingEvent::Part { bytes, .. } | RecordingEvent::LatePart { bytes, .. } => {
+                    content.write_all(&bytes).unwrap();
+                }
                 RecordingEvent::End { duration_micros } => {
                     if format == RecordingFormat::Fmp4 {
                         let (offset, field) = mp4::duration_field(duration_micros);

@@ -25,6 +25,7 @@ use crate::keys::edge_profile::{AT_CORE, CORE_HOST, WITHHELD_PATH};
 use crate::keys::layers::Layers;
 use crate::keys::shared::{KeyValues, SharedConfig};
 use crate::records::Records;
+use crate::records::protections::Protection;
 use crate::settings::auth::{self, AccessLink, is_localhost};
 use crate::settings::paths::Paths;
 use crate::syntax::error::Origin;
@@ -63,7 +64,8 @@ impl EdgeProjection<'_> {
         SharedConfig { global: global.collect(), path_defaults: self.defaults(), paths: self.paths(), edge: Some(edge) }
     }
 
-    /// Of the records, an edge gets only the links to its paths, without their makers, and the renames within its scope.
+    /// Of the records, an edge gets only the links to its paths, without their makers, and the renames and protections
+    /// within its scope, without their notes.
     pub fn own_records(&self, all: &Records) -> Records {
         let mut layers = Layers::default();
         layers.replace_shared(&self.shared.only([]), &Origin::Default);
@@ -72,7 +74,12 @@ impl EdgeProjection<'_> {
             all.links.iter().filter(|link| self.site.scope.may_overlap(link.path.as_str()) && link.is_upheld(&auth));
         let mut renames = all.renames(self.shared);
         renames.retain(|rename| self.site.scope.contains(&rename.from) && self.site.scope.contains(&rename.to));
-        Records { links: links.cloned().map(AccessLink::anonymous).collect(), renames, ..Records::default() }
+        let mut past_names = all.past_names.clone();
+        past_names.retain(|past| self.site.scope.contains(&past.name) && self.site.scope.contains(&past.camera));
+        let protections = all.protections.iter().filter(|protection| self.site.scope.contains(&protection.path));
+        let protections = protections.map(|it| Protection { note: String::new(), ..it.clone() }).collect();
+        let links = links.cloned().map(AccessLink::anonymous).collect();
+        Records { links, renames, past_names, protections, ..Records::default() }
     }
 
     fn global(&self, key: &str, value: &Json) -> Option<Json> {

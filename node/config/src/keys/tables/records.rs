@@ -28,7 +28,12 @@ pub static RECORD_KEYS: RecordKeys = RecordKeys {
         "[]",
         "The browsers that stay logged in.",
     ),
-    notes: key("protectionNotes", Records(&["path", "start", "end", "note"]), "[]", "The notes on protected footage."),
+    notes: key(
+        "protectionNotes",
+        Records(&["path", "start", "end", "note"]),
+        "[]",
+        "The protected intervals, with their notes.",
+    ),
     user_ids: key("internalUserIDs", Texts, "[]", "Keeps the ids of the users that the API has changed."),
     former_paths: key(
         "formerPaths",
@@ -40,7 +45,7 @@ pub static RECORD_KEYS: RecordKeys = RecordKeys {
         "renamedPaths",
         Records(&["from", "to"]),
         "[]",
-        "Earlier names of paths, by which the console finds their older footage.",
+        "Earlier names of paths, by which Weft finds their older footage.",
     ),
 };
 

@@ -52,23 +52,34 @@ fn only_short_gaps_are_filled() {
     assert_eq!(frames, (0..=10).chain([999, 1000]).collect::<Vec<_>>());
 }
 
-#[test]
-fn silence_keeps_up_with_the_video() {
+/// Lays out a minute of video in fragments of a second. `audio_of` gives the second of the audio in each.
+fn lay_out_beside_video(audio_of: impl Fn(i64) -> Option<i64>) -> (MediaPart, bool) {
     let entry = |codec| TrackEntry::of(&Track { codec, clock_rate: ClockRate::new(8000).unwrap() }).unwrap();
     let audio = entry(Codec::Lpcm(LpcmConfig { bit_depth: 16, sample_rate: 8000, channels: 1 }));
     let video = entry(Codec::Vp9(Vp9Config { width: 64, height: 48, ..Vp9Config::default() }));
     let mut tracks = OutputTracks::new(&[video, audio], PlaybackAudio::Aac);
     let mut part = MediaPart::default();
     for second in 0..=60 {
-        let dts = second * 8000;
-        let sample = |track| ClipSample {
+        let sample = |track, dts| ClipSample {
             segment: 0,
             sample: Sample { track, offset: 0, size: 16_000, dts, pts: dts, duration: 8000, is_sync: true },
         };
-        let has_audio = second == 20 || second == 60;
-        part.append(tracks.push(&[sample(0), sample(1)][..=usize::from(has_audio)]));
+        let audio = audio_of(second).map(|second| sample(1, second * 8000));
+        part.append(tracks.push(&Vec::from_iter([sample(0, second * 8000)].into_iter().chain(audio))));
     }
     part.append(tracks.finish());
+    (part, tracks.converts())
+}
+
+#[test]
+fn late_audio_is_not_replaced_by_silence() {
+    let (part, converts) = lay_out_beside_video(|second| Some(second - 10).filter(|second| *second >= 0));
+    assert_eq!(runs(&part).map(|run| run.positions.start).min(), converts.then_some(0));
+}
+
+#[test]
+fn silence_keeps_up_with_the_video() {
+    let (part, converts) = lay_out_beside_video(|second| [20, 60].contains(&second).then_some(second));
     let length: u32 = part.samples.iter().filter(|frame| frame.track == 1).map(|frame| frame.duration).sum();
-    assert_eq!(length, if tracks.converts() { 61 * 8000 } else { 2 * 8000 });
+    assert_eq!(length, if converts { 61 * 8000 } else { 2 * 8000 });
 }

@@ -20,10 +20,11 @@ use crate::playback::body::{MediaPart, Piece};
 const JITTER_MICROS: i64 = 60_000;
 
 /// The gaps in one fragment are filled with up to this much silence, because some players would close them.
-const SILENCE_MICROS_MAX: i64 = 10_000_000;
+const SILENCE_MICROS_MAX: i64 = LAG_MICROS_MAX + 6_000_000;
 
 /// Silence ends this long before the video of a fragment without audio, because a later one may have audio for its time.
-const LAG_MICROS_MAX: i64 = 4_000_000;
+/// The recorder takes audio that is 10 s late, and may hold it for a part.
+const LAG_MICROS_MAX: i64 = 12_000_000;
 
 /// Bounds the time for which one block occupies the playback thread.
 const BLOCK_FRAMES_MAX: i64 = 64;

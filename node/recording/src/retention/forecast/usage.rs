@@ -50,6 +50,18 @@ impl FootageUsage {
         Self { counted_at: now, published, ..Self::default() }
     }
 
+    /// By device, the space that other files take.
+    pub(crate) fn foreign_bytes(&self) -> BTreeMap<u64, u64> {
+        let used = |disk: &MeasuredDisk| disk.total_bytes.saturating_sub(disk.free_bytes);
+        let mut all: BTreeMap<_, _> = self.disks.iter().map(|(device, disk)| (*device, used(disk))).collect();
+        for usage in self.series.values() {
+            if let Some(used) = usage.device.and_then(|device| all.get_mut(&device)) {
+                *used = used.saturating_sub(usage.batches.values().map(|batch| batch.bytes).sum());
+            }
+        }
+        all
+    }
+
     /// Adds a segment that is dated by this node's clock. Blocks.
     pub(crate) fn add(&mut self, series: &Series, segment: &FoundSegment, bytes: u64, awaits_upload: bool) {
         let usage = self.series.entry(series.key()).or_insert_with(|| SeriesUsage {
@@ -60,6 +72,7 @@ impl FootageUsage {
         let date = segment.start.unix_micros();
         let facts = SegmentFacts {
             date: self.counted_at.saturating_sub(date) / DAY,
+            length: 0,
             misdated_as: None,
             is_pinned: is_protected(&segment.file),
             is_linked: segment.is_linked,

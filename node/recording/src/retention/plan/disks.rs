@@ -38,7 +38,7 @@ pub(super) struct AffectedFootage {
     /// The id of its folder, which nodes may share.
     pub(super) folder: String,
     pub(super) path: String,
-    /// The path whose settings it follows.
+    /// The path whose settings it follows. 0.5.0 needs it.
     pub(super) follows: String,
     pub(super) fate: PlannedFate,
 }
@@ -52,8 +52,14 @@ pub(super) enum PlannedFate {
 }
 
 impl Retention {
-    /// `planned` is this node's configuration after the change.
-    pub(super) fn try_on_disks(&self, trial: &DiskTrial, planned: &Arc<Config>) -> DiskEffects {
+    /// `earlier` and `planned` are this node's configurations before and after the change, either of which may be in effect.
+    /// Without the first, all overdue footage counts.
+    pub(super) fn try_on_disks(
+        &self,
+        trial: &DiskTrial,
+        earlier: Option<&Config>,
+        planned: &Arc<Config>,
+    ) -> DiskEffects {
         let mut places = self.files.places(&self.files.config.load());
         if trial.may_try_places {
             places = Arc::new(places.under(planned.clone()));
@@ -72,7 +78,7 @@ impl Retention {
             };
             let named = named_paths(&trial.change, [&scan.history.config.paths, &planned.paths]);
             if named.is_none_or(|paths| paths.iter().any(|path| scan.has_footage_of(path))) {
-                for file in scan.run(ScanGoal::Overdue).candidates {
+                for file in scan.newly_overdue(earlier) {
                     count(
                         &file,
                         if file.rank == EvictionRank::Expired { PlannedFate::Expired } else { PlannedFate::Held },
@@ -95,10 +101,25 @@ impl Retention {
 }
 
 impl DiskScan<'_> {
+    /// The segments that expire or are held under the planned configuration, and fare better under an earlier one.
+    pub(in crate::retention) fn newly_overdue(&self, earlier: Option<&Config>) -> Vec<Candidate> {
+        let mut overdue = self.run(ScanGoal::Overdue).candidates;
+        let Some(earlier) = earlier.filter(|_| !overdue.is_empty()) else { return overdue };
+        let scan = DiskScan { planned: Some(earlier), notes: self.notes.clone(), proven: self.proven.clone(), ..*self };
+        let ranks: BTreeMap<_, _> =
+            scan.run(ScanGoal::Overdue).candidates.into_iter().map(|it| (it.file, it.rank)).collect();
+        overdue.retain(|Candidate { series, file, rank, .. }| {
+            // Once a change has led to files, they have a note, which going back would not remove.
+            let is_reached =
+                series.is_place_of(self.config(), &series.path) && !series.is_place_of(earlier, &series.path);
+            is_reached || ranks.get(file).is_none_or(|before| rank < before)
+        });
+        overdue
+    }
+
     /// Saves the scan of a large archive when a camera is added.
     fn has_footage_of(&self, path: &PathName) -> bool {
-        self.config().paths.former_names(path).next().is_some()
-            || self.history.removed.iter().any(|removal| removal.renamed_to.as_ref() == Some(path))
+        self.config().paths.footage_of(path).len() > 1
             || self.notes.values().any(|notes| notes.names_following(path).next().is_some())
             || self.retention.files.has_segments(self.places, path)
     }
@@ -109,7 +130,7 @@ impl DiskScan<'_> {
         for (root, record) in self.places.recorded_roots(self.config()) {
             if let Some((folder, volume)) = volume_of(&root.join("file").to_string_lossy())
                 && let Some(device) = sys::fs::device(folder)
-                && let need = SpaceNeed::new(folder, volume.total_bytes, record.min_free_bytes(volume.total_bytes))
+                && let need = SpaceNeed::of(&self.retention.files, folder, volume.total_bytes, record)
                 && volume.total_bytes > 0
                 && volume.free_bytes < need.needed
             {

@@ -8,7 +8,7 @@ use std::sync::atomic::Ordering;
 use futures_util::future::join;
 use parking_lot::Mutex;
 use tokio::time::Instant;
-use weft_config::{ChangeEffect, EffectKind, may_concern};
+use weft_config::{ChangeEffect, Config, EffectKind, may_concern};
 use weft_proto::id::PathName;
 
 use super::Plan;
@@ -18,7 +18,7 @@ use crate::archive::{ArchiveError, ArchiveScope, Gathered, HolderKind};
 use crate::bucket::{Bucket, Claim};
 use crate::retention::DiskStatus;
 use crate::retention::memory::Tier;
-use crate::retention::notes::ConfigHistory;
+use crate::retention::notes::{ConfigHistory, RetentionNotes};
 use crate::retention::rules::SegmentFate;
 use crate::retention::storage::{StorageRound, read_notes};
 
@@ -70,13 +70,9 @@ impl Plan<'_> {
             footage.extend(effects.footage);
             disks.extend(effects.disks.into_iter().map(|disk| DiskStatus { node: holder.label.clone(), ..disk }));
         }
-        for (AffectedFootage { path, follows, fate, .. }, amount) in footage {
-            let [Ok(path), Ok(follows)] = [path, follows].map(|name| PathName::new(&name)) else { continue };
-            let key = match fate {
-                PlannedFate::Evicted => "recordMinFree",
-                _ if self.expires_more(&follows, Tier::Disk) => Tier::Disk.key(),
-                _ => continue,
-            };
+        for (AffectedFootage { path, fate, .. }, amount) in footage {
+            let Ok(path) = PathName::new(&path) else { continue };
+            let key = if fate == PlannedFate::Evicted { "recordMinFree" } else { Tier::Disk.key() };
             counts.lock().entry((key, fate)).or_default().add(&path, amount);
         }
         let shortened = self.shortened_entries(Tier::Disk);
@@ -89,7 +85,11 @@ impl Plan<'_> {
 
     /// Returns the label of the storages if one may lose footage, but did not respond.
     async fn count_in_storages(&self, counts: &FootageCounts) -> BTreeSet<String> {
-        if self.named.as_ref().is_some_and(|paths| !paths.iter().any(|path| self.expires_more(path, Tier::Storage))) {
+        // A storage charges for each listing.
+        let stored =
+            |config: &Config, path| Some(config.record(path)).map(|it| (it.upload().cloned(), it.upload_delete_after));
+        let is_same = |path| stored(self.change.old, self.old_name(path)) == stored(&self.change.new, path);
+        if self.named.as_ref().is_some_and(|paths| paths.iter().all(is_same)) {
             return BTreeSet::new();
         }
         let storages = self.archive.storages(ArchiveScope::Cluster);
@@ -119,7 +119,7 @@ impl Plan<'_> {
             Some(paths) => {
                 let on_disks = self.retention.notes.load();
                 for path in paths {
-                    names.extend(self.new.former_names(path).chain([path]).cloned());
+                    names.extend(self.new.footage_of(path).into_iter().map(|footage| footage.name));
                     let noted = on_disks.values().chain([&notes]).flat_map(|notes| notes.names_following(path));
                     names.extend(noted.flat_map(|name| PathName::new(name)));
                 }
@@ -127,13 +127,19 @@ impl Plan<'_> {
         }
         for path in &names {
             round.rules(&mut notes, path, present);
+            let own = notes.paths.get_key_value(path.as_str()).map(|(name, series)| (name.clone(), series.clone()));
+            let mut own =
+                RetentionNotes { paths: own.into_iter().collect(), ..RetentionNotes::of(None, notes.is_lost) };
+            let earlier = round.rules(&mut own, path, present.followed_by(self.change.old));
             let Some(applied) = round.rules(&mut notes, path, present.followed_by(config)) else { continue };
             let mut cursor = Some(i64::MIN);
             while let Some(from) = cursor {
                 let judged;
                 (judged, cursor) = round.judge_page(path, &applied.rules, from).await?;
-                for object in judged.iter().filter(|object| self.expires_more(&object.follows, Tier::Storage)) {
+                for object in &judged {
+                    let before = earlier.as_ref().map(|earlier| round.judge(path, &earlier.rules, &object.entry).1);
                     let fate = match object.fate {
+                        _ if before == Some(SegmentFate::Delete) || before == Some(object.fate) => continue,
                         SegmentFate::Delete => PlannedFate::Expired,
                         SegmentFate::Held(_) => PlannedFate::Held,
                         SegmentFate::Keep | SegmentFate::NeedsKey(_) => continue,

@@ -20,11 +20,11 @@ use futures_util::future::{join, join_all};
 use tokio::time::{Instant, timeout_at};
 use weft_cluster::ownership::PathScope;
 use weft_config::record::{KeySource, RecordConfig};
-use weft_config::{ChangeEffect, Config, EffectKind, Paths, RecordingChange};
+use weft_config::{ChangeEffect, Config, EffectKind, NamedFootage, Paths, RecordingChange};
 use weft_proto::id::PathName;
 
 use super::Retention;
-use super::memory::{FOREVER, RetentionSetting, Tier};
+use super::memory::{RetentionSetting, Tier};
 use crate::archive::{Archive, ArchiveScope};
 
 /// The answer waits no longer than this, and then says what has been counted so far.
@@ -105,20 +105,6 @@ impl Plan<'_> {
         self.new.former_names(path).find(|name| self.old.has_name(name)).unwrap_or(path)
     }
 
-    /// Whether the change can be the reason why footage that follows a path is past its retention.
-    fn expires_more(&self, path: &PathName, tier: Tier) -> bool {
-        let old_name = self.old_name(path);
-        let kept = |paths, path| RetentionSetting::of(paths, path, tier).map_or(FOREVER, |it| it.effective_micros());
-        let old = self.change.old.record(old_name);
-        let new = self.change.new.record(path);
-        let reaches_other_files = match tier {
-            Tier::Disk => new.template != old.template || new.deletes_through_links != old.deletes_through_links,
-            Tier::Storage => new.upload() != old.upload(),
-        };
-        let kept_now = kept(self.new, path);
-        kept_now < kept(self.old, old_name) || kept_now < FOREVER && reaches_other_files
-    }
-
     /// The new retention of a path, if somebody has shortened it.
     fn shortened(&self, path: &PathName, tier: Tier) -> Option<i64> {
         let old = RetentionSetting::of(self.old, self.old_name(path), tier)?;
@@ -167,15 +153,30 @@ impl Plan<'_> {
         let now = self.retention.timekeeper.read().now();
         let mut searches = Vec::new();
         for path in paths {
-            if self.old.has_name(path) != self.new.has_name(path) && may_have_footage(path) {
+            if self.old.has_name(path) == self.new.has_name(path) || !may_have_footage(path) {
+                continue;
+            }
+            for NamedFootage { name, dates } in self.footage_that_changes_hands(path) {
                 searches.push(async move {
-                    let first = self.archive.list(ArchiveScope::Cluster, path, i64::MIN..now, 1);
-                    let first = timeout_at(self.deadline, first).await.ok()?.ok()?.found;
-                    (!first.segments.is_empty()).then(|| path.clone())
+                    let starts = dates.start..dates.end.min(now);
+                    let first = self.archive.listed(ArchiveScope::Cluster, &name, &starts, 1);
+                    let (first, _) = timeout_at(self.deadline, first).await.ok()?.ok()?.found;
+                    (!first.is_empty()).then(|| path.clone())
                 });
             }
         }
         join_all(searches).await.into_iter().flatten().collect()
+    }
+
+    /// The footage that a removed path leaves, or that an added one gains from another camera.
+    fn footage_that_changes_hands(&self, path: &PathName) -> Vec<NamedFootage> {
+        if self.old.has_name(path) {
+            return self.old.footage_of(path);
+        }
+        let old_name = self.old_name(path);
+        let mut all = self.new.footage_of(path);
+        all.retain(|it| it.name == *path && (old_name == path || self.old.camera_of(path, it.dates.start) != old_name));
+        all
     }
 
     /// Footage keeps its name, whatever happens to the entry.
@@ -186,10 +187,10 @@ impl Plan<'_> {
         let (mut renamed, left): (Vec<_>, Vec<_>) = left.partition(|path| new.renamed_to(path).is_some());
         renamed.retain(|path| old.has_name(path));
         let renamed = ChangeEffect::on_paths(EffectKind::FootageLeft, renamed, |names| {
-            format!("the recordings under {names} keep their name, and follow the settings of the renamed path")
+            format!("the recordings under {names} stay in their folder, and belong to the renamed path")
         });
         let left = ChangeEffect::on_paths(EffectKind::FootageLeft, left, |names| {
-            format!("the recordings under {names} keep their name and the retention that they had")
+            format!("the recordings of {names} keep their name and the retention that they had")
         });
         let inherited = recorded.iter().filter(|path| new.has_name(path) && !old.has_name(path));
         let inherited = ChangeEffect::on_paths(EffectKind::FootageInherited, inherited, |names| {

@@ -46,7 +46,8 @@ impl Plan<'_> {
         }
         let retention = self.retention.clone();
         let planned = self.change.new.clone();
-        spawn_blocking(move || retention.try_on_disks(&trial, &planned)).await.ok()
+        let earlier = self.change.old.clone();
+        spawn_blocking(move || retention.try_on_disks(&trial, Some(&earlier), &planned)).await.ok()
     }
 
     /// The files of a node that these storages have not confirmed.
@@ -76,7 +77,10 @@ impl Retention {
     ) {
         router.add(&(self.clone(), effective), async |(retention, effective), _, TryRecordingChange(trial)| {
             let present = effective();
-            let job = move || retention.try_on_disks(&trial, &Arc::new(trial.change.applied_to(&present)));
+            let job = move || {
+                let earlier = trial.change.reverse().map(|reverse| reverse.applied_to(&present));
+                retention.try_on_disks(&trial, earlier.as_ref(), &Arc::new(trial.change.applied_to(&present)))
+            };
             spawn_blocking(job).await.ok()
         });
         router.add(&self.files, async |files, _, UploadBacklogOf(storages)| backlog(files, storages).await);
