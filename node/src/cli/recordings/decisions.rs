@@ -48,6 +48,10 @@ pub(in crate::cli) struct ForgetArgs {
 
 pub(super) fn release(args: &ReleaseArgs, api: &ApiClient) -> Result<(), ApiClientError> {
     let name = args.path.as_ref().map(PathName::as_str);
+    if let Some(name) = name {
+        // A dry run refuses an unknown path too.
+        api.get_within::<Value>(&format!("/v3/recordings/segments/{name}?limit=1"), DISK_TIMEOUT)?;
+    }
     let RecordingStatus { paths, missing_nodes, .. } = status::fetch(api)?;
     if !missing_nodes.is_empty() {
         complain(&sanitize(&format!("warning: {} could not be asked, and may hold more", missing_nodes.join(", "))));

@@ -13,6 +13,7 @@ use serde_json::{Value, json};
 use url::Url;
 use weft_base::text::{count, sanitize};
 use weft_proto::id::PathName;
+use weft_proto::time::parse_iso8601;
 use weft_recording::limits::RECORDING_LISTING_LIFETIME;
 
 use super::{IntervalArgs, path_name, require_all, size};
@@ -22,6 +23,9 @@ use crate::cli::{complain, local_node, say};
 
 /// The oldest footage may expire during a download.
 const ATTEMPTS_MAX: usize = 4;
+
+/// A shorter time at either end is not worth a sentence.
+const LACK_SECONDS_MIN: f64 = 1.0;
 
 const MISSING_NODES: &str = "weft-missing-nodes";
 
@@ -57,6 +61,9 @@ struct RecordedSpan {
     /// The gaps that the download skips.
     #[serde(default)]
     gaps: Vec<Self>,
+    /// The seconds that repeat earlier dates.
+    #[serde(default)]
+    overlap: f64,
 }
 
 pub(super) fn run(args: &ExportArgs, api: &ApiClient) -> Result<(), ApiClientError> {
@@ -85,9 +92,10 @@ pub(super) fn run(args: &ExportArgs, api: &ApiClient) -> Result<(), ApiClientErr
             .ok_or(error)?;
         complain("Some of the footage was deleted during the export. Starting again without it.");
     };
-    let RecordedSpan { start, duration, gaps } = &spans[0];
+    let RecordedSpan { start, duration, gaps, overlap } = &spans[0];
     let skipped: f64 = gaps.iter().map(|gap| gap.duration).sum();
-    let duration = duration - skipped;
+    let [lacks_at_start, lacks_at_end] = lacking_seconds(args.interval, &spans[0]);
+    let duration = duration - skipped + overlap;
     // A node may fail between the two requests.
     let missing: BTreeSet<String> = [&headers, &download_headers].into_iter().flat_map(missing_nodes).collect();
 
@@ -96,7 +104,7 @@ pub(super) fn run(args: &ExportArgs, api: &ApiClient) -> Result<(), ApiClientErr
         let gaps: Vec<_> = gaps.iter().map(|gap| json!({"start": gap.start, "duration": gap.duration})).collect();
         let summary = json!({
             "file": file, "bytes": bytes, "start": start, "duration": duration, "gaps": gaps, "next": next,
-            "missingNodes": missing,
+            "lacksAtStart": lacks_at_start, "lacksAtEnd": lacks_at_end, "missingNodes": missing,
         });
         say(&summary.to_string());
     } else {
@@ -104,14 +112,25 @@ pub(super) fn run(args: &ExportArgs, api: &ApiClient) -> Result<(), ApiClientErr
         if !gaps.is_empty() {
             say(&format!("It skips {}, {skipped:.1} s in all.", count(gaps.len(), "gap")));
         }
+        for (seconds, which) in [(lacks_at_start, "first"), (lacks_at_end, "last")] {
+            if seconds >= LACK_SECONDS_MIN {
+                say(&format!("It lacks the {which} {seconds:.1} s of the interval."));
+            }
+        }
     }
-    if let Some(next) = spans.get(1) {
-        complain(&sanitize(&format!(
-            "The file ends where the codec or the tracks change. Continue with --start {}",
-            next.start
-        )));
-    }
-    require_all(&missing)
+    require_all(&missing)?;
+    spans.get(1).map_or(Ok(()), |next| {
+        let advice = format!("Continue with --start {}", next.start);
+        Err(ApiClientError::Refused(sanitize(&format!("The file ends where the codec or the tracks change. {advice}"))))
+    })
+}
+
+/// The time before and after a span, as far as the user has asked for it.
+fn lacking_seconds(wanted: IntervalArgs, span: &RecordedSpan) -> [f64; 2] {
+    let Some(start) = parse_iso8601(&span.start).map(|date| date.unix_micros()) else { return [0.0; 2] };
+    let end = start.saturating_add((span.duration * 1e6) as i64);
+    let micros = [wanted.start.map(|first| start - first), wanted.end_micros().map(|last| last - end)];
+    micros.map(|micros| micros.unwrap_or(0).max(0) as f64 / 1e6)
 }
 
 fn missing_nodes(headers: &HeaderMap) -> impl Iterator<Item = String> {

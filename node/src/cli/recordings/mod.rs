@@ -4,6 +4,7 @@ mod decisions;
 mod delete;
 pub(super) mod evacuate;
 mod export;
+mod gaps;
 mod list;
 pub(super) mod status;
 mod verify;
@@ -35,6 +36,13 @@ pub(super) enum RecordingsCommand {
     List {
         #[command(flatten)]
         selection: RecordingSelection,
+        #[command(flatten)]
+        ask: ApiArgs,
+    },
+    /// List the footage of a path that was not stored, or was deleted early
+    Gaps {
+        #[command(flatten)]
+        args: gaps::GapsArgs,
         #[command(flatten)]
         ask: ApiArgs,
     },
@@ -144,6 +152,7 @@ pub(super) fn run(command: RecordingsCommand, source: &LoadSource) -> Exit {
     let api = |args| ApiClient::new(args, source);
     finish(match command {
         RecordingsCommand::List { selection, ask } => list::run(&selection, &api(ask)),
+        RecordingsCommand::Gaps { args, ask } => gaps::run(&args, &api(ask)),
         RecordingsCommand::Export { args, ask } => export::run(&args, &api(ask)),
         RecordingsCommand::Delete { args, ask } => delete::run(&args, &api(ask)),
         RecordingsCommand::Verify { selection, repair, ask } => verify::run(&selection, repair, &api(ask)),
