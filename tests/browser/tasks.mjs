@@ -118,12 +118,13 @@ await run({
     await press('button', 'Rename');
     await fill({ name: 'entrance\n' });
     await confirm('Rename');
-    await sees('.kept a', 'door');
+    await sees('.tl-band i');
     await go('wall?paths=door,gone');
     await sees('.cell:only-child', 'entrance');
     await sees('.alert', 'Removed, or not sending: gone.');
     await go('recordings');
-    await sees('[data-key=door]', 'Earlier footage of entrance');
+    await sees('[data-key=entrance]', 'kB');
+    await lacks('[data-key=door]');
     await press('button', 'Unprotect');
     await press('dialog .primary', 'Unprotect');
     await lacks('dialog, [data-key="Protected footage"]');

@@ -163,7 +163,7 @@ fn note_lasts_as_long_as_the_protection() {
     shop.server.kill_and_start();
     let protected = || shop.ask(OWNER, "GET", "/v3/recordings/protected/gone")["items"].take();
     assert_eq!(protected()[0]["notes"][0]["note"], "1234");
-    shop.ask(OWNER, "POST", &format!("/v3/recordings/unprotect/{}", interval(0, 3)));
+    shop.ask(OWNER, "POST", &format!("/v3/recordings/unprotect/{}", interval(1, 2)));
     assert_eq!(protected(), json!([]));
     shop.ask(OWNER, "POST", &format!("/v3/recordings/protect/{}", interval(1, 2)));
     assert_eq!(protected()[0]["notes"], json!([]));

@@ -172,7 +172,10 @@ export class ClipEditor {
       return `The file ends at ${DATE_FORMATS.second.format(end)}, where the tracks change. Download again for the rest.${warning}`;
     }
     const gaps = Number(headers.get('weft-gap-count'));
-    return `${outcome}${gaps ? ` It skips ${gaps === 1 ? 'one gap' : `${gaps} gaps`}.` : ''}${warning}`;
+    const ends = /** @type {const} */ ([['first', start - interval.start], ['last', interval.end - end]]);
+    const lacking = ends.filter(([, length]) => length >= SECOND).map(([which, length]) => `the ${which} ${lengthText(length)}`);
+    const lack = lacking.length ? ` It lacks ${lacking.join(' and ')}, where there is no footage.` : '';
+    return `${outcome}${lack}${gaps ? ` It skips ${gaps === 1 ? 'one gap' : `${gaps} gaps`}.` : ''}${warning}`;
   }
 
   /** Sets the first format that the server can deliver, and returns its headers. Plain MP4 is limited in length. */

@@ -36,6 +36,8 @@ export class Recordings {
   #known = [];
   /** The events in those intervals, sorted and disjoint. @type {Interval[]} */
   events = [];
+  /** The gaps of the last view that have a known cause. @type {(Interval & { reason: string })[]} */
+  gaps = [];
   /** The footage that is protected from deletion, if the page knows it. @type {Interval[]} */
   protectedFootage = [];
   /** The node's clock minus the viewer's. */
@@ -139,6 +141,13 @@ export class Recordings {
     const response = await this.ask('events', { start: new Date(start).toISOString(), end: new Date(end).toISOString() });
     const found = /** @type {number[][]} */ (await response.json()).map(([from, to]) => ({ start: from, end: to }));
     this.events = Recordings.#merge([...this.events.filter((event) => event.end < start || event.start >= end), ...found]);
+  }
+
+  /** Replaces the gaps by those in an interval. */
+  async loadGaps(/** @type {Interval} */ { start, end }) {
+    const response = await this.ask('gaps', { start: new Date(start).toISOString(), end: new Date(end).toISOString() });
+    const found = /** @type {[number, number, string][]} */ (await response.json());
+    this.gaps = found.map(([from, to, reason]) => ({ start: from, end: to, reason }));
   }
 
   /** Returns the newest footage of the last month, if there is any. */

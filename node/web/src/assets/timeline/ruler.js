@@ -37,9 +37,12 @@ export class Ruler {
   #head = element('div', 'tl-head');
   #events = element('div', 'tl-events');
   #protected = element('div', 'tl-protected');
+  #gaps = element('div', 'tl-gaps');
+  /** @type {Recordings['gaps']} */
+  #knownGaps = [];
   #tipText = element('span');
   tip = element('div', 'tl-tip', { hidden: '', 'aria-hidden': 'true' }, this.#tipText);
-  slider = element('div', 'tl-slider', { role: 'slider', tabindex: '0', 'aria-label': 'Time' }, this.#ticks, this.#band, this.#events, this.#protected, this.#head);
+  slider = element('div', 'tl-slider', { role: 'slider', tabindex: '0', 'aria-label': 'Time' }, this.#ticks, this.#band, this.#gaps, this.#events, this.#protected, this.#head);
   root = element('div', 'tl-ruler', {}, this.slider, this.tip);
   /** The horizontal positions of the pointers that are down. @type {Map<number, number>} */
   #pointers = new Map();
@@ -113,7 +116,9 @@ export class Ruler {
     const [tip, date, { left, width }] = [this.tip, this.dateAt(x), this.slider.getBoundingClientRect()];
     tip.hidden = this.#pointers.size > 1;
     this.on.pointed(tip.hidden || this.dragged !== null ? null : date);
-    this.#tipText.textContent = DATE_FORMATS[this.scale.length > 6 * HOUR ? 'full' : 'second'].format(date);
+    const gap = this.#knownGaps.find(({ start, end }) => start <= date && date < end);
+    const dateText = DATE_FORMATS[this.scale.length > 6 * HOUR ? 'full' : 'second'].format(date);
+    this.#tipText.textContent = gap ? `${dateText}: ${gap.reason}` : dateText;
     // The preview may still widen it.
     const half = Math.max(tip.offsetWidth, PREVIEW_SIZE.width + 4) / 2;
     tip.style.left = `${Math.max(Math.min(x - left, width - half), half)}px`;
@@ -136,17 +141,18 @@ export class Ruler {
    * @param {Recordings} recordings
    * @param {number} position
    */
-  draw({ footage, events, protectedFootage }, position) {
+  draw({ footage, events, protectedFootage, gaps }, position) {
+    this.#knownGaps = gaps;
     const { scale } = this;
     const width = this.slider.clientWidth;
     if (!width) return;
     place(this.#head, scale.share(position));
     const pixel = (/** @type {number} */ date) => Math.round(Math.min(Math.max(scale.share(date), 0), 1) * width);
-    const bars = [footage, events, protectedFootage].map((all) => Ruler.#bars(all.filter((one) => one.end > scale.start && one.start < scale.end), pixel));
+    const bars = [footage, events, protectedFootage, gaps].map((all) => Ruler.#bars(all.filter((one) => one.end > scale.start && one.start < scale.end), pixel));
     const state = JSON.stringify([width, scale.length, Math.round((scale.end / scale.length) * width), bars]);
     if (state === this.#drawn) return;
     this.#drawn = state;
-    [this.#band, this.#events, this.#protected].forEach((row, at) => {
+    [this.#band, this.#events, this.#protected, this.#gaps].forEach((row, at) => {
       row.replaceChildren(...bars[at].map(({ start, end }) => place(element('i'), start / width, end / width)));
     });
     this.#ticks.replaceChildren(...scale.ticks(width).map(({ date, isDay, label }) => {

@@ -278,13 +278,14 @@ export class Timeline {
   async #refresh() {
     const { recordings, scale } = this;
     const isWhole = this.#due.view <= performance.now();
-    // Events only annotate the footage, so a failure to load them must not hide it.
+    const view = { start: scale.start, end: scale.end + SECOND };
+    // Events and gaps only annotate the footage, so a failure to load them must not hide it.
     const load = (/** @type {Interval} */ interval) => Promise.all([recordings.load(interval), recordings.loadEvents(interval).catch(() => {})]);
     this.#isLoading = true;
     this.#due = { newest: performance.now() + REFRESH_NEWEST, view: isWhole ? performance.now() + REFRESH_VIEW : this.#due.view };
     try {
       if (this.root.hidden) await this.#discover();
-      else if (isWhole) await load({ start: scale.start, end: scale.end + SECOND });
+      else if (isWhole) await Promise.all([load(view), recordings.loadGaps(view).catch(() => {})]);
       else if (scale.followsNow) await load({ start: scale.now() - MINUTE, end: scale.now() + MINUTE });
       this.#failure = '';
     } catch (error) {
@@ -311,6 +312,13 @@ export class Timeline {
     this.#moved(true);
   }
 
+  /** Explains the last gap in the view, also to those who cannot point at it. */
+  #latestGap() {
+    const { recordings, scale } = this;
+    const gap = recordings.gaps.findLast(({ start, end }) => end > scale.start && start < scale.end);
+    return gap && `No footage for ${lengthText(gap.end - gap.start)} from ${DATE_FORMATS.full.format(gap.start)}: ${gap.reason}.`;
+  }
+
   #draw(hasSought = false) {
     const { replay, ruler, scale, recordings, host: { player } } = this;
     const { pause, sound, date, clip, later, longer, shorter, live, previous, next } = this.#buttons;
@@ -327,7 +335,7 @@ export class Timeline {
     const absent = recordings.missingNodes && `Footage may be missing: no answer from node ${recordings.missingNodes}.`;
     for (const [target, text] of /** @type {const} */ ([
       [this.#time, DATE_FORMATS.second.format(position)], [this.#day, DATE_FORMATS.zonedDay.format(position)],
-      [this.#zoom, lengthText(scale.length)], [this.#note, this.#failure || absent || (replay.isActive && player.facts.hasVideo === false ? 'Audio only.' : '')],
+      [this.#zoom, lengthText(scale.length)], [this.#note, this.#failure || absent || this.#latestGap() || (replay.isActive && player.facts.hasVideo === false ? 'Audio only.' : '')],
       [live, replay.isActive ? 'Go live' : 'Live'],
     ])) write(target, text);
     setIcon(pause, player.paused ? 'play' : 'pause', player.paused ? 'Play' : 'Pause');

@@ -36,7 +36,8 @@ export interface RecordingProblem { kind: string; severity: string; subject: str
 export interface Amount { segments: number; bytes: number }
 
 export interface PathFootage {
-  name: string; node: string | null; state: string; reason: string | null; oldest: string | null; missingCopies: number; retentionSeconds: number | null;
+  name: string; node: string | null; state: string; reason: string | null; oldest: string | null; expires: string | null;
+  missingCopies: number; retentionSeconds: number | null;
   local: Amount; stored: Amount | null; uploadBacklog: Amount; held: Amount;
 }
 
@@ -60,6 +61,7 @@ export interface Frame {
 export interface Camera {
   name: string; title: string; actions: string[]; linkActions: string[]; ready: boolean; tracks: string[]; recording: string; smallRendition: string | null;
   kind?: 'camera' | 'rendition' | 'footage'; original?: string | null; formerNames?: string[]; retentionSeconds?: number; offlineSince?: string | null;
+  hasFootage?: boolean;
   problems?: { code: string; title: string; since: string; cause: string | null }[];
 }
 

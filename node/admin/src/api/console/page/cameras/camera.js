@@ -35,8 +35,6 @@ let player = null;
 
 /** @type {Loaded<Viewer>} */
 const others = new Loaded();
-/** The camera's earlier names that still have footage. @type {Loaded<string[]>} */
-const earlier = new Loaded();
 /** @type {Loaded<RecordingStatus>} */
 const status = new Loaded();
 const protection = new ProtectionList();
@@ -93,17 +91,14 @@ function picture(camera, player, timeline) {
 }
 
 /** @type {(camera: Camera, viewer: Viewer) => Child} */
-function footageFacts({ name, kind, recording, retentionSeconds, formerNames = [] }, { isAdministrator }) {
-  const withFootage = (/** @type {string} */ path) => get(`console/playback/list${toQuery({ path })}`).then((spans) => (spans.length ? [path] : []), () => []);
-  const names = earlier.use(formerNames.join(), async () => (await Promise.all(formerNames.map(withFootage))).flat()).value ?? [];
+function footageFacts({ name, kind, recording, retentionSeconds }, { isAdministrator }) {
   const isKept = kind !== 'footage' && retentionSeconds !== undefined && (RECORDED.includes(recording) || open?.timeline.root.hidden === false);
   const all = isKept && isAdministrator && status.use(String(Math.floor(performance.now() / STATUS_INTERVAL)), () => get('v3/recordings/status')).value;
   const allowed = all && diskAllowance(all, name);
   return h('p.soft.kept', {},
     kind === 'camera' && !RECORDED.includes(recording) && 'This camera is not recorded. ',
     isKept && `Footage is kept for ${keptFor(retentionSeconds)}. `, allowed && ['The disk has room for ', allowed, '. '],
-    open?.timeline.root.hidden === false && [h('a', { href: href('recordings', { camera: name }) }, 'Browse its recordings'), '. '],
-    names.length > 0 && ['Footage from before it was renamed: ', names.map((path, index) => [index > 0 && ', ', pathLink(path, path)]), '.']);
+    open?.timeline.root.hidden === false && [h('a', { href: href('recordings', { camera: name }) }, 'Browse its recordings'), '. ']);
 }
 
 /** Changing the camera keeps the time. */
@@ -168,5 +163,5 @@ export function closeCamera() {
   open?.timeline.close();
   open = null;
   player = null;
-  for (const loaded of [others, earlier, status, protection]) loaded.clear();
+  for (const loaded of [others, status, protection]) loaded.clear();
 }

@@ -21,6 +21,8 @@ import { titleOf } from '../shell/titles.js';
 /** Milliseconds between two requests. The nodes count their files for each. */
 const REFRESH = 10000;
 
+const REMOVED = 'Removed, or not sending';
+
 /** @type {Loaded<RecordingStatus>} */
 const loaded = new Loaded();
 /** The titles and problems of the rows that are shown. @type {Loaded<Viewer>} */
@@ -39,8 +41,8 @@ export const footageView = {
   lead(viewer, frame) {
     const title = h('div.title', {}, h('h1', {}, 'Recordings'),
       viewer.isAdministrator && h('button.end', { onclick: reporting(editRecordingDefaults) }, 'Defaults…'), searchBox('Search cameras'));
-    const recorded = viewer.items.filter(({ actions, kind, recording }) => (
-      actions.includes('playback') && (kind === 'footage' || (kind === 'camera' && RECORDED.includes(recording)))));
+    const recorded = viewer.items.filter(({ actions, kind, recording, hasFootage }) => (
+      actions.includes('playback') && (kind === 'footage' || (kind === 'camera' && (hasFootage || RECORDED.includes(recording))))));
     const pictures = picturePanel(recorded);
     if (!viewer.isAdministrator) return [title, pictures, h('section.panel', {}, staffTable(viewer.items), pager(viewer.itemCount))];
     if (!frame) return null;
@@ -57,19 +59,13 @@ function staffTable(/** @type {Camera[]} */ cameras) {
   if (!playable.length) return nothing('There are no recordings that you may play.');
   return table(playable, ({ name }) => name, [
     { title: 'Camera', kind: 'wide', cell: ({ name }) => pathLink(name) },
-    { title: 'State', kind: 'wide', cell: (camera) => (camera.kind === 'footage' ? fateOf(camera.name, cameras) : stateOf(camera)) },
+    { title: 'State', kind: 'wide', cell: (camera) => (camera.kind === 'footage' ? REMOVED : stateOf(camera)) },
     { title: 'Kept for', kind: 'number', cell: ({ kind, recording, retentionSeconds = 0 }) => (kind === 'camera' && RECORDED.includes(recording) ? keptFor(retentionSeconds) : '–') },
   ]);
 }
 
 function stateOf(/** @type {Camera} */ camera) {
   return recordingMark(camera) || (camera.recording === 'armed' ? 'Records events' : 'Recording is off');
-}
-
-/** Explains a name that has only footage. @type {(name: string, cameras: Camera[]) => string} */
-function fateOf(name, cameras) {
-  const renamed = cameras.find(({ formerNames }) => formerNames?.includes(name));
-  return renamed ? `Earlier footage of ${titleOf(renamed.name)}` : 'Removed, or not sending';
 }
 
 /** @type {(status: RecordingStatus, frame: Frame, viewer: Viewer, key: string) => Child} */
@@ -114,7 +110,8 @@ function footageTable(paths, cameras, status, frame) {
   const rows = paths.map((path) => {
     const camera = cameras.find(({ name }) => name === path.name);
     const stop = camera?.problems?.find(({ code }) => code === 'notRecorded');
-    if (camera?.kind === 'footage') return { ...path, state: 'footage', reason: fateOf(path.name, cameras), retentionSeconds: null };
+    const expiry = path.expires ? `Its last footage expires at ${time(path.expires)}` : 'Its footage does not expire';
+    if (camera?.kind === 'footage') return { ...path, state: 'footage', reason: path.local.segments ? `${REMOVED}. ${expiry}` : REMOVED, retentionSeconds: null };
     return stop ? { ...path, state: 'stopped', reason: `Since ${time(stop.since)}: ${stop.cause}` } : path;
   });
   const note = (/** @type {PathFootage} */ { state, reason, missingCopies }) => (

@@ -57,12 +57,8 @@ export function picturePanel(cameras) {
   }));
   const found = value?.subject === `${path} ${day}` && value;
   const names = new Set([...cameras.map(({ name }) => name), path]);
-  const label = (/** @type {string} */ name) => {
-    const renamed = cameras.find(({ formerNames }) => formerNames?.includes(name));
-    return renamed ? `${titleOf(renamed.name)}, as ${name}` : titleOf(name);
-  };
   const controls = h('div.buttons', {},
-    menu('Camera', [...names].map((name) => [name, label(name)]), path, (camera) => refine({ camera })),
+    menu('Camera', [...names].map((name) => [name, titleOf(name)]), path, (camera) => refine({ camera })),
     h('input', { type: 'date', 'aria-label': 'Day', value: found ? found.day : day, onchange: ({ target }) => refine({ camera: path, day: target.value }) }));
   /** @type {(title: string, moments: Moment[]) => Child} */
   const row = (title, moments) => moments.length > 0 && [

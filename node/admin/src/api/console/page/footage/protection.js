@@ -44,8 +44,15 @@ export class ProtectionList {
       redraw();
       return count(segments, 'segment');
     };
-    if (isProtected) return request('protect').then((segments) => `Protected from deletion: ${segments}.`, explain);
-    const effect = h('p', {}, 'Whole segments lose their protection. Those that are older than their retention are then deleted.');
+    const later = end > Date.now() ? `, and all that is recorded until ${time(new Date(end).toISOString())}` : '';
+    if (isProtected) return request('protect').then((segments) => `Protected from deletion: ${segments}${later}.`, explain);
+    const isMeant = (/** @type {ProtectedFootage} */ one) => one.path === path && Date.parse(one.start) === start && Date.parse(one.end) === end;
+    const notes = (this.#loaded.value?.items ?? []).filter(isMeant).flatMap((one) => one.notes.map((it) => `“${it.note}”`));
+    const [from, to] = [start, end].map((date) => time(new Date(date).toISOString()));
+    const effect = [
+      h('p', {}, `${notes.join(', ') || 'The clip'} of ${titleOf(path)}, from ${from} to ${to}, is no longer protected.`),
+      h('p', {}, 'Its footage is deleted once it is older than its retention, unless another protection needs it.'),
+    ];
     confirmAction('End the protection?', 'Unprotect', effect, async () => `No longer protected: ${await request('unprotect')}.`);
     return '';
   }
@@ -57,8 +64,8 @@ export class ProtectionList {
     const link = (path, at, text) => h('div', {}, h('a', { href: href('path', { path, at }) }, text));
     return [
       [...gaps].map((cause) => alert('warning', `The list of protected footage may be incomplete. ${cause}`)),
-      items.length > 0 && panel('Protected footage', null, table(items, ({ path, start }) => `${path} ${start}`, [
-        { title: 'Note', kind: 'wide', cell: ({ path, start, notes }) => (notes.length ? notes.map((one) => link(path, one.start, one.note)) : link(path, start, 'No note')) },
+      items.length > 0 && panel('Protected footage', null, table(items, ({ path, start, end, notes }) => `${path} ${start} ${end} ${notes[0]?.note}`, [
+        { title: 'Note', kind: 'wide', cell: ({ path, start, notes }) => link(path, start, notes[0]?.note ?? 'No note') },
         { title: 'Camera', cell: ({ path }) => titleOf(path) },
         { title: 'From', cell: ({ start }) => time(start) },
         { title: 'To', cell: ({ end }) => time(end) },
