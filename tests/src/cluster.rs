@@ -5,7 +5,7 @@
 
 mod invariants;
 mod node;
-mod shifted_clock;
+pub(crate) mod shifted_clock;
 mod timers;
 
 use std::collections::BTreeMap;

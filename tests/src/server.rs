@@ -161,6 +161,16 @@ impl Server {
         self.start_again();
     }
 
+    /// Ends the server, and starts it again with a wall clock that is this many days ahead.
+    pub fn restart_days_later(&mut self, days: i64) {
+        self.terminate();
+        let configuration = std::fs::read_to_string(self.folder().join("weft.yml")).expect("read the configuration");
+        let mut command = Launcher::new(self.folder()).command(&configuration);
+        command.arg("weft.yml").env("LD_PRELOAD", crate::cluster::shifted_clock::build(self.folder(), days));
+        self.process = Process::start("the server", command);
+        assert!(self.is_up(), "the server did not start again; it said:\n{}", self.process.log());
+    }
+
     /// Starts a server that has ended, with the same folder and ports.
     pub fn start_again(&mut self) {
         let configuration = std::fs::read_to_string(self.folder().join("weft.yml")).expect("read the configuration");

@@ -21,7 +21,7 @@ int clock_gettime(clockid_t clock, struct timespec *time) {
 }"#;
 
 /// Builds it in `folder`, and returns the file for `LD_PRELOAD`.
-pub(super) fn build(folder: &Path, days: i64) -> PathBuf {
+pub(crate) fn build(folder: &Path, days: i64) -> PathBuf {
     let [source, library] = [SOURCE_FILE, &format!("clock{days}.so")].map(|name| folder.join(name));
     std::fs::write(&source, SOURCE).expect("write the source");
     let mut compiler = Command::new("cc");

@@ -11,8 +11,6 @@ use weft_tests::{http, ports};
 use super::edges::{add_path, join_edge};
 use crate::recording::support::run_weft;
 
-const ALL_TIME: &str = "start=2020-01-01T00:00:00Z&end=2100-01-01T00:00:00Z";
-
 #[test]
 fn core_nodes_export_the_edges() {
     let _limit = Deadline::seconds(120);
@@ -72,16 +70,29 @@ fn absent_edge_fails_only_requests_about_its_paths() {
     let [start, _] = ["deck", "till"].map(stored_start);
     let delete = format!("/v3/recordings/deletesegment?path=deck&start={start}");
     assert_eq!(cluster.nodes[shop].send("DELETE", &delete, &Value::Null).status, 409);
-    let unprotect = format!("/v3/recordings/unprotect/deck?{ALL_TIME}");
+    let all_time =
+        format!("start=2020-01-01T00:00:00Z&end={}", weft_base::clock::rfc3339_millis(std::time::SystemTime::now()));
+    let unprotect = format!("/v3/recordings/unprotect/deck?{all_time}");
     assert_eq!(cluster.nodes[ship].send("POST", &unprotect, &Value::Null).status, 409);
 
     cluster.nodes[shop].kill();
     cluster.wait("the edge to be down", |cluster| cluster.sees(0, shop, "down"));
     let status = |method, route: &str| cluster.nodes[0].send(method, route, &Value::Null).status;
     assert_eq!(status("DELETE", &delete), 200);
-    let protect = |path| status("POST", &format!("/v3/recordings/protect/{path}?{ALL_TIME}"));
+    let protect = |path| status("POST", &format!("/v3/recordings/protect/{path}?{all_time}"));
     assert_eq!(["deck", "lobby", "door", "till"].map(protect), [200, 200, 503, 503]);
     let gone = "0b8f6d0e-5c1a-4d5e-9a53-2f4b7c9e1a10";
     assert_eq!(status("GET", &format!("/v3/rtspsessions/get/{gone}")), 404);
     assert_eq!(status("POST", &format!("/v3/rtspsessions/kick/{gone}")), 404);
+
+    // The camera has left the edge, and the core node has restarted, but the edge still has its footage.
+    assert_eq!(
+        cluster.nodes[0].send("PATCH", "/v3/config/paths/patch/door", &json!({"sourceNodes": ["a"]})).status,
+        200
+    );
+    cluster.nodes[0].kill();
+    cluster.nodes[0].start();
+    cluster.wait("the list to name the edge", |cluster| {
+        cluster.nodes[0].get("/v3/recordings/segments/door").is_some_and(|page| page["missingNodes"] == json!(["shop"]))
+    });
 }

@@ -2,8 +2,10 @@
 
 use std::fs;
 use std::process::Command;
+use std::time::SystemTime;
 
 use serde_json::Value;
+use weft_base::clock::rfc3339_millis;
 use weft_tests::cluster::{Cluster, Setup};
 use weft_tests::server::Server;
 use weft_tests::{tools, wait};
@@ -11,7 +13,9 @@ use weft_tests::{tools, wait};
 use super::support::{call, write_days};
 use super::{listed_segments, stored_files};
 
-const PROTECT_ALL: &str = "/v3/recordings/protect/cam?start=2020-01-01T00:00:00Z&end=2100-01-01T00:00:00Z";
+fn protect_all() -> String {
+    format!("/v3/recordings/protect/cam?start=2020-01-01T00:00:00Z&end={}", rfc3339_millis(SystemTime::now()))
+}
 
 #[test]
 fn marks_survive_deletion_of_empty_files() {
@@ -24,7 +28,7 @@ fn marks_survive_deletion_of_empty_files() {
     let stored = wait::until("the upload", 60, || stored_files(storage.path()).pop());
     let marks = [local, stored].map(|file| file.with_extension("mp4.protected"));
     wait::until("both marks", 30, || {
-        call(server.api_address(), "POST", PROTECT_ALL, &Value::Null);
+        call(server.api_address(), "POST", &protect_all(), &Value::Null);
         marks.iter().all(|mark| mark.exists()).then_some(())
     });
 
@@ -40,7 +44,7 @@ fn full_disk_takes_an_empty_mark() {
     let _publisher = cluster.publish_numbered(0, "cam", 1);
     cluster.wait("a segment", |_| listed_segments(api).iter().any(|it| it["duration"].as_f64() > Some(0.0)));
     cluster.nodes[0].fill_disk();
-    let answer = call(api, "POST", PROTECT_ALL, &Value::Null);
+    let answer = call(api, "POST", &protect_all(), &Value::Null);
     assert_eq!(answer.status, 200, "{}", answer.body);
     assert_eq!(listed_segments(api)[0]["protected"], true);
 }

@@ -1,6 +1,6 @@
-//! An upgrade deletes none of the footage that release 0.4.0 was keeping.
+//! An upgrade deletes none of the footage that the releases 0.4.0 and 0.5.0 were keeping.
 //!
-//! `tests/released/make-66dc123e-footage` has made the archive, and describes each path. The node last ran in June 2025.
+//! `tests/released/make-footage` has made the archives, and describes each path. Each node last ran in June 2025.
 //! A standalone node does not count the time in which it was off, so the footage has the same age on any later day.
 
 use std::fs;
@@ -11,7 +11,7 @@ use std::process::Command;
 use serde_json::json;
 use weft_tests::deadline::Deadline;
 use weft_tests::process::Process;
-use weft_tests::{ports, rust_files, tools, wait};
+use weft_tests::{http, ports, rust_files, tools, wait};
 
 use super::support::{change, count_existing, wait_status};
 
@@ -57,11 +57,27 @@ fn wait_rounds(folder: &Path) {
 }
 
 #[test]
-fn upgrade_deletes_nothing() {
+fn upgrade_from_0_4_deletes_nothing() {
+    upgrade_deletes_nothing("66dc123e", |_| {});
+}
+
+#[test]
+fn upgrade_from_0_5_deletes_nothing() {
+    upgrade_deletes_nothing("86859979", |api| {
+        let list = |route: &str| http::get(api, &format!("/v3/recordings/{route}")).unwrap().json()["items"].take();
+        let notes: Vec<_> =
+            list("protected/evidence").as_array().unwrap().iter().map(|row| row["notes"][0]["note"].clone()).collect();
+        assert_eq!(notes, [json!("burglary"), json!(null)]);
+        // One segment is from before the rename, and one from after it.
+        assert_eq!(list("segments/new-name").as_array().unwrap().len(), 2);
+    });
+}
+
+fn upgrade_deletes_nothing(commit: &str, check: impl Fn(SocketAddr)) {
     let _limit = Deadline::seconds(240);
     let home = tempfile::tempdir().unwrap();
     let folder = home.path();
-    let archive = rust_files::root().join("tests/released/66dc123e-footage.tar.xz");
+    let archive = rust_files::root().join(format!("tests/released/{commit}-footage.tar.xz"));
     tools::run(Command::new("tar").arg("-xJf").arg(archive).arg("-C").arg(folder));
     let footage = segments_below(folder);
     let api = SocketAddr::from(([127, 0, 0, 1], ports::tcp()));
@@ -72,6 +88,7 @@ fn upgrade_deletes_nothing() {
         wait_rounds(folder);
         let lost: Vec<_> = footage.iter().filter(|file| !file.exists()).collect();
         assert!(lost.is_empty(), "{lost:#?}");
+        check(api);
     }
 
     // The footage is old enough to expire, so the clock alone has not saved it.

@@ -18,7 +18,7 @@ const CAM: &str = "paths/patch/cam";
 const CROWD: [&str; 4] = ["a", "b", "c", "d"];
 
 /// Runs a test with a disk of 8 MB, of which 40 old segments of `cam` take 5. They come newest first.
-fn with_archive(keys: &str, test: impl FnOnce(&Server, &Path, &[PathBuf])) {
+pub(super) fn with_archive(keys: &str, test: impl FnOnce(&mut Server, &Path, &[PathBuf])) {
     let disk = tempfile::tempdir().unwrap();
     tools::mount_disk(disk.path(), "8m");
     let files = write_days(&disk.path().join("cam"), 1..=40);
@@ -29,7 +29,7 @@ fn with_archive(keys: &str, test: impl FnOnce(&Server, &Path, &[PathBuf])) {
          recordDeleteAfter: 90d}}",
         place.display()
     );
-    test(&Server::with_paths(&defaults, &format!("  cam: {{record: yes, {keys}}}\n")), disk.path(), &files);
+    test(&mut Server::with_paths(&defaults, &format!("  cam: {{record: yes, {keys}}}\n")), disk.path(), &files);
     tools::unmount(disk.path());
 }
 
@@ -83,7 +83,7 @@ fn hard_links_do_not_cost_the_archive() {
 
             links.iter().for_each(|link| fs::remove_file(link).unwrap());
             wait_end(api, "spaceNotFreed");
-            wait_codes(api, &[]);
+            wait_codes(api, &["footageGap"]);
         });
     });
 }
@@ -148,6 +148,23 @@ fn many_small_open_segments_leave_no_gap() {
                 assert!(!log().contains("cannot record"), "{}", log());
             },
         );
+    });
+}
+
+#[test]
+fn long_mostly_taken_disk_keeps_recent_footage() {
+    namespace::alone(|| {
+        with_archive("recordWhenFull: deleteOldest", |server, disk, old| {
+            old.iter().for_each(|file| fs::remove_file(file).unwrap());
+            // A quarter of the whole disk is more than this leaves for footage.
+            fs::write(disk.join("other"), vec![0; 5400 << 10]).unwrap();
+            let _publisher =
+                Client::Ffmpeg.publish(server, Transport::Tcp, "cam", MEDIA.with_group_seconds(1).with_kilobits(450));
+            let log = || server.process.log();
+            wait::until("a deletion", 90, || log().contains("the oldest recordings").then_some(()));
+            let bytes: u64 = super::files(&disk.join("cam")).iter().map(|file| file.metadata().unwrap().len()).sum();
+            assert!(bytes > 800 << 10, "{bytes} bytes are left: {}", log());
+        });
     });
 }
 

@@ -8,10 +8,12 @@ use std::process::Command;
 
 use serde_json::json;
 use weft_proto::media::Kind;
+use weft_proto::recording::RecordingFormat;
 use weft_tests::clients::packets;
 use weft_tests::{http, tools};
 
 use super::footage::{Footage, date, serve};
+use super::support::change;
 use super::{decode, download};
 
 /// Downloads a clip, and returns its start, end and gaps.
@@ -52,6 +54,22 @@ fn overlapping_recorders_form_one_clip() {
         assert_eq!((start, gaps), (date(0), String::new()));
         footage.assert_in(&clip);
         assert!(shown_millis(&clip).into_iter().eq((0..250).map(|frame| frame * 40)), "{format}");
+    }
+}
+
+#[test]
+fn overlapping_cameras_both_play_from_inside_a_segment() {
+    let (server, playback) = serve("");
+    let footage = Footage::new(9);
+    footage.record(server.folder());
+    footage.record_as(server.folder(), "door", RecordingFormat::Fmp4);
+    change(server.api_address(), "POST", "paths/add/door", &json!({}));
+    change(server.api_address(), "POST", "paths/rename/door", &json!({"name": "cam"}));
+    let clip = server.folder().join("clip.mp4");
+    for format in ["fmp4", "mp4"] {
+        get(playback, 2, &format!("duration=60&gaps=skip&format={format}"), &clip);
+        let frames: Vec<_> = packets(&clip, Kind::Video).into_iter().map(|packet| packet.data).collect();
+        assert!(frames.len() == 350 && frames[..175] == frames[175..], "{format}: {} frames", frames.len());
     }
 }
 
