@@ -71,6 +71,13 @@ impl DrillSite<'_> {
                 let interval = format!("start=2000-01-01T00:00:00Z&end={:.3}", jiff::Timestamp::now());
                 self.send(node, &format!("POST /v3/recordings/protect/{path}?{interval}"), &Value::Null)?;
                 self.ledger.protect(path, self.cameras.now());
+                if next.old_nodes.is_empty() {
+                    // Another protection of the same segments ends, which must not affect the first.
+                    let other = interval.replace("2000", "2001");
+                    for verb in ["protect", "unprotect"] {
+                        self.send(node, &format!("POST /v3/recordings/{verb}/{path}?{other}"), &Value::Null)?;
+                    }
+                }
             }
             DrillStep::Export { path } => {
                 self.cli(node, &format!("recordings export {path} ../clip.mp4 --start 24h --force"))?;
@@ -97,7 +104,9 @@ impl DrillSite<'_> {
     /// Fails unless the last export has all that is owed.
     pub(super) fn check_export(&mut self, path: &str) -> Result<()> {
         let frames = frames_in(&fs::read(self.machines.folder.join("clip.mp4")).unwrap_or_default());
-        self.ledger.settle(path, &frames, self.cameras.now()).map_err(|error| format!("in the export, {error}"))
+        self.ledger
+            .check_same_camera(path, &frames, self.cameras.now())
+            .map_err(|error| format!("in the export, {error}"))
     }
 
     /// The newest revision of the configuration.

@@ -201,7 +201,9 @@ fn record<T: DrillTurn>(outcome: &DrillOutcome<T>, journal: &mut Journal) {
     if process::is_interrupted() {
         return journal.stop(RunStatus::Interrupted, "by the operator".into());
     }
-    for &rule in T::RULES {
+    // The verdict comes from these counts, so the broken rule must be among them.
+    let unlisted = outcome.violation.iter().map(|(rule, _)| rule).filter(|rule| !T::RULES.contains(rule));
+    for &rule in T::RULES.iter().chain(unlisted) {
         let count = outcome.violation.iter().filter(|(broken, _)| *broken == rule).count();
         journal.weft.rules.push(ProbeResult::count(
             format!("violations of \"{}\"", rule.title()),

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::machines::Listener;
+use super::machines::{DISK_PAUSE, Listener};
 use super::site::{DrillSite, SHARE};
 use super::step::{DrillFault, EDGE};
 use crate::experiment::Result;
@@ -32,6 +32,12 @@ impl DrillSite<'_> {
             }
             DrillFault::FullDisk { node } => {
                 self.inject(node, json!({"plane": "disk", "diskFull": true}))?;
+                &[]
+            }
+            DrillFault::PausingDisk { node } => {
+                self.machines.pause_disk(node)?;
+                // The step is taken in the second half of the pause.
+                std::thread::sleep(DISK_PAUSE / 2);
                 &[]
             }
             DrillFault::NoSpaceToRecord => {
@@ -72,7 +78,7 @@ impl DrillSite<'_> {
             DrillFault::NodeDown { node } => self.start(&self.model.clone(), node, None),
             DrillFault::EdgeCutOff => self.lift(EDGE),
             DrillFault::SlowDisks => self.running_cores().iter().try_for_each(|node| self.lift(node)),
-            DrillFault::FullDisk { node } => self.lift(node),
+            DrillFault::FullDisk { node } | DrillFault::PausingDisk { node } => self.lift(node),
             DrillFault::NoSpaceToRecord => self.set_min_free("auto"),
             DrillFault::AbsentStorage => self.machines.rename(UNMOUNTED, SHARE),
             DrillFault::CameraOutage { .. } => {

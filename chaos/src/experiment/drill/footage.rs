@@ -9,7 +9,7 @@ use super::model::Settings;
 use crate::experiment::Result;
 use crate::probe::stamp::Stamp;
 
-/// The short retention. A segment expires by its start, so its last frame is younger by up to the second value.
+/// The short retention. Before 0.6.0 a segment expires by its start, so its last frame is younger by up to the second value.
 pub(super) const SHORT_SECONDS: u32 = 20;
 const SEGMENT_SECONDS_MAX: u32 = 7;
 
@@ -21,100 +21,122 @@ pub(super) type Frames = BTreeSet<(u16, u32)>;
 
 #[derive(Default)]
 pub(super) struct FootageLedger {
-    paths: BTreeMap<String, PathAccount>,
+    owed: Frames,
+    protected: Frames,
+    /// The id of each camera's entry.
+    entries: BTreeMap<u16, u16>,
+    accounts: BTreeMap<u16, EntryAccount>,
 }
 
 #[derive(Default)]
-struct PathAccount {
-    owed: Frames,
-    protected: Frames,
-    /// The id of the entry of each camera that has had this name.
-    entries: BTreeMap<u16, u16>,
-    /// The last frame that each entry has given the short retention.
-    shortened: BTreeMap<u16, u32>,
-    /// For each deleted entry, the later one of this name whose retention its footage follows.
-    heirs: BTreeMap<u16, u16>,
+struct EntryAccount {
+    /// Its name now, unless it is deleted.
+    name: Option<String>,
+    /// All names that its footage may be listed under.
+    names: BTreeSet<String>,
+    /// If it has ever been deleted, others may have taken its footage over.
+    was_deleted: bool,
+    /// The entries whose retention that footage may follow.
+    heirs: BTreeSet<u16>,
+    /// The last frame that has been given the short retention.
+    shortened: Option<u32>,
 }
 
 impl FootageLedger {
     /// Reports settings that may have been in force until frame `now`.
     pub(super) fn follow(&mut self, settings: &Settings, now: u32) {
-        let exists = |id: &u16| settings.paths.values().any(|entry| entry.id == *id);
+        self.accounts.values_mut().for_each(|account| account.name = None);
         for (path, entry) in &settings.paths {
-            let account = self.account(path);
-            account.entries.insert(entry.camera, entry.id);
-            // An entry that is added with the short retention takes over nothing.
-            if !entry.is_short {
-                let deleted = account.entries.values().filter(|id| !exists(id));
-                account.heirs.extend(deleted.map(|id| (*id, entry.id)));
-            }
+            self.entries.insert(entry.camera, entry.id);
+            let account = self.accounts.entry(entry.id).or_default();
+            account.name = Some(path.clone());
+            account.names.insert(path.clone());
         }
-        // Footage follows its entry under all names that the entry has had.
-        for entry in settings.paths.values().filter(|entry| entry.is_short) {
-            for account in self.paths.values_mut() {
-                account.shorten(entry.id, now + SEGMENT_SECONDS_MAX * FPS);
+        let mut shared_names = BTreeMap::<u16, BTreeSet<String>>::new();
+        for (id, account) in &self.accounts {
+            shared_names.insert(*id, account.names.clone());
+        }
+        for (id, account) in &mut self.accounts {
+            account.was_deleted |= account.name.is_none();
+            for (path, entry) in &settings.paths {
+                if account.was_deleted && !account.names.is_disjoint(&shared_names[&entry.id]) {
+                    account.names.insert(path.clone());
+                    // An entry that is added with the short retention takes over nothing.
+                    account.heirs.extend(Some(entry.id).filter(|_| !entry.is_short && account.name.is_none()));
+                }
+                if entry.is_short && (entry.id == *id || account.heirs.contains(&entry.id)) {
+                    account.shortened = Some(now + SEGMENT_SECONDS_MAX * FPS);
+                }
             }
         }
     }
 
-    /// Marks all that is still owed as protected.
+    /// Marks all that a path still owes as protected, whatever its name was then.
     pub(super) fn protect(&mut self, path: &str, now: u32) {
-        let account = self.account(path);
-        account.expire(now);
-        account.protected = account.owed.clone();
+        self.expire(now);
+        let own = self.owed_by(path);
+        self.protected.extend(own);
     }
 
-    pub(super) fn add(&mut self, path: &str, fetched: &Frames) {
-        self.account(path).owed.extend(fetched);
+    pub(super) fn add(&mut self, fetched: &Frames) {
+        self.owed.extend(fetched);
     }
 
-    pub(super) fn write_off(&mut self, path: &str, lost: &Frames) {
-        self.account(path).owed.retain(|frame| !lost.contains(frame));
+    pub(super) fn write_off(&mut self, lost: &Frames) {
+        self.owed.retain(|frame| !lost.contains(frame));
     }
 
-    /// Fails if a path shows a camera that never had its name.
-    pub(super) fn check_cameras(&mut self, path: &str) -> Result<()> {
-        let PathAccount { entries, owed, .. } = self.account(path);
-        let stranger = owed.iter().find(|(camera, _)| !entries.contains_key(camera));
+    /// Fails if a path shows a camera that has another name now, or has never had this one.
+    pub(super) fn check_cameras(&self, path: &str, fetched: &Frames) -> Result<()> {
+        let is_in_use = self.accounts.values().any(|account| account.name.as_deref() == Some(path));
+        let may_show = |account: &EntryAccount| {
+            account.name.as_deref() == Some(path) || account.names.contains(path) && (account.was_deleted || !is_in_use)
+        };
+        let stranger = fetched.iter().find(|(camera, _)| !self.account_of(*camera).is_some_and(may_show));
         stranger.map_or(Ok(()), |(camera, _)| Err(format!("the footage of {path} shows camera {camera}")))
     }
 
-    /// Fails if frames are missing. Otherwise the fetched ones are owed from now on.
-    pub(super) fn settle(&mut self, path: &str, fetched: &Frames, now: u32) -> Result<()> {
-        let account = self.account(path);
-        account.expire(now);
-        let missing: Vec<_> = account.owed.difference(fetched).collect();
-        let mut holes = missing.chunk_by(|one, next| **next == (one.0, one.1 + 1));
-        if let Some([(camera, first), .., (_, last)]) = holes.find(|hole| hole.len() > SEAM_FRAMES) {
-            return Err(format!(
-                "{path} has lost {} frames, among them {first} to {last} of camera {camera}",
-                missing.len()
-            ));
-        }
-        account.owed.extend(fetched);
+    /// Fails if a path lacks frames of its camera, under whichever name they were recorded.
+    pub(super) fn check_same_camera(&mut self, path: &str, fetched: &Frames, now: u32) -> Result<()> {
+        self.expire(now);
+        require_all(&self.owed_by(path), fetched).map_err(|why| format!("{path} lacks {why}"))
+    }
+
+    /// Fails if frames are missing from those of all paths. Otherwise the fetched ones are owed from now on.
+    pub(super) fn settle(&mut self, fetched: &Frames, now: u32) -> Result<()> {
+        self.expire(now);
+        require_all(&self.owed, fetched).map_err(|why| format!("no path has {why}"))?;
+        self.owed.extend(fetched);
         Ok(())
     }
 
-    fn account(&mut self, path: &str) -> &mut PathAccount {
-        self.paths.entry(path.to_owned()).or_default()
+    fn account_of(&self, camera: u16) -> Option<&EntryAccount> {
+        self.accounts.get(self.entries.get(&camera)?)
     }
-}
 
-impl PathAccount {
-    fn shorten(&mut self, entry: u16, until: u32) {
-        self.shortened.insert(entry, until);
-        for (deleted, heir) in &self.heirs {
-            if *heir == entry {
-                self.shortened.insert(*deleted, until);
-            }
-        }
+    fn owed_by(&self, path: &str) -> Frames {
+        let is_own = |account: &EntryAccount| account.name.as_deref() == Some(path) && !account.was_deleted;
+        self.owed.iter().filter(|(camera, _)| self.account_of(*camera).is_some_and(is_own)).copied().collect()
     }
 
     fn expire(&mut self, now: u32) {
-        self.owed.retain(|frame @ (camera, number)| {
-            let is_short = self.entries.get(camera).and_then(|entry| self.shortened.get(entry)) >= Some(number);
+        let mut owed = std::mem::take(&mut self.owed);
+        owed.retain(|frame @ (camera, number)| {
+            let is_short = self.account_of(*camera).and_then(|account| account.shortened) >= Some(*number);
             !is_short || now < number + (SHORT_SECONDS - SEGMENT_SECONDS_MAX) * FPS || self.protected.contains(frame)
         });
+        self.owed = owed;
+    }
+}
+
+fn require_all(owed: &Frames, fetched: &Frames) -> Result<()> {
+    let missing: Vec<_> = owed.difference(fetched).collect();
+    let mut holes = missing.chunk_by(|one, next| **next == (one.0, one.1 + 1));
+    match holes.find(|hole| hole.len() > SEAM_FRAMES) {
+        Some([(camera, first), .., (_, last)]) => {
+            Err(format!("{} frames, among them {first} to {last} of camera {camera}", missing.len()))
+        }
+        _ => Ok(()),
     }
 }
 
@@ -147,11 +169,11 @@ mod tests {
         {
             let mut ledger = FootageLedger::default();
             ledger.follow(&Model::new(false).after(&DrillStep::Retention { path: "lobby".into(), short }).settings, 10);
-            ledger.settle("lobby", &(0..10).map(|number| (0, number)).collect(), 10).unwrap();
+            ledger.settle(&(0..10).map(|number| (0, number)).collect(), 10).unwrap();
             if is_protected {
                 ledger.protect("lobby", 10);
             }
-            assert_eq!(ledger.settle("lobby", &Frames::new(), now).is_ok(), may_go);
+            assert_eq!(ledger.settle(&Frames::new(), now).is_ok(), may_go);
         }
     }
 
@@ -160,7 +182,7 @@ mod tests {
         for (shortened, may_go) in [("yard", true), ("lobby", false)] {
             let mut ledger = FootageLedger::default();
             let mut model = Model::new(false);
-            ledger.add("lobby", &(0..10).map(|number| (0, number)).collect());
+            ledger.add(&(0..10).map(|number| (0, number)).collect());
             for step in [
                 DrillStep::Wait,
                 DrillStep::RenameCamera { path: "lobby".into(), to: "yard".into() },
@@ -170,7 +192,28 @@ mod tests {
                 model = model.after(&step);
                 ledger.follow(&model.settings, 10);
             }
-            assert_eq!(ledger.settle("lobby", &Frames::new(), 999).is_ok(), may_go);
+            assert_eq!(ledger.settle(&Frames::new(), 999).is_ok(), may_go);
         }
+    }
+
+    #[test]
+    fn footage_stays_with_its_camera() {
+        let mut ledger = FootageLedger::default();
+        let model = Model::new(false).after(&DrillStep::RenameCamera { path: "lobby".into(), to: "yard".into() });
+        let frames = (0..10).map(|number| (0, number)).collect();
+        ledger.follow(&Model::new(false).settings, 10);
+        ledger.add(&frames);
+        ledger.follow(&model.settings, 10);
+        assert!(
+            ledger.check_same_camera("yard", &Frames::new(), 10).is_err()
+                && ledger.check_cameras("lobby", &frames).is_ok()
+        );
+        ledger.follow(
+            &model.after(&DrillStep::AddCamera { path: "lobby".into(), camera: 2, storage: None }).settings,
+            10,
+        );
+        assert!(
+            ledger.check_same_camera("yard", &frames, 10).is_ok() && ledger.check_cameras("lobby", &frames).is_err()
+        );
     }
 }

@@ -10,7 +10,7 @@ use crate::experiment::schedule::Seeded;
 
 /// The arms of [`TurnGenerator::step`] and [`TurnGenerator::fault`].
 const STEP_CHOICES: usize = 46;
-const FAULT_CHOICES: usize = 10;
+const FAULT_CHOICES: usize = 11;
 
 /// One turn in this many has a fault.
 const FAULT_EVERY: usize = 5;
@@ -109,6 +109,7 @@ impl TurnGenerator {
             6 => DrillFault::StallingNode { node: self.pick(&CORES) },
             7 => DrillFault::UnwritableRecordings { node: self.pick(&CORES) },
             8 => DrillFault::ClosedRelayPort { node: self.pick(&CORES) },
+            9 => DrillFault::PausingDisk { node: self.pick(&CORES) },
             _ => DrillFault::CameraOutage { path: self.pick(&PATHS) },
         }
     }

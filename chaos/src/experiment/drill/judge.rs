@@ -5,7 +5,9 @@ use std::time::{Duration, Instant};
 
 use serde_json::Value;
 
+use super::cameras::FPS;
 use super::footage::{Frames, frames_in};
+use super::gaps::{GapList, holes};
 use super::machines::Listener;
 use super::site::{Credential, DrillSite, items, login, require, text};
 use super::step::{DrillFault, EDGE, PATHS, Right};
@@ -37,6 +39,8 @@ pub(super) enum DrillRule {
     LastMinute,
     OldestFirst,
     Undo,
+    SameCamera,
+    NoSilentGap,
 }
 
 /// A broken rule, and how it showed.
@@ -54,6 +58,8 @@ impl DrillRule {
             Self::LastMinute => "The last minute plays",
             Self::OldestFirst => "Oldest first",
             Self::Undo => "Undo",
+            Self::SameCamera => "Same camera",
+            Self::NoSilentGap => "No silent gap",
         }
     }
 
@@ -189,7 +195,7 @@ impl DrillSite<'_> {
     fn check_recording(&mut self, contact: &str, path: &str, since: u32) -> Result<()> {
         let Some(camera) = self.model.live(path) else { return Ok(()) };
         let frames = self.fetch(contact, path, RECENT)?;
-        self.ledger.add(path, &frames);
+        self.ledger.add(&frames);
         let is_recorded = frames.range((camera, since)..=(camera, u32::MAX)).next().is_some();
         require(is_recorded, || format!("{path} is not recorded")).inspect_err(|_| std::thread::sleep(REFETCH_PAUSE))
     }
@@ -197,17 +203,38 @@ impl DrillSite<'_> {
     /// Downloads all footage, and compares it with the ledger.
     fn audit(&mut self) -> Judgement {
         let begun = Instant::now();
-        for path in PATHS {
-            let settled = retry(self.options.patience, || {
+        let settled = retry(self.options.patience, || {
+            let fetched =
+                PATHS.iter().map(|path| self.fetch(&self.contact(), path, ALL)).collect::<Result<Vec<_>>>()?;
+            self.ledger.follow(&self.model.settings, self.cameras.now());
+            let all = fetched.iter().flatten().copied().collect();
+            self.ledger.settle(&all, self.cameras.now()).inspect_err(|_| std::thread::sleep(REFETCH_PAUSE))?;
+            Ok(fetched)
+        });
+        for (path, frames) in PATHS.iter().zip(&DrillRule::NoSurprise.unless(settled)?) {
+            DrillRule::RightPeople.unless(self.ledger.check_cameras(path, frames))?;
+            // A former name may have been fetched later than the camera's own, and then had newer frames.
+            let is_whole = self.ledger.check_same_camera(path, frames, self.cameras.now()).or_else(|_| {
                 let frames = self.fetch(&self.contact(), path, ALL)?;
-                self.ledger.follow(&self.model.settings, self.cameras.now());
-                self.ledger.settle(path, &frames, self.cameras.now()).inspect_err(|_| std::thread::sleep(REFETCH_PAUSE))
+                self.ledger.check_same_camera(path, &frames, self.cameras.now())
             });
-            DrillRule::NoSurprise.unless(settled)?;
-            DrillRule::RightPeople.unless(self.ledger.check_cameras(path))?;
+            DrillRule::SameCamera.unless(is_whole)?;
         }
         self.next_audit = Instant::now() + begun.elapsed() * AUDIT_SHARE;
         Ok(())
+    }
+
+    /// Fails if the footage of a path has a hole after frame `since` that its list of gaps does not explain.
+    pub(super) fn check_gaps(&self, path: &str, since: u32) -> Result<()> {
+        let Some(camera) = self.model.live(path) else { return Ok(()) };
+        let length = Duration::from_secs((self.cameras.now() - since).into()) / FPS + RECENT;
+        let mut holes = holes(&self.fetch(&self.contact(), path, length)?, camera);
+        holes.retain(|hole| hole.end > since);
+        if holes.is_empty() {
+            return Ok(());
+        }
+        let gaps = GapList::new(&self.machines.get(&self.contact(), &format!("/v3/recordings/gaps/{path}"))?);
+        gaps.explains(&holes, self.cameras.now()).map_err(|why| format!("{path} {why}"))
     }
 
     fn check_problems(&self) -> Result<()> {

@@ -38,8 +38,14 @@ pub(super) trait DrillTurn: Clone + Serialize + DeserializeOwned {
 
 impl DrillTurn for Turn {
     const NAME: &str = "drill";
-    const RULES: &[DrillRule] =
-        &[DrillRule::Works, DrillRule::NoSurprise, DrillRule::RightPeople, DrillRule::TrueExitCodes];
+    const RULES: &[DrillRule] = &[
+        DrillRule::Works,
+        DrillRule::NoSurprise,
+        DrillRule::SameCamera,
+        DrillRule::NoSilentGap,
+        DrillRule::RightPeople,
+        DrillRule::TrueExitCodes,
+    ];
     const OPTIONAL_KEY: &str = "during";
 
     fn kinds(&self) -> Vec<String> {
@@ -78,8 +84,15 @@ impl DrillTurn for Turn {
 
 impl DrillTurn for DiskTurn {
     const NAME: &str = "drill-full-disk";
-    const RULES: &[DrillRule] =
-        &[DrillRule::Works, DrillRule::LastMinute, DrillRule::OldestFirst, DrillRule::Undo, DrillRule::NoSurprise];
+    const RULES: &[DrillRule] = &[
+        DrillRule::Works,
+        DrillRule::LastMinute,
+        DrillRule::OldestFirst,
+        DrillRule::Undo,
+        DrillRule::NoSurprise,
+        DrillRule::SameCamera,
+        DrillRule::NoSilentGap,
+    ];
     const OPTIONAL_KEY: &str = "undo";
 
     fn kinds(&self) -> Vec<String> {

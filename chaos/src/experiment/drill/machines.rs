@@ -23,6 +23,9 @@ use crate::sys::stalls::Stalls;
 /// A change may wait a minute for its commit.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(90);
 
+/// This is longer than a stream's log keeps frames for live readers.
+pub(super) const DISK_PAUSE: Duration = Duration::from_secs(10);
+
 /// The index of each port in a machine's block.
 #[derive(Clone, Copy)]
 pub(super) enum Listener {
@@ -156,6 +159,13 @@ impl Machines {
     pub(super) fn end_stalls(&mut self, node: &str) {
         self.transcript.push(format!("kill $stalls; kill -CONT ${node}"));
         self.stalls = None;
+    }
+
+    /// Makes the writes of a node wait, from now for [`DISK_PAUSE`].
+    pub(super) fn pause_disk(&mut self, node: &str) -> Result<()> {
+        let seconds = DISK_PAUSE.as_secs();
+        let fault = json!({"plane": "disk", "peer": "*", "delayMs": seconds * 1000, "durationSeconds": seconds});
+        self.send(node, &self.admin(), "POST /cluster/faults", &fault).map(drop)
     }
 
     pub(super) fn is_started(&self, node: &str) -> bool {

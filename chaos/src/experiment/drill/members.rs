@@ -207,7 +207,7 @@ impl DrillSite<'_> {
             let on = |folder: &str| frames_below(&self.machines.folder.join(folder), path);
             let others = self.model.nodes().filter(|other| *other != node).chain([SHARE]);
             let lost = others.fold(on(node), |lost, other| &lost - &on(other));
-            self.ledger.write_off(path, &lost);
+            self.ledger.write_off(&lost);
         }
     }
 }

@@ -16,6 +16,7 @@ pub(super) mod command;
 mod faults;
 mod footage;
 mod full_disk;
+mod gaps;
 mod generate;
 mod judge;
 mod kind;

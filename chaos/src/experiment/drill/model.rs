@@ -210,6 +210,7 @@ impl Model {
             | DrillFault::ClosedRelayPort { node } => {
                 self.cores.len() > 1 && self.cores.contains(node) && !step.is_on_nodes()
             }
+            DrillFault::PausingDisk { node } => self.cores.contains(node) && !step.is_on_nodes(),
             DrillFault::EdgeCutOff => self.scope.is_some() && !step.is_on_nodes(),
             DrillFault::NoSpaceToRecord => PATHS.iter().any(|path| self.live(path).is_some()) && !step.is_on_nodes(),
             DrillFault::SlowDisks => self.is_cluster,

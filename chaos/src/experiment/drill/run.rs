@@ -79,6 +79,11 @@ impl DrillSite<'_> {
         self.turns += 1;
         let revision = DrillRule::Works.unless(retry(self.options.patience, || self.revision()))?;
         let next = self.model.after(step);
+        let since = self.cameras.now();
+        // A step that changes a camera or a node may disconnect the camera.
+        let mut undisturbed = self.model.settings.paths.clone();
+        undisturbed.retain(|path, entry| next.settings.paths.get(path) == Some(entry) && !step.is_on_nodes());
+        undisturbed.retain(|path, _| self.model.live(path) == next.live(path));
         let outcome = match during {
             Some(fault) => DrillRule::Works.unless(self.perform_during(fault, step, &next))?,
             None => self.perform(step, &next),
@@ -99,7 +104,14 @@ impl DrillSite<'_> {
         if matches!(during, Some(DrillFault::NoSpaceToRecord)) {
             self.model.note_revision();
         }
-        self.judge()
+        if matches!(during, Some(DrillFault::NoSpaceToRecord | DrillFault::UnwritableRecordings { .. })) {
+            self.model.excused.insert("footageGap");
+        }
+        self.judge()?;
+        if matches!(during, Some(DrillFault::NoSpaceToRecord | DrillFault::PausingDisk { .. })) {
+            DrillRule::NoSilentGap.unless(undisturbed.keys().try_for_each(|path| self.check_gaps(path, since)))?;
+        }
+        Ok(())
     }
 
     /// Whether a fault is a reason to refuse a step.
@@ -108,7 +120,7 @@ impl DrillSite<'_> {
             DrillFault::SlowDisks | DrillFault::StallingNode { .. } => false,
             _ if matches!(step, DrillStep::Protect { .. } | DrillStep::Export { .. }) => true,
             DrillFault::NodeDown { .. } => self.model.cores.len() < 3,
-            DrillFault::FullDisk { .. } => true,
+            DrillFault::FullDisk { .. } | DrillFault::PausingDisk { .. } => true,
             _ => false,
         }
     }

@@ -165,6 +165,7 @@ pub(super) enum DrillFault {
     EdgeCutOff,
     SlowDisks,
     FullDisk { node: String },
+    PausingDisk { node: String },
     NoSpaceToRecord,
     AbsentStorage,
     CameraOutage { path: String },

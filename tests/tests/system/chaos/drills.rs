@@ -76,6 +76,9 @@ fn long_full_disk_outlives_rename_and_typo() {
     let steps = r#"{"step": "rename-camera", "path": "door", "to": "gate"}
                    {"step": "record-path", "path": "yard", "layout": 1}
                    {"step": "when-full", "policy": "deleteOldest"}
+                   {"step": "protect"}
+                   {"step": "pause-disk"}
+                   {"step": "rename-camera", "path": "gate", "to": "shop/till"}
                    {"step": "storage", "path": "yard", "storage": "nsa", "undo": true}
                    {"step": "forget", "storage": "nsa"}"#;
     fs::write(tool.file("steps"), steps).unwrap();
@@ -106,6 +109,14 @@ fn long_cameras_leave_nodes_that_half_work() {
            {"step": "wait", "during": {"fault": "unwritable-recordings", "node": "a"}}
            {"step": "wait", "during": {"fault": "closed-relay-port", "node": "b"}}
            {"step": "copies", "path": "yard", "copies": 2, "during": {"fault": "stalling-node", "node": "c"}}"#,
+    );
+}
+
+#[test]
+fn gap_soon_after_a_restart_is_listed() {
+    replay(
+        r#"{"step":"bootstrap","used":false}
+{"step":"wait","during":{"fault":"no-space-to-record"}}"#,
     );
 }
 

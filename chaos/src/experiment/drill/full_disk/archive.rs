@@ -33,12 +33,6 @@ pub(super) struct SegmentFile {
 pub(super) type DiskListing = BTreeMap<SegmentFile, u64>;
 
 impl SegmentFile {
-    /// The path that it was recorded under.
-    pub(super) fn path(&self) -> &'static str {
-        let folder = self.name.parent().unwrap_or(&self.name);
-        NAMES.into_iter().find(|name| folder.ends_with(name)).unwrap_or_default()
-    }
-
     fn parse(name: &Path) -> Option<Self> {
         let mut fields = name.file_stem()?.to_str()?.split('-');
         let seconds = fields.next()?.parse().ok()?;

@@ -6,7 +6,7 @@ use super::step::{DiskSetup, DiskStep, DiskTurn, FullPolicy, LAYOUTS, MISTYPED_S
 use crate::experiment::schedule::Seeded;
 
 /// The arms of [`DiskTurnGenerator::step`].
-const STEP_CHOICES: usize = 26;
+const STEP_CHOICES: usize = 28;
 
 /// One change in this many is undone.
 const UNDO_EVERY: usize = 4;
@@ -65,7 +65,8 @@ impl DiskTurnGenerator {
             18..20 => DiskStep::Storage { path, storage: Some(WORKING_STORAGE.into()) },
             20..22 => DiskStep::Storage { path, storage: None },
             22..24 => DiskStep::Forget { storage: self.pick(&[WORKING_STORAGE, MISTYPED_STORAGE]).into() },
-            24 => DiskStep::Protect,
+            24..26 => DiskStep::Protect,
+            26 => DiskStep::PauseDisk,
             _ => DiskStep::Restart { kill: self.one_in(2) },
         }
     }

@@ -13,8 +13,9 @@ use super::step::{DiskSetup, DiskStep, FIRST_RETENTION_DAYS, LAYOUTS, NAMES, WOR
 use crate::experiment::Result;
 use crate::experiment::drill::cameras::Cameras;
 use crate::experiment::drill::footage::{Frames, frames_in};
+use crate::experiment::drill::gaps::GapList;
 use crate::experiment::drill::judge::CLIENT_TIMEOUT;
-use crate::experiment::drill::machines::{Listener, Machines};
+use crate::experiment::drill::machines::{DISK_PAUSE, Listener, Machines};
 use crate::experiment::drill::site::{DrillOptions, items};
 use crate::experiment::target::retry;
 use crate::sys::process::Signal;
@@ -92,6 +93,7 @@ impl<'a> FullRecorder<'a> {
             }
             DiskStep::Forget { storage } => self.cli(&format!("recordings forget ../{storage} --yes")),
             DiskStep::Protect => self.protect(),
+            DiskStep::PauseDisk => self.machines.pause_disk(NODE).map(|()| std::thread::sleep(DISK_PAUSE)),
             DiskStep::Restart { kill } => {
                 self.machines.stop(NODE, if *kill { Signal::Kill } else { Signal::Terminate });
                 self.start()
@@ -125,22 +127,21 @@ impl<'a> FullRecorder<'a> {
         Ok(lines)
     }
 
-    /// Downloads the newest footage of all names, because footage keeps its name when a camera is renamed.
-    pub(super) fn play(&self, length: Duration) -> Result<Frames> {
+    /// Downloads the newest footage of a camera by its present name.
+    pub(super) fn play(&self, path: &str, length: Duration) -> Result<Frames> {
         let server = self.machines.client(NODE, Listener::Playback, Some(&self.machines.admin()))?;
-        let start = Timestamp::now() - length;
-        let mut frames = Frames::new();
-        for path in NAMES {
-            let route = format!("/get?path={path}&start={start:.0}&duration=3600&gaps=skip");
-            let response = server.request("GET", &route, &Value::Null, CLIENT_TIMEOUT)?;
-            match response.status {
-                200 => frames.extend(frames_in(&response.body)),
-                // A name without footage gets 503 while a storage is down. The caller notices any missing frames.
-                400 | 404 | 503 => {}
-                status => return Err(format!("{route}: {status} {}", String::from_utf8_lossy(&response.body))),
-            }
+        let route = format!("/get?path={path}&start={:.0}&duration=3600&gaps=skip", Timestamp::now() - length);
+        let response = server.request("GET", &route, &Value::Null, CLIENT_TIMEOUT)?;
+        match response.status {
+            200 => Ok(frames_in(&response.body)),
+            // A name without footage gets 503 while a storage is down. The caller notices any missing frames.
+            404 | 503 => Ok(Frames::new()),
+            status => Err(format!("{route}: {status} {}", String::from_utf8_lossy(&response.body))),
         }
-        Ok(frames)
+    }
+
+    pub(super) fn gaps(&self, path: &str) -> Result<GapList> {
+        Ok(GapList::new(&self.machines.get(NODE, &format!("/v3/recordings/gaps/{path}"))?))
     }
 
     pub(super) fn uploads(&self) -> BTreeSet<Timestamp> {
@@ -150,14 +151,26 @@ impl<'a> FullRecorder<'a> {
     fn protect(&mut self) -> Result<()> {
         let mut unprotected = archive::list_disk(&self.disk).into_keys().filter(|file| !self.protected.contains(file));
         let file = unprotected.nth(PROTECTION_SKIP).ok_or("the disk has almost no footage")?;
-        // This interval lies within the first frame, so it touches no other segment.
-        let start = file.start + Duration::from_millis(150);
-        let end = start + Duration::from_millis(10);
-        let request = format!("POST /v3/recordings/protect/{}?start={start}&end={end}", file.path());
-        match self.send(&request, &Value::Null) {
-            // The node reports that it cannot mark uploads in the mistyped storage. The file on the disk must still stay.
-            Err(why) if why.contains(" got 503 ") && why.contains(": storage") => {}
-            outcome => outcome?,
+        // These intervals lie within the first frame, so they touch no other segment.
+        let [kept, released] = [150, 170].map(|millis| {
+            let start = file.start + Duration::from_millis(millis);
+            format!("start={start}&end={}", start + Duration::from_millis(10))
+        });
+        let lists_it = |path: &&str| {
+            let route = format!(
+                "/v3/recordings/segments/{path}?start={}&end={}",
+                file.start,
+                file.start + Duration::from_micros(1)
+            );
+            self.machines.get(NODE, &route).is_ok_and(|page| items(&page["items"]).next().is_some())
+        };
+        let path = NAMES.into_iter().find(lists_it).ok_or_else(|| format!("no path lists {}", file.name.display()))?;
+        for (verb, interval) in [("protect", &kept), ("protect", &released), ("unprotect", &released)] {
+            match self.send(&format!("POST /v3/recordings/{verb}/{path}?{interval}"), &Value::Null) {
+                // The node reports that it cannot mark uploads in the mistyped storage. The file on the disk must still stay.
+                Err(why) if why.contains(" got 503 ") && why.contains(": storage") => {}
+                outcome => outcome?,
+            }
         }
         self.protected.insert(file);
         Ok(())

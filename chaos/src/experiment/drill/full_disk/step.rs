@@ -64,8 +64,9 @@ pub(super) enum DiskStep {
     Forget {
         storage: String,
     },
-    /// Protects one of the oldest segments.
+    /// Protects two clips in one of the oldest segments, and releases one of them.
     Protect,
+    PauseDisk,
     Restart {
         kill: bool,
     },
@@ -109,7 +110,7 @@ impl DiskTurn {
 
 impl DiskStep {
     pub(super) const fn changes_settings(&self) -> bool {
-        !matches!(self, Self::Forget { .. } | Self::Protect | Self::Restart { .. } | Self::Wait)
+        !matches!(self, Self::Forget { .. } | Self::Protect | Self::PauseDisk | Self::Restart { .. } | Self::Wait)
     }
 
     /// Whether it disconnects the camera of this path.
@@ -166,7 +167,7 @@ impl DiskSetup {
                 self.storages.contains(storage) && !is_in_use
             }
             DiskStep::Protect => self.protections < PROTECTIONS_MAX,
-            DiskStep::Restart { .. } | DiskStep::Wait => true,
+            DiskStep::PauseDisk | DiskStep::Restart { .. } | DiskStep::Wait => true,
         }
     }
 
@@ -197,7 +198,7 @@ impl DiskSetup {
             DiskStep::WhenFull { policy } => self.policy = policy,
             DiskStep::Forget { storage } => _ = self.storages.remove(&storage),
             DiskStep::Protect => self.protections += 1,
-            DiskStep::Retention { .. } | DiskStep::Restart { .. } | DiskStep::Wait => {}
+            DiskStep::Retention { .. } | DiskStep::PauseDisk | DiskStep::Restart { .. } | DiskStep::Wait => {}
         }
     }
 }

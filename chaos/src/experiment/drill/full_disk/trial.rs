@@ -6,13 +6,15 @@ use std::time::{Duration, Instant};
 
 use jiff::Timestamp;
 
-use super::archive::{DiskListing, list_disk};
+use super::archive::{DiskListing, SegmentFile, list_disk};
 use super::deletions::DiskChange;
 use super::last_minute::LastMinute;
 use super::recorder::FullRecorder;
-use super::step::{DiskSetup, DiskStep, DiskTurn, FullPolicy};
+use super::step::{DiskSetup, DiskStep, DiskTurn, FullPolicy, NAMES};
 use crate::experiment::Result;
+use crate::experiment::drill::cameras::FPS;
 use crate::experiment::drill::footage::Frames;
+use crate::experiment::drill::gaps::holes;
 use crate::experiment::drill::judge::{DrillRule, Judgement, REFETCH_PAUSE};
 use crate::experiment::drill::run::DrillOutcome;
 use crate::experiment::drill::site::{DrillOptions, require};
@@ -42,6 +44,8 @@ struct DiskTrial<'a> {
     /// The disk and the storage when deletions were last judged.
     listing: DiskListing,
     uploads: BTreeSet<Timestamp>,
+    /// The frames at which a camera was told to disconnect. It sent nothing to record for a while after each.
+    disconnected: Frames,
 }
 
 /// Takes those of the turns that are possible. Fails if the node does not start.
@@ -54,7 +58,14 @@ pub(in crate::experiment::drill) fn run(
     let mut recorder = FullRecorder::new(options, &setup)?;
     let listing = list_disk(&recorder.disk);
     recorder.start()?;
-    let mut trial = DiskTrial { recorder, setup, minutes: BTreeMap::new(), listing, uploads: BTreeSet::new() };
+    let mut trial = DiskTrial {
+        recorder,
+        setup,
+        minutes: BTreeMap::new(),
+        listing,
+        uploads: BTreeSet::new(),
+        disconnected: Frames::new(),
+    };
     let begun = Instant::now();
     let wait = DiskTurn { step: DiskStep::Wait, undo: false };
     let mut taken = Vec::new();
@@ -83,6 +94,9 @@ impl DiskTrial<'_> {
         for (path, camera) in &self.setup.cameras {
             if turn.step.disconnects(path) {
                 self.minutes.entry(camera.number).or_default().disconnect();
+                if !matches!(turn.step, DiskStep::Restart { .. }) {
+                    self.disconnected.insert((camera.number, self.recorder.cameras.now()));
+                }
             }
         }
         if turn.undo {
@@ -98,7 +112,7 @@ impl DiskTrial<'_> {
         }
         if self.setup.policy == FullPolicy::Stop {
             sleep(CHANGE_TIME_MIN);
-            return self.judge_deletions(FullPolicy::Stop);
+            return self.judge_deletions(FullPolicy::Stop).map(drop);
         }
 
         let listing = list_disk(&self.recorder.disk);
@@ -106,8 +120,12 @@ impl DiskTrial<'_> {
         // A step shows its effect when the node next needs space.
         let has_deleted = || listing.keys().any(|file| !self.recorder.disk.join(&file.name).exists());
         let _ = retry(DELETION_WITHIN, || require(has_deleted(), String::new));
-        self.judge_deletions(FullPolicy::DeleteOldest)?;
-        DrillRule::LastMinute.unless(self.check_last_minute())
+        let evicted = self.judge_deletions(FullPolicy::DeleteOldest)?;
+        // The list is saved every few seconds.
+        if let Some(file) = evicted.filter(|_| turn.step != DiskStep::Restart { kill: true }) {
+            DrillRule::NoSilentGap.unless(retry(self.recorder.options.patience, || self.check_listed(&file)))?;
+        }
+        self.judge_last_minute()
     }
 
     fn perform_and_undo(&mut self, step: &DiskStep) -> Judgement {
@@ -126,9 +144,8 @@ impl DiskTrial<'_> {
         let since = self.recorder.cameras.now();
         sleep(CHANGE_TIME_MIN);
         let recorded = retry(self.recorder.options.patience, || {
-            let frames = self.recorder.play(RECENT)?;
             for (path, camera) in &self.setup.cameras {
-                if frames_of(&frames, camera.number).last() <= Some(&since) {
+                if frames_of(&self.recorder.play(path, RECENT)?, camera.number).last() <= Some(&since) {
                     sleep(REFETCH_PAUSE);
                     return Err(format!("{path} has no new footage"));
                 }
@@ -136,21 +153,46 @@ impl DiskTrial<'_> {
             Ok(())
         });
         rule.unless(recorded)?;
-        DrillRule::LastMinute.unless(self.check_last_minute())
+        self.judge_last_minute()
     }
 
-    fn check_last_minute(&mut self) -> Result<()> {
-        let frames = self.recorder.play(OVER_A_MINUTE)?;
-        let now = self.recorder.cameras.now();
+    /// Plays each camera by its present name alone, so a rename must not cost it any frames.
+    fn judge_last_minute(&mut self) -> Judgement {
         for (path, camera) in &self.setup.cameras {
+            let frames = DrillRule::LastMinute.unless(self.recorder.play(path, OVER_A_MINUTE))?;
+            let now = self.recorder.cameras.now();
+            let named = |why| format!("{path} {why}");
             let minute = self.minutes.entry(camera.number).or_default();
-            minute.check(&frames_of(&frames, camera.number), now).map_err(|why| format!("{path} {why}"))?;
+            DrillRule::LastMinute.unless(minute.check(&frames_of(&frames, camera.number), now).map_err(named))?;
+
+            let mut others = self.setup.cameras.values().map(|other| other.number).filter(|it| *it != camera.number);
+            let stranger = others.find(|other| !frames_of(&frames, *other).is_empty());
+            DrillRule::SameCamera
+                .unless(stranger.map_or(Ok(()), |other| Err(named(format!("shows camera {other}")))))?;
+
+            let mut holes = holes(&frames, camera.number);
+            let disconnected = frames_of(&self.disconnected, camera.number);
+            holes.retain(|hole| disconnected.range(hole.start.saturating_sub(FPS)..hole.end).next().is_none());
+            if !holes.is_empty() {
+                let listed =
+                    self.recorder.gaps(path).and_then(|gaps| gaps.explains(&holes, self.recorder.cameras.now()));
+                DrillRule::NoSilentGap.unless(listed.map_err(named))?;
+            }
         }
         Ok(())
     }
 
-    /// Judges the deletions since the last call. Their order counts only under `deleteOldest`.
-    fn judge_deletions(&mut self, policy: FullPolicy) -> Judgement {
+    /// Fails unless a file that has made way is in the storage, or in a list of gaps.
+    fn check_listed(&self, file: &SegmentFile) -> Result<()> {
+        let lists_it =
+            |path| self.recorder.gaps(path).is_ok_and(|gaps| gaps.has(file.start + Duration::from_millis(500)));
+        let is_known = self.recorder.uploads().contains(&file.start) || NAMES.into_iter().any(lists_it);
+        require(is_known, || format!("{} was deleted early, and no list says so", file.name.display()))
+    }
+
+    /// Judges the deletions since the last call, and returns the newest of those for space. Their order counts only under
+    /// `deleteOldest`.
+    fn judge_deletions(&mut self, policy: FullPolicy) -> Judgement<Option<SegmentFile>> {
         let uploads = self.recorder.uploads();
         let listing = list_disk(&self.recorder.disk);
         let change = DiskChange {
@@ -163,9 +205,10 @@ impl DiskTrial<'_> {
             DrillRule::OldestFirst.unless(self.check_order(&change))?;
         }
         DrillRule::NoSurprise.unless(change.check_losses())?;
+        let evicted = change.newest_evicted().cloned();
         self.listing = listing;
         self.uploads = uploads;
-        Ok(())
+        Ok(evicted)
     }
 
     fn check_order(&self, change: &DiskChange<'_>) -> Result<()> {
