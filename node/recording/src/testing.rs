@@ -63,6 +63,10 @@ impl Disk {
 
     /// Returns the events of a segment with three one-second parts.
     pub(crate) fn events(&self) -> Vec<RecordingEvent> {
+        self.events_at(START)
+    }
+
+    pub(crate) fn events_at(&self, start: i64) -> Vec<RecordingEvent> {
         let track =
             Track { codec: Codec::Opus(OpusConfig { channels: 2 }), clock_rate: ClockRate::new(48_000).unwrap() };
         let options = self.node.services.config.load().path(&cam()).unwrap().1.record.options;
@@ -72,7 +76,7 @@ impl Disk {
             let (captured, payload) = (None, Payload::single(Bytes::from_static(&[0xfc, 0])));
             let (random_access, discardable, marker) = (true, false, false);
             let unit = Unit { track: TrackId(0), pts: dts, dts, captured, random_access, discardable, marker, payload };
-            segmenter.push(&unit, &tracks, WallClock::from_unix_micros(START), &mut events);
+            segmenter.push(&unit, &tracks, WallClock::from_unix_micros(start), &mut events);
         }
         segmenter.finish(&mut events);
         events

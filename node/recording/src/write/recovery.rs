@@ -24,6 +24,8 @@ use super::writer::complete_mp4;
 use crate::files::SegmentReader;
 
 /// A file that names an open segment: the path, a line feed, and the segment's file name. Removed when dropped.
+///
+/// Between two segments, the name is an empty line, and the date at which the footage ends follows it.
 pub(super) struct OpenMarker(PathBuf);
 
 impl OpenMarker {
@@ -36,6 +38,11 @@ impl OpenMarker {
         let created = sys::fs::private_file().create_new(true).open(&marker.0);
         let written = created.and_then(|mut created| created.write_all(format!("{path}\n{file}").as_bytes()));
         written.inspect_err(|error| debug!(%path, file, "cannot note an open segment: {error}")).ok().map(|()| marker)
+    }
+
+    /// Marks a recorder that has stored nothing since `date`.
+    pub(super) fn for_gap(data_folder: &DataFolder, path: &PathName, date: i64) -> Option<Self> {
+        Self::create(data_folder, path, &format!("\n{date}"))
     }
 }
 
@@ -60,22 +67,31 @@ pub(super) fn start(context: Arc<WriteContext>) {
 fn recover(marker: &OpenMarker, context: &WriteContext) {
     let text = fs::read_to_string(&marker.0).unwrap_or_default();
     let Some((Ok(path), file)) = text.split_once('\n').map(|(path, file)| (PathName::new(path), file)) else { return };
+    let footage_end = match file.strip_prefix('\n') {
+        Some(date) => date.parse().ok(),
+        None => recover_segment(&path, file, context),
+    };
+    if let Some(date) = footage_end
+        && context.files.config.load().record(&path).enabled
+    {
+        context.files.gaps.note_crash(&path, date);
+    }
+}
+
+/// Returns the date at which the segment ends, unless it is a copy.
+fn recover_segment(path: &PathName, file: &str, context: &WriteContext) -> Option<i64> {
     match complete(file) {
         Ok(micros @ 1..) => {
             info!(%path, file, "completed a segment that was open when the node ended");
-            context.announce_completed(&path, file, micros);
-            if !is_copy(file)
-                && context.files.config.load().record(&path).enabled
-                && let Some(end) = end_of(file, micros)
-            {
-                context.files.gaps.note_crash(&path, end);
-            }
+            context.announce_completed(path, file, micros);
+            if is_copy(file) { None } else { end_of(file, micros) }
         }
         Err(error) if error.kind() != ErrorKind::NotFound => {
             warn!(%path, file, "cannot complete a segment that was open when the node ended: {error}");
+            None
         }
         // It has no part, or has been deleted.
-        _ => {}
+        _ => None,
     }
 }
 
@@ -115,4 +131,33 @@ fn complete(name: &str) -> io::Result<i64> {
     // Retention may go by this time.
     file.set_modified(modified)?;
     Ok(duration_micros)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::SystemTime;
+
+    use weft_media::testing::cam;
+
+    use super::*;
+    use crate::testing::Disk;
+
+    #[actix::test]
+    async fn kill_after_any_event_leaves_a_gap() {
+        for count in 1.. {
+            let disk = Disk::new("paths: {cam: {record: yes}}");
+            // The gap lasts until the next start, so the footage must be older than that.
+            let start = unix_micros(SystemTime::now()) - 60_000_000;
+            let events = disk.events_at(start);
+            let Some(written) = events.get(..count) else { break };
+            let mut writer = disk.writer();
+            disk.write(&mut writer, written).unwrap();
+            std::mem::forget(writer);
+
+            let markers = fs::read_dir(disk.context.files.data_folder.writable(OPEN_SEGMENTS).unwrap()).unwrap();
+            markers.for_each(|entry| recover(&OpenMarker(entry.unwrap().path()), &disk.context));
+            let starts: Vec<_> = disk.context.files.gaps.of(&cam()).iter().map(|gap| gap.dates.start).collect();
+            assert_eq!(starts, [start + (count as i64 - 1).min(3) * 1_000_000], "after {count} events");
+        }
+    }
 }

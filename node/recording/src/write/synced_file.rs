@@ -80,3 +80,23 @@ impl SyncState {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use tokio::time::sleep;
+
+    use super::*;
+
+    #[actix::test]
+    async fn each_write_is_synced_within_five_seconds() {
+        tokio::time::pause();
+        let file = SyncedFile::new(tempfile::tempfile().unwrap());
+        for pause_millis in [0, 100, 3_900, 60_000] {
+            sleep(Duration::from_millis(pause_millis)).await;
+            file.append(b"part").unwrap();
+            assert!(file.0.is_dirty.load(Ordering::Acquire));
+            sleep(Duration::from_secs(5)).await;
+            assert!(!file.0.is_dirty.load(Ordering::Acquire), "after a pause of {pause_millis} ms");
+        }
+    }
+}

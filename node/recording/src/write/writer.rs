@@ -50,12 +50,15 @@ pub(crate) struct SegmentWriter {
     is_copy: bool,
     /// Oldest first. A segment stays open beside the next one while it waits for late frames.
     open: Vec<OpenSegment>,
+    /// Exists while no open segment has a marker, so that a kill between two segments leaves a listed gap too.
+    gap_marker: Option<OpenMarker>,
     /// The closed fallback segments that an event's pre-roll may still reach, and when each was closed.
     recent_fallbacks: Vec<(String, Instant)>,
 }
 
 struct OpenSegment {
     name: String,
+    start_micros: i64,
     file: SyncedFile,
     /// `None` for a transport stream, which has neither an index nor a duration to fill in.
     index: Option<FragmentIndex>,
@@ -74,7 +77,7 @@ struct OpenSegment {
 impl SegmentWriter {
     pub(crate) fn new(path: PathName, context: Arc<WriteContext>) -> Self {
         let space = SpaceGuard::new(path.clone(), context.clone());
-        Self { path, context, space, is_copy: false, open: Vec::new(), recent_fallbacks: Vec::new() }
+        Self { path, context, space, is_copy: false, open: Vec::new(), gap_marker: None, recent_fallbacks: Vec::new() }
     }
 
     /// Makes it write copies.
@@ -132,6 +135,7 @@ impl SegmentWriter {
     }
 
     fn begin(&mut self, template: &FileTemplate, start: WallClock, header: &[u8]) -> Result<(), WriteError> {
+        self.mark_gap(start.unix_micros());
         let access =
             self.context.files.config.load().path(&self.path).map(|(_, path)| path.record.access).unwrap_or_default();
         let mut attempt = 0;
@@ -153,6 +157,7 @@ impl SegmentWriter {
         self.context.metrics.open_segments.inc();
         let mut open = OpenSegment {
             name,
+            start_micros: start.unix_micros(),
             file: SyncedFile::new(file),
             index: FragmentIndex::of_header(header),
             length: 0,
@@ -184,6 +189,7 @@ impl SegmentWriter {
         }
         if open.duration_micros.replace(duration_micros).is_none() {
             open.marker = OpenMarker::create(&self.context.files.data_folder, &self.path, &open.name);
+            self.gap_marker = None;
             debug!(path = %self.path, file = open.name, "segment created");
             if !self.is_copy && !open.is_displaced {
                 self.context.hooks.segment_created(&self.path, &file_names::native(&open.name));
@@ -209,6 +215,13 @@ impl SegmentWriter {
         Ok(())
     }
 
+    /// Notes where the stored footage ends, unless a marker already tells.
+    fn mark_gap(&mut self, date: i64) {
+        if !self.is_copy && self.gap_marker.is_none() && self.open.iter().all(|open| open.marker.is_none()) {
+            self.gap_marker = OpenMarker::for_gap(&self.context.files.data_folder, &self.path, date);
+        }
+    }
+
     fn close_all(&mut self) {
         (0..self.open.len()).for_each(|_| self.close_oldest(None));
     }
@@ -228,6 +241,7 @@ impl SegmentWriter {
         if let Err(error) = closed {
             debug!(path = %self.path, file = open.name, "cannot complete a segment: {error}");
         }
+        self.mark_gap(open.start_micros.saturating_add(duration_micros.unwrap_or(0)));
         let OpenSegment { name, file, marker, is_fallback, .. } = open;
         drop((file, marker));
         self.context.files.open.lock().remove(&name);
