@@ -218,7 +218,7 @@ fn node_modules_use_only_lower_layers() {
     assert_layers(
         "node/recording/src",
         &[
-            "limits amount peers",
+            "limits amount intervals peers",
             "problems holder",
             "metrics files",
             "local",

@@ -8,6 +8,7 @@
 //! | Module | Job |
 //! |---|---|
 //! | [`problems`] | Recording's part of the node's problems, as its status shows it |
+//! | `intervals` | Arithmetic on intervals of time |
 //! | `peers` | Queries in JSON to other nodes |
 //! | `holder` | The interface of a place that has segments |
 //! | `files` | Reads and checks one file |
@@ -30,6 +31,7 @@ mod bucket;
 pub mod evacuation;
 mod files;
 mod holder;
+mod intervals;
 pub mod limits;
 mod local;
 mod metrics;
@@ -52,3 +54,4 @@ pub use self::bucket::restore_registry;
 pub use self::local::{footage_folders, has_footage};
 pub use self::retention::PlannedChange;
 pub use self::service::{Recording, StorageCommandError};
+pub use self::write::BACKLOG_MAX;

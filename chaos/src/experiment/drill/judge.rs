@@ -8,7 +8,7 @@ use serde_json::Value;
 use super::cameras::FPS;
 use super::footage::{Frames, frames_in};
 use super::gaps::{GapList, holes};
-use super::machines::Listener;
+use super::machines::{CLIENT_TIMEOUT, Listener};
 use super::site::{Credential, DrillSite, items, login, require, text};
 use super::step::{DrillFault, EDGE, PATHS, Right};
 use crate::experiment::Result;
@@ -18,7 +18,6 @@ use crate::probe::ProbeError;
 use crate::probe::protocol::{Transport, Url};
 use crate::probe::reader::SingleReader;
 
-pub(super) const CLIENT_TIMEOUT: Duration = Duration::from_secs(15);
 pub(super) const REFETCH_PAUSE: Duration = Duration::from_millis(400);
 
 /// A problem that keeps returning stays in the list for 30 s.
@@ -233,7 +232,7 @@ impl DrillSite<'_> {
         if holes.is_empty() {
             return Ok(());
         }
-        let gaps = GapList::new(&self.machines.get(&self.contact(), &format!("/v3/recordings/gaps/{path}"))?);
+        let gaps = GapList::new(&self.machines.gaps(&self.contact(), path)?);
         gaps.explains(&holes, self.cameras.now()).map_err(|why| format!("{path} {why}"))
     }
 

@@ -20,6 +20,9 @@ use crate::sys::disk::SharedDisk;
 use crate::sys::process::{self, Signal};
 use crate::sys::stalls::Stalls;
 
+/// How long a client waits for frames or footage.
+pub(super) const CLIENT_TIMEOUT: Duration = Duration::from_secs(15);
+
 /// A change may wait a minute for its commit.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(90);
 
@@ -205,6 +208,12 @@ impl Machines {
         self.client(node, Listener::Api, Some(&self.admin()))?
             .get(route)
             .map_err(|error| format!("node {node}: {error}"))
+    }
+
+    /// The node lists a path's footage for this, so it gets as long as any other request for footage.
+    pub(super) fn gaps(&self, node: &str, path: &str) -> Result<Value> {
+        let api = self.client(node, Listener::Api, Some(&self.admin()))?;
+        api.get_within(&format!("/v3/recordings/gaps/{path}"), CLIENT_TIMEOUT)
     }
 
     /// `login` is a user and a password, or else a token.

@@ -137,6 +137,12 @@ impl ApiClient {
         serde_json::from_str(&self.text(route)?).map_err(|error| format!("{}{route}: {error}", self.url.authority))
     }
 
+    /// Like [`Self::get`], for a route that may take longer.
+    pub(crate) fn get_within(&self, route: &str, timeout: Duration) -> Result<Value> {
+        let response = self.request("GET", route, &Value::Null, timeout)?;
+        serde_json::from_str(&self.body(route, &response)?).map_err(|error| format!("{route}: {error}"))
+    }
+
     pub(crate) fn text(&self, route: &str) -> Result<String> {
         let idle = self.idle.lock().pop();
         let response = match idle.and_then(|stream| self.exchange(stream, "GET", route, &Value::Null).ok()) {

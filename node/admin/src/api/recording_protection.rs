@@ -30,7 +30,7 @@ const AHEAD_MICROS_MAX: i64 = 86_400_000_000;
 const CLOCK_SLACK_MICROS: i64 = 10_000_000;
 
 /// Footage of this age may still be on its way to the disk.
-const BACKLOG_MICROS_MAX: i64 = 60_000_000;
+const BACKLOG_MICROS_MAX: i64 = weft_recording::BACKLOG_MAX.as_micros() as i64;
 
 /// The most protections that an error names.
 const NAMED_MAX: usize = 10;

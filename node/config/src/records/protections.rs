@@ -1,5 +1,5 @@
-//! The intervals that users have protected. The marks beside the segments keep those from deletion, and these records say
-//! when a mark may go.
+//! The intervals that users have protected. They keep their segments from deletion, and so do the marks beside those
+//! segments, which outlast the cluster's state.
 
 use std::ops::Range;
 

@@ -11,7 +11,7 @@
 //! | `holders`, `paging` | Choose the holders of a request; fetch long answers in pages |
 //! | `lists`, `twins` | List and check segments; show an original and its copies as one |
 //! | `changes`, `protection` | Events and deletion on request; the marks of protected intervals |
-//! | `gaps`, `intervals` | List the footage that is missing; arithmetic for that and for protection |
+//! | `gaps` | Lists the footage that is missing |
 //! | `edges` | Knows which paths an absent edge may have |
 //! | `damage` | Remembers the files that hold less than they claim |
 //! | `locate`, `read_ahead` | Find and read the segments to play; pipeline downloads |
@@ -21,7 +21,6 @@ mod damage;
 mod edges;
 mod gaps;
 mod holders;
-mod intervals;
 mod lists;
 mod locate;
 mod paging;
@@ -42,13 +41,13 @@ use weft_proto::id::PathName;
 use self::damage::DamageLog;
 pub(crate) use self::edges::EdgePaths;
 pub(crate) use self::holders::{HolderKind, LabelledHolder};
-pub use self::intervals::overlap;
 pub use self::lists::SegmentList;
 pub(crate) use self::locate::LocatedSegment;
 pub use self::protection::{PathInterval, widened};
 use crate::bucket::Buckets;
 pub use crate::files::verify::is_remuxed;
 pub use crate::holder::{ArchiveError, Deletion};
+pub use crate::intervals::overlap;
 use crate::local::{EventLog, LocalHolder, template_of};
 pub use crate::local::{FootageGap, GapCause};
 use crate::write::{Recorders, SavedEvents};

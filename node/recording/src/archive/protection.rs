@@ -13,9 +13,9 @@ use weft_proto::id::PathName;
 use weft_proto::wire::recording::ListedSegment;
 
 use super::holders::Audience;
-use super::intervals::{overlap, subtract};
 use super::{Archive, ArchiveError, ArchiveScope, Gathered};
 use crate::holder::{Holder, HolderResult, OverlapQuery};
+use crate::intervals::{overlap, subtract};
 
 /// Marked segments with a shorter gap between them count as one stretch.
 const STRETCH_GAP_MICROS: i64 = 2_000_000;

@@ -42,6 +42,7 @@ use weft_proto::recording::is_copy;
 use weft_serve::hooks::Hooks;
 
 pub(crate) use self::probe::report_unwritable;
+pub use self::recorder::BACKLOG_MAX;
 pub(crate) use self::recorders::Recorders;
 pub(crate) use self::saved_events::SavedEvents;
 use self::space::SpaceReadings;

@@ -5,6 +5,8 @@ use std::ops::Range;
 use weft_proto::recording::RecordingEvent;
 use weft_proto::time::WallClock;
 
+use crate::intervals::overlap;
+
 /// An unprotected unit that is dated this much before a protected one shows that the clock was set back.
 const CLOCK_STEP_MICROS: i64 = 30_000_000;
 
@@ -46,7 +48,7 @@ impl ProtectedSegments {
             }
             if let (RecordingEvent::Part { duration_micros, .. }, Some(start)) = (event, self.newest) {
                 let end = start.unix_micros().saturating_add(*duration_micros);
-                let interval = intervals.iter().find(|it| it.start < end && start.unix_micros() < it.end);
+                let interval = intervals.iter().find(|it| overlap(it, &(start.unix_micros()..end)));
                 if interval != self.marked_for.as_ref() {
                     self.marked_for = interval.cloned();
                     due.extend(interval.map(|_| start));

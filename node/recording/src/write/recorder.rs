@@ -40,7 +40,7 @@ use crate::local::GapCause;
 const RETRY_AFTER: Duration = Duration::from_secs(2);
 
 /// How long units wait for the disk. That covers a disk that spins up, a RAID that retries and a NAS that reconnects.
-const BACKLOG_MAX: Duration = Duration::from_secs(60);
+pub const BACKLOG_MAX: Duration = Duration::from_secs(60);
 
 /// A write that takes longer counts as a stop.
 pub(super) const STALL_AFTER: Duration = Duration::from_secs(30);

@@ -2,8 +2,10 @@
 
 use std::fs;
 use std::net::SocketAddr;
+use std::time::{Duration, SystemTime};
 
 use serde_json::{Value, json};
+use weft_base::clock::rfc3339_millis;
 use weft_tests::problems::{wait_end, wait_start};
 use weft_tests::server::Server;
 use weft_tests::{http, namespace, wait};
@@ -39,10 +41,14 @@ fn gaps_are_listed_and_outlast_restarts() {
     wait_new_segments(api);
 
     server.terminate();
+    let off_at = SystemTime::now();
     drop(publisher);
     server.start_again();
     assert_eq!(wait_gap(api, "diskFull")["start"], start);
     wait_gap(api, "nodeOff");
+    // A request for one second of a gap finds it, although a gap of that length would not be listed.
+    let second = format!("start={}&end={}", rfc3339_millis(off_at), rfc3339_millis(off_at + Duration::from_secs(1)));
+    assert_eq!(server.api(&format!("/v3/recordings/gaps/cam?{second}")).json()["items"][0]["cause"], "nodeOff");
     wait_start(api, "footageGap", &["the disk was full"]);
     assert_says(recordings(api, "gaps cam"), 0, &["the disk was full", "the server was not running"]);
 

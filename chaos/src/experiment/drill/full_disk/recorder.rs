@@ -14,8 +14,7 @@ use crate::experiment::Result;
 use crate::experiment::drill::cameras::Cameras;
 use crate::experiment::drill::footage::{Frames, frames_in};
 use crate::experiment::drill::gaps::GapList;
-use crate::experiment::drill::judge::CLIENT_TIMEOUT;
-use crate::experiment::drill::machines::{DISK_PAUSE, Listener, Machines};
+use crate::experiment::drill::machines::{CLIENT_TIMEOUT, DISK_PAUSE, Listener, Machines};
 use crate::experiment::drill::site::{DrillOptions, items};
 use crate::experiment::target::retry;
 use crate::sys::process::Signal;
@@ -141,7 +140,7 @@ impl<'a> FullRecorder<'a> {
     }
 
     pub(super) fn gaps(&self, path: &str) -> Result<GapList> {
-        Ok(GapList::new(&self.machines.get(NODE, &format!("/v3/recordings/gaps/{path}"))?))
+        Ok(GapList::new(&self.machines.gaps(NODE, path)?))
     }
 
     pub(super) fn uploads(&self) -> BTreeSet<Timestamp> {

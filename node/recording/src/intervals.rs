@@ -8,7 +8,7 @@ pub fn overlap(one: &Range<i64>, other: &Range<i64>) -> bool {
 }
 
 /// Returns the parts of an interval that none of the others covers, in order. Sorts `others`.
-pub(super) fn subtract(interval: &Range<i64>, others: &mut [Range<i64>]) -> Vec<Range<i64>> {
+pub(crate) fn subtract(interval: &Range<i64>, others: &mut [Range<i64>]) -> Vec<Range<i64>> {
     others.sort_by_key(|other| other.start);
     let mut parts = Vec::new();
     let mut start = interval.start;
