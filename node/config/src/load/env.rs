@@ -44,7 +44,9 @@ pub(crate) fn meaning(variable: &str, value: &str, paths: &[&str]) -> EnvMapping
     if name == "CONFKEY" {
         return EnvMapping::EncryptionKey;
     }
-    let bare_path = || name.strip_prefix("PATHS_").filter(|_| value.is_empty()).map(|upper| path_name(upper, paths));
+    // With a value and an underscore, it is more likely to be a misspelt key.
+    let is_bare = |upper: &&str| value.is_empty() || !upper.contains('_');
+    let bare_path = || name.strip_prefix("PATHS_").filter(is_bare).map(|upper| path_name(upper, paths));
     piece(name, paths).or_else(|| bare_path().map(EnvMapping::Path)).unwrap_or_else(|| {
         let hint = suggestion(name, keys::GLOBAL.keys().map(|key| key.name));
         EnvMapping::Ignored(format!("this variable matches no configuration key; it has no effect{hint}"))

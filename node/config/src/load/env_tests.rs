@@ -34,9 +34,9 @@ fn ignored_credentials_fail_closed() {
 }
 
 #[test]
-fn empty_variable_adds_a_path() {
-    let loaded = load("paths: {}", &[("MTX_PATHS_CAM", "")]).unwrap();
-    assert_eq!(Vec::from_iter(loaded.config.paths.iter().map(|(name, _)| name)), ["cam"]);
+fn variable_without_a_key_adds_a_path() {
+    let loaded = load("paths: {}", &[("MTX_PATHS_CAM", ""), ("MTX_PATHS_1", "x")]).unwrap();
+    assert_eq!(Vec::from_iter(loaded.config.paths.iter().map(|(name, _)| name)), ["1", "cam"]);
 }
 
 #[test]
