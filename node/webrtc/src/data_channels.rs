@@ -5,7 +5,7 @@
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use rtc::datachannel::message::Message;
@@ -37,6 +37,9 @@ pub(super) struct DataChannels {
     association: Option<(AssociationHandle, Association)>,
     channels: Vec<DataChannel>,
     is_connected: bool,
+    /// The answer to the browser's INIT, until the association is established.
+    init_ack: Option<Vec<Bytes>>,
+    is_init_ack_due: bool,
 }
 
 struct DataChannel {
@@ -56,15 +59,20 @@ impl DataChannels {
             label,
         };
         let channels = tracks.into_iter().enumerate().map(channel).collect();
-        Self { endpoint, association: None, channels, is_connected: false }
+        Self { endpoint, association: None, channels, is_connected: false, init_ack: None, is_init_ack_due: false }
     }
 
     /// Handles an SCTP packet received over DTLS.
     pub(super) fn handle_input(&mut self, data: Bytes, now: Instant) -> Result<()> {
         match self.endpoint.handle(now, PEER, None, data) {
-            Some((handle, DatagramEvent::NewAssociation(association))) => {
-                self.association.get_or_insert((handle, association));
+            Some((handle, DatagramEvent::NewAssociation(mut association))) => {
+                // The library would take a repeated INIT for that of another association.
+                self.endpoint.reject_new_associations();
+                self.init_ack = next_packets(&mut association, now);
+                self.is_init_ack_due = true;
+                self.association = Some((handle, association));
             }
+            None => self.is_init_ack_due = true,
             Some((handle, DatagramEvent::AssociationEvent(event))) => {
                 if let Some((known, association)) = &mut self.association
                     && *known == handle
@@ -96,6 +104,7 @@ impl DataChannels {
             match event {
                 Event::Connected => {
                     self.is_connected = true;
+                    self.init_ack = None;
                     for channel in &self.channels {
                         channel.open(association, now)?;
                     }
@@ -124,10 +133,18 @@ impl DataChannels {
 
     /// The next packets to send over DTLS.
     pub(super) fn poll_transmit(&mut self, now: Instant) -> Option<Vec<Bytes>> {
-        match self.association.as_mut()?.1.poll_transmit(now)?.message {
-            Payload::RawEncode(packets) => Some(packets),
-            _ => None,
+        if std::mem::take(&mut self.is_init_ack_due) && self.init_ack.is_some() {
+            // Browsers double their wait with each INIT, from a second on, so a second copy is worth its hundred bytes.
+            return self.init_ack.as_ref().map(|packets| [&packets[..], packets].concat());
         }
+        next_packets(&mut self.association.as_mut()?.1, now)
+    }
+}
+
+fn next_packets(association: &mut Association, now: Instant) -> Option<Vec<Bytes>> {
+    match association.poll_transmit(now)?.message {
+        Payload::RawEncode(packets) => Some(packets),
+        _ => None,
     }
 }
 
@@ -161,9 +178,12 @@ fn read(association: &mut Association, id: StreamId, now: Instant) -> Result<()>
 }
 
 fn server_config() -> ServerConfig {
-    use rtc::sctp::TransportConfig;
+    use rtc::sctp::{RtoConfig, TransportConfig};
+    // As in browsers. With the defaults of RFC 9260, a few losses in a row stop live data for half a minute.
+    let [first, shortest, longest] = [500, 400, 3_000].map(Duration::from_millis);
     ServerConfig::new(
         TransportConfig::default()
+            .with_rto(RtoConfig::new(first, shortest, longest))
             .with_max_num_inbound_streams(STREAMS_MAX)
             .with_max_num_outbound_streams(STREAMS_MAX)
             .with_max_receive_buffer_size(64 << 10),

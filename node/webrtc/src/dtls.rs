@@ -5,7 +5,7 @@
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use aws_lc_rs::digest::{SHA256, digest};
 use bytes::{Bytes, BytesMut};
@@ -30,6 +30,13 @@ const PROFILES: [Offered; 3] =
 
 /// Handshake MTU: small enough for any network, including tunnel overhead.
 const FLIGHT_BYTES: usize = 1200;
+
+/// The first wait for the answer to a flight. It doubles with each retry, so a longer one would leave only three tries
+/// within `webrtcHandshakeTimeout`.
+const FLIGHT_WAIT: Duration = Duration::from_millis(200);
+
+/// Each flight that the peer repeats costs a retry too. The session's timeout ends the handshake earlier.
+const FLIGHT_RETRIES_MAX: usize = 32;
 
 /// Replay window in packets: half a second of high-resolution video.
 const REPLAY_WINDOW: usize = 1024;
@@ -67,6 +74,8 @@ impl DtlsCertificate {
                 .with_srtp_protection_profiles(PROFILES.to_vec())
                 .with_client_auth(ClientAuthType::RequireAnyClientCert)
                 .with_insecure_skip_verify(true)
+                .with_flight_interval(FLIGHT_WAIT)
+                .with_maximum_retransmit_number(FLIGHT_RETRIES_MAX)
                 .with_mtu(FLIGHT_BYTES);
             builder.build(is_client, None).map(Arc::new).map_err(|error| error.to_string())
         };

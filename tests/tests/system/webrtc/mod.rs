@@ -2,6 +2,7 @@
 
 mod browser;
 mod firefox;
+mod handshakes;
 mod ice_sessions;
 mod no_ice_checks;
 mod packet_loss;
