@@ -148,6 +148,14 @@
     return (((Math.floor(Date.now() / STEP) - steps) % round + round) % round) * STEP / 1000;
   }
 
+  /** Returns the text of the captions so far. @param {HTMLVideoElement} video */
+  function captions(video) {
+    const tracks = [...video.textTracks].filter((track) => track.kind === 'captions');
+    // A disabled track hides its cues.
+    for (const track of tracks) if (track.mode === 'disabled') track.mode = 'hidden';
+    return tracks.flatMap((track) => [...(track.cues ?? [])]).map((cue) => /** @type {VTTCue} */ (cue).text).join(' ');
+  }
+
   /** @type {Record<string, Open>} */
   let all = {};
   let opened = 0;
@@ -204,6 +212,7 @@
           width: video.videoWidth,
           freezes: freezes(),
           waits,
+          captions: captions(video),
           behind: behind(video),
           dated: at ? (Date.now() - at) / 1000 : null,
         }];

@@ -45,6 +45,8 @@ const site = createServer((request, response) => {
   const file = files[request.url ?? ''];
   response.setHeader('Content-Type', file ? 'text/javascript' : 'text/html');
   if (file) createReadStream(new URL(file, import.meta.url)).pipe(response);
+  // A player that requests a wrong URL must get an error for it.
+  else if (request.url !== '/') response.writeHead(404).end();
   else response.end(`<!doctype html><meta charset="utf-8"><title>Players</title>${scripts}`);
 });
 await new Promise((done) => site.listen(0, '127.0.0.1', () => done(undefined)));

@@ -9,7 +9,9 @@ use axum::http::header::{HeaderName, HeaderValue, VARY};
 use axum::http::{Method, Request};
 use weft_cluster::trace::ViewerStep;
 use weft_media::egress::reader_start::ClientLibrary;
-use weft_proto::hls::{BlockingReload, FileKind, MediaFile, PlaylistTemplate, Rendition};
+use weft_proto::hls::{
+    BlockingReload, FileKind, MediaFile, PlaylistTemplate, Rendition, Variant, with_caption_channel,
+};
 use weft_proto::id::PathName;
 use weft_proto::mp4;
 use weft_proto::query::parameter;
@@ -315,7 +317,9 @@ impl RequestHead {
         if self.by_script && !viewer.is_cdn {
             viewer.set_joined(muxer.join().await);
         }
-        Ok(viewer.playlist(&muxer, &playlist, viewer.playlist_cache()))
+        let may_be_shaka = (self.by_script || viewer.is_cdn) && muxer.variant() == Variant::LowLatency;
+        let declared = may_be_shaka.then(|| with_caption_channel(&playlist)).flatten();
+        Ok(viewer.playlist(&muxer, declared.as_ref().unwrap_or(&playlist), viewer.playlist_cache()))
     }
 }
 

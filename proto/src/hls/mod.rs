@@ -50,7 +50,7 @@ pub use browser::{BrowserRequest, browser_playlist};
 pub use file::{BlockingReload, FileKind, MediaFile, ReloadError, init_id};
 pub use group::{BitRates, GroupFacts, GroupMember, MemberFacts, PlannedVideo, group_playlist};
 pub use media::{MediaPlaylist, media_playlist};
-pub use multivariant::{RenditionInfo, multivariant_playlist, multivariant_playlist_with};
+pub use multivariant::{RenditionInfo, multivariant_playlist, multivariant_playlist_with, with_caption_channel};
 pub use read::{
     AudioRendition, EncryptionKey, EncryptionMethod, MediaPart, MediaSegment, PlaylistError, PlaylistTracker,
     RemoteMedia, RemoteMultivariant, RemotePlaylist, RemoteVariant, Resource, TrackerAction,

@@ -167,9 +167,7 @@ pub(super) fn render(
     }
     let captions = CaptionChannel::all(captions);
     for CaptionChannel { id, name } in &captions {
-        text.line(format_args!(
-            "#EXT-X-MEDIA:TYPE=CLOSED-CAPTIONS,GROUP-ID=\"{CAPTIONS}\",NAME=\"{name}\",INSTREAM-ID=\"{id}\""
-        ));
+        put_caption_channel(&mut text, name, id);
     }
     // Players start with the video rendition, or else the first audio rendition.
     let Some(first) = all().next() else { return text };
@@ -224,6 +222,29 @@ pub(super) fn render(
         text.uri(format_args!("{}_stream.m3u8", choice.rendition));
     }
     text
+}
+
+/// Returns a multivariant playlist that declares the first channel of captions, if it has video and declares none.
+///
+/// Shaka Player otherwise searches up to three segments for captions, and fails if one of them has only parts so far.
+/// `CLOSED-CAPTIONS=NONE` would prevent that too, but also switch off the decoder of hls.js.
+pub fn with_caption_channel(playlist: &PlaylistTemplate) -> Option<PlaylistTemplate> {
+    let text = playlist.plain();
+    if !text.contains("RESOLUTION=") || text.contains("CLOSED-CAPTIONS") {
+        return None;
+    }
+    let variants_start = text.find("#EXT-X-STREAM-INF")?;
+    let mut declared = PlaylistTemplate::default();
+    declared.copy(playlist, 0..variants_start);
+    put_caption_channel(&mut declared, "CC1", "CC1");
+    declared.copy(playlist, variants_start..text.len());
+    Some(declared)
+}
+
+fn put_caption_channel(text: &mut PlaylistTemplate, name: &str, id: &str) {
+    text.line(format_args!(
+        "#EXT-X-MEDIA:TYPE=CLOSED-CAPTIONS,GROUP-ID=\"{CAPTIONS}\",NAME=\"{name}\",INSTREAM-ID=\"{id}\""
+    ));
 }
 
 fn put_audio_group<'a>(

@@ -172,7 +172,7 @@ impl Muxer {
     }
 
     /// The HLS variant.
-    pub(super) const fn variant(&self) -> Variant {
+    pub(crate) const fn variant(&self) -> Variant {
         self.variant
     }
 

@@ -6,6 +6,7 @@ mod cluster_playlists;
 mod codecs;
 mod conformance;
 mod directory;
+mod first_viewers;
 pub(crate) mod http_streams;
 mod muxer_lifetime;
 mod plain_playlists;
