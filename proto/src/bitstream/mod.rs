@@ -38,7 +38,7 @@ pub use coded_data::has_same_coded_data;
 pub use display::{DynamicRange, PixelFormat};
 pub use dts::DtsEstimator;
 pub use elementary::{ElementaryStream, ElementaryUnit};
-pub use inspect::{InspectedUnit, Inspector};
+pub use inspect::{InspectedUnit, Inspector, has_keyframe_slice};
 pub use props::{CodecProp, codec_props};
 
 use crate::bits::{BitReader, EndOfBits};

@@ -41,6 +41,8 @@ pub struct TrackAligner {
     timings: SmallVec<[TrackTiming; 2]>,
     first_at: Option<Now>,
     settled: bool,
+    /// Whether drift is corrected. Turn it off while something else does that.
+    pub slews: bool,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -69,7 +71,7 @@ impl TrackAligner {
             slew_nanos: 0,
             slewed_until: 0,
         };
-        Self { timings: rates.into_iter().map(timing).collect(), first_at: None, settled: false }
+        Self { timings: rates.into_iter().map(timing).collect(), first_at: None, settled: false, slews: true }
     }
 
     /// Records a unit's timestamp and, if sender reports provide it, its wall-clock time.
@@ -147,7 +149,7 @@ impl TrackAligner {
         timing.slewed_until = ticks;
         let off = lead.saturating_sub(own);
         // Skip implausible offsets, and do not catch up in one step after a long pause.
-        if off.abs() < OFFSET_MICROS_MAX && passed < TIME_CONSTANT_MICROS {
+        if self.slews && off.abs() < OFFSET_MICROS_MAX && passed < TIME_CONSTANT_MICROS {
             let step = i128::from(off) * i128::from(passed) * 1_000 / i128::from(TIME_CONSTANT_MICROS);
             let step_max = i128::from(passed * 1_000 / MAX_SLEW_DIVISOR);
             timing.slew_nanos += step.clamp(-step_max, step_max) as i64;

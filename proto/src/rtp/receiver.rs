@@ -118,7 +118,7 @@ impl TrackReceiver {
     /// Creates a receiver for `track` with the given payload type. `wait` is how long to wait for reordered packets.
     pub fn new(track: &Track, payload_type: u8, format: &PayloadFormat, wait: Duration) -> Self {
         Self {
-            payload_types: PayloadTypeFilter::new(payload_type),
+            payload_types: PayloadTypeFilter::new(payload_type).with_g711(matches!(track.codec, Codec::G711(..))),
             rate: track.clock_rate,
             sources: SsrcTracker::default(),
             reorder: ReorderBuffer::new(wait),
@@ -164,6 +164,10 @@ impl TrackReceiver {
         };
         // Retransmissions and redundancy use separate payload types.
         if !self.payload_types.accepts(&packet, now) {
+            // Some cameras number their private packets together with the video.
+            if self.has_own_channel || self.sources.ssrc() == Some(packet.ssrc) {
+                self.reorder.note_foreign(packet.sequence);
+            }
             return PacketOutcome::Foreign;
         }
         let follows = match self.sources.observe(packet.ssrc, now) {
@@ -190,6 +194,7 @@ impl TrackReceiver {
             }
         }
         self.reorder.push(packet, now, &mut |ordered| pipeline.push(&ordered, out));
+        self.stats.on_foreign_packets(self.reorder.take_foreign());
         self.dropped += self.unpacker.take_dropped();
         self.confirm_at = self.unpacker.unconfirmed().map(|_| now.after(CONFIRM_WAIT));
         PacketOutcome::Taken
@@ -243,6 +248,11 @@ impl TrackReceiver {
     /// Returns the report block for the next receiver report.
     pub fn report(&mut self, now: Now) -> Option<ReportBlock> {
         self.stats.report(now)
+    }
+
+    /// The payload type that keeps arriving instead of the declared one, and is dropped.
+    pub fn unexpected_payload_type(&self) -> Option<u8> {
+        self.payload_types.unexpected()
     }
 
     /// Returns the active SSRC.
@@ -322,7 +332,7 @@ impl UnpackPipeline<'_> {
         *self.lost = self.lost.saturating_add(ordered.lost_before);
         let ticks = self.timeline.extend(ordered.packet.timestamp);
         let inspector = &mut *self.inspector;
-        if let Some(codec) = self.unpacker.correct_codec(ordered) {
+        if let Some(codec) = self.unpacker.correct_codec(ordered, inspector.codec()) {
             inspector.set_codec(codec);
         }
         let pushed = self.unpacker.push(ordered, ticks, &mut |unit| inspect(inspector, unit, out));
@@ -390,5 +400,59 @@ mod tests {
             assert_eq!(feed.push(1, 11 + n, 3600 * u32::from(n), 40 * u64::from(n)), PacketOutcome::Foreign);
         }
         assert_eq!(feed.push(1, 21, 900_000, 5_000), PacketOutcome::Taken, "the other source has gone silent");
+    }
+
+    /// Sends packets with these payload types, sequence numbers and payloads, and returns the receiver and its units.
+    fn receive(map: &str, declared: u8, packets: &[(u8, u16, &[u8])]) -> (TrackReceiver, Vec<ReceivedUnit>) {
+        let track = crate::sdp::track_of(crate::media::Kind::Video, declared, map, None);
+        let mut receiver = TrackReceiver::new(&track, declared, &PayloadFormat::default(), Duration::from_secs(1));
+        receiver.accept_undeclared(&[]);
+        let mut units = Vec::new();
+        for &(payload_type, sequence, payload) in packets {
+            let mut head = [0; HEADER_BYTES];
+            let marker = !matches!(payload, [0x7c, 0x85 | 0x05, ..]);
+            Header { marker, payload_type, sequence, timestamp: 0, ssrc: 1 }.write(&mut head);
+            receiver.rtp([&head[..], payload].concat().into(), Now::default(), &mut |unit| units.push(unit));
+        }
+        receiver.handle_timeout(Now::from_micros(600_000), &mut |unit| units.push(unit));
+        (receiver, units)
+    }
+
+    #[test]
+    fn private_packets_cost_no_frame() {
+        let [start, middle, end]: [&[u8]; 3] = [&[0x7c, 0x85, 0x88], &[0x7c, 0x05, 1], &[0x7c, 0x45, 2]];
+        // Private packets share the video's numbers, or have their own that happen to be the same.
+        for (private, numbers) in [([1, 3], [0, 2, 4]), ([1, 2], [0, 1, 2])] {
+            let packets = [
+                (96, numbers[0], start),
+                (107, private[0], b"private"),
+                (96, numbers[1], middle),
+                (107, private[1], b"private"),
+                (96, numbers[2], end),
+            ];
+            let (mut receiver, units) = receive("H264/90000", 96, &packets);
+            assert_eq!(Vec::from_iter(units.iter().map(|unit| unit.payload.len())), [4]);
+            assert_eq!((receiver.take_lost(), receiver.stats().lost()), (0, 0));
+        }
+    }
+
+    #[test]
+    fn mislabelled_codecs_are_recognized() {
+        let (sps, vps): (&[u8], &[u8]) = (&[0x67, 100, 0, 31], &[0x40, 0x01, 0x0c, 0x01, 0xff, 0xff]);
+        let [stap, aggregation] = [[&[0x78, 0, 4], sps].concat(), [&[0x60, 0x01, 0, 6], vps].concat()];
+        for (payload, label) in [(sps, "H264"), (&stap, "H264"), (vps, "H265"), (&aggregation, "H265")] {
+            for map in ["H264/90000", "H265/90000"] {
+                assert_eq!(receive(map, 96, &[(96, 0, payload)]).0.codec().label(), label, "{map}");
+            }
+        }
+        let (receiver, units) = receive("PCMU/8000", 0, &[(8, 0, &[0xd5; 160])]);
+        assert!(matches!(receiver.codec(), Codec::G711(crate::media::G711Law::A, _)) && units[0].codec_changed);
+    }
+
+    #[test]
+    fn aac_is_not_taken_for_g711() {
+        let packets = Vec::from_iter((0..100).map(|sequence| (97, sequence, &[0, 16, 0, 16, 1, 2][..])));
+        let (receiver, units) = receive("PCMA/8000", 8, &packets);
+        assert_eq!((units.len(), receiver.unexpected_payload_type()), (0, Some(97)));
     }
 }

@@ -38,6 +38,10 @@ pub struct ReorderBuffer {
     deadline: Option<Now>,
     /// The first packet after a sequence jump. It is accepted once its successor arrives.
     suspect: Option<Packet>,
+    /// The numbers within the window that packets of another payload type have had.
+    foreign: Vec<u16>,
+    /// How many of those were missing among this source's packets.
+    foreign_skipped: u32,
 }
 
 #[derive(Clone, Debug)]
@@ -60,6 +64,8 @@ impl ReorderBuffer {
             held_count: 0,
             deadline: None,
             suspect: None,
+            foreign: Vec::new(),
+            foreign_skipped: 0,
         }
     }
 
@@ -73,6 +79,7 @@ impl ReorderBuffer {
 
     /// Adds a packet and delivers all packets that are now in order.
     pub fn push(&mut self, packet: Packet, now: Now, out: &mut impl FnMut(OrderedPacket)) {
+        self.skip_foreign(packet.sequence);
         let next = *self.next.get_or_insert(packet.sequence);
         let ahead = packet.sequence.wrapping_sub(next);
         if ahead == 0 {
@@ -85,6 +92,34 @@ impl ReorderBuffer {
             self.push_jump(packet, out);
         }
         // Otherwise the packet is a duplicate or too late.
+    }
+
+    /// Notes a packet of another payload type, so that its number does not count as lost. It is not taken as received,
+    /// because it may have a numbering of its own.
+    pub fn note_foreign(&mut self, sequence: u16) {
+        if self.is_in_window(sequence) && !self.foreign.contains(&sequence) {
+            self.foreign.push(sequence);
+        }
+    }
+
+    /// Returns how many numbers have turned out to be those of foreign packets, since the last call.
+    pub const fn take_foreign(&mut self) -> u32 {
+        core::mem::replace(&mut self.foreign_skipped, 0)
+    }
+
+    fn is_in_window(&self, sequence: u16) -> bool {
+        self.next.is_some_and(|next| sequence.wrapping_sub(next) < self.window)
+    }
+
+    /// Stops waiting for the foreign numbers before a packet.
+    fn skip_foreign(&mut self, sequence: u16) {
+        while let Some(next) = self.next
+            && self.foreign.contains(&next)
+            && next != sequence
+            && self.is_in_window(sequence)
+        {
+            self.skip(1);
+        }
     }
 
     /// Whether `sequence` is the next expected sequence number.
@@ -108,6 +143,7 @@ impl ReorderBuffer {
     pub fn restart(&mut self, out: &mut impl FnMut(OrderedPacket)) {
         self.flush(out);
         self.suspect = None;
+        self.foreign.clear();
         self.lost = u32::from(self.next.take().is_some());
     }
 
@@ -181,8 +217,11 @@ impl ReorderBuffer {
     }
 
     fn skip(&mut self, count: u16) {
-        self.next = self.next.map(|next| next.wrapping_add(count));
-        self.lost = self.lost.saturating_add(u32::from(count));
+        let Some(next) = self.next else { return };
+        let foreign = self.foreign.extract_if(.., |sequence| sequence.wrapping_sub(next) < count).count() as u32;
+        self.next = Some(next.wrapping_add(count));
+        self.lost = self.lost.saturating_add(u32::from(count) - foreign);
+        self.foreign_skipped = self.foreign_skipped.saturating_add(foreign);
     }
 
     /// Skips to the first held packet. Returns `false` if there is none.
@@ -200,6 +239,7 @@ impl ReorderBuffer {
 
     fn deliver(&mut self, packet: Packet, out: &mut impl FnMut(OrderedPacket)) {
         self.next = Some(packet.sequence.wrapping_add(1));
+        self.foreign.retain(|sequence| *sequence != packet.sequence);
         out(OrderedPacket { packet, lost_before: core::mem::take(&mut self.lost) });
     }
 

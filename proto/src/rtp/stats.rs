@@ -43,6 +43,11 @@ impl ReceiverStats {
         self.skips_jitter = true;
     }
 
+    /// Counts packets that had the source's sequence numbers, but another payload type.
+    pub fn on_foreign_packets(&mut self, count: u32) {
+        self.source.iter_mut().for_each(|source| source.received += u64::from(count));
+    }
+
     /// Counts a packet. A new SSRC resets the statistics.
     pub fn on_packet(&mut self, packet: &Packet, now: Now) {
         let transit = arrival_ticks(now, self.rate).wrapping_sub(packet.timestamp);

@@ -32,8 +32,9 @@ impl<'a> MediaFormat<'a> {
     /// Builds the track for this format.
     pub(super) fn track(&self) -> (Track, AuHeaderLengths) {
         let map = self.map();
-        let clock_rate = map.clock.unwrap_or(ClockRate::VIDEO);
         let codec = self.codec(map).unwrap_or_else(|| self.opaque(map.encoding));
+        let sample_rate = if let Codec::Aac(config) = &codec { ClockRate::new(config.sample_rate) } else { None };
+        let clock_rate = map.clock.or(sample_rate).unwrap_or(ClockRate::VIDEO);
         (Track { codec, clock_rate }, self.au_headers())
     }
 
@@ -45,9 +46,11 @@ impl<'a> MediaFormat<'a> {
     fn map(&self) -> RtpMap<'a> {
         let text = self.rtpmap.or_else(|| names::static_rtpmap(self.payload_type)).unwrap_or_default();
         let mut parts = text.split('/').map(str::trim);
+        let encoding = parts.next().unwrap_or_default();
+        let declared = parts.next().and_then(|clock| clock.parse().ok()).and_then(ClockRate::new);
         RtpMap {
-            encoding: parts.next().unwrap_or_default(),
-            clock: parts.next().and_then(|clock| clock.parse().ok()).and_then(ClockRate::new),
+            encoding,
+            clock: declared.or_else(|| standard_clock(encoding)),
             channels: parts.next().and_then(|channels| channels.parse().ok()).filter(|channels| *channels > 0),
         }
     }
@@ -149,6 +152,15 @@ impl<'a> MediaFormat<'a> {
                 index_delta: bits("indexdeltalength").unwrap_or(0),
             },
         }
+    }
+}
+
+/// The clock of an audio encoding whose standard has only one.
+fn standard_clock(encoding: &str) -> Option<ClockRate> {
+    match encoding.to_ascii_uppercase().as_str() {
+        "OPUS" => ClockRate::new(48_000),
+        "PCMA" | "PCMU" | "G722" => Some(TELEPHONE),
+        _ => (names::label(encoding) == "G726").then_some(TELEPHONE),
     }
 }
 

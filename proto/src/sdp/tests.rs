@@ -290,3 +290,17 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn missing_clock_rate_is_that_of_the_codec() {
+    let aac = Some("mode=AAC-hbr;config=1408");
+    for (map, fmtp, expected) in [
+        ("MPEG4-GENERIC", aac, ("MPEG-4 Audio", 16_000)),
+        ("MPEG4-GENERIC/0", aac, ("MPEG-4 Audio", 16_000)),
+        ("PCMA", None, ("G711", 8_000)),
+        ("G726-32", None, ("G726", 8_000)),
+    ] {
+        let track = track_of(Kind::Audio, 97, map, fmtp);
+        assert_eq!((track.codec.label(), track.clock_rate.hertz()), expected, "{map}");
+    }
+}

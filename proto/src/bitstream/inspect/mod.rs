@@ -6,6 +6,7 @@ mod sets;
 
 use bytes::Bytes;
 use nal::NalInspector;
+pub use nal::has_keyframe_slice;
 
 use super::{ac3, latm, mpeg_audio, vp8, vp9};
 use crate::media::{Codec, OpaqueConfig, Payload, Vp8Config, Vp9Config};
@@ -69,9 +70,15 @@ impl Inspector {
     /// Replaces the codec with one that the transport has found. The next unit reports the change.
     pub fn set_codec(&mut self, codec: Codec) {
         replace(&mut self.codec, Some(codec), &mut self.changed);
+        self.nal = NalInspector::default();
     }
 
-    /// Inspects the next unit. Returns `None` if it is unusable or holds only delimiters and parameter sets.
+    /// Whether the last unit had only what precedes a picture, so that nothing was lost with it.
+    pub const fn awaits_picture(&self) -> bool {
+        self.nal.awaits_picture
+    }
+
+    /// Inspects the next unit. Returns `None` if it is unusable or has no picture.
     pub fn inspect(&mut self, payload: Payload) -> Option<InspectedUnit> {
         if payload.is_empty() {
             return None;

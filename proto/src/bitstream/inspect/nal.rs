@@ -35,14 +35,21 @@ enum ParameterSetKind {
 /// State kept between units, in addition to the codec.
 #[derive(Clone, Debug, Default)]
 pub(super) struct NalInspector {
-    /// A recovery point arrived in a unit without slices. Devices that set the marker bit on every packet cause this.
-    recovery: bool,
+    /// The SEI of units without slices, which belongs to the next picture. Drones send it in a message of its own, and
+    /// some cameras set the marker bit on every packet.
+    early_sei: Vec<Bytes>,
+    /// Whether the last unit had no slices.
+    pub(super) awaits_picture: bool,
     /// For this many more frames, the stream is trusted to mark its own random access points.
     trusted_frames: u16,
 }
 
 /// About 20 s, after which a group is too old to start a reader.
 const TRUSTED_FRAMES: u16 = 500;
+
+/// The most SEI that waits for a picture, in NAL units and in the bytes of each.
+const EARLY_SEI_MAX: usize = 16;
+const EARLY_SEI_BYTES_MAX: usize = 64 << 10;
 
 /// The result of one pass over a unit.
 #[derive(Default)]
@@ -68,20 +75,40 @@ impl NalInspector {
     ) -> Option<CodecInspection> {
         let payload =
             if payload.frames().any(|frame| hides_start_code(codec, frame)) { split(codec, &payload) } else { payload };
+        let payload = self.join_early_sei(codec, payload);
         let scan = NalScan::of(codec, &payload);
         *changed |= !scan.fresh.is_empty();
-        self.recovery |= scan.recovery;
+        self.awaits_picture = !scan.slices;
         if !scan.slices {
+            let is_kept = |frame: &Frame<'_>| {
+                role(codec, header(*frame), 0) == NalRole::Sei && frame.len() <= EARLY_SEI_BYTES_MAX
+            };
+            self.early_sei.extend(payload.frames().filter(is_kept).map(|frame| frame.to_bytes()));
+            self.early_sei.drain(..self.early_sei.len().saturating_sub(EARLY_SEI_MAX));
             return None;
         }
-        let recovery = core::mem::take(&mut self.recovery);
-        let is_marked = scan.random || recovery;
+        let is_marked = scan.random || scan.recovery;
         self.trusted_frames = if is_marked { TRUSTED_FRAMES } else { self.trusted_frames.saturating_sub(1) };
         // Some broadcast encoders send neither IDR pictures nor recovery points, only I-frames with parameter sets.
         let is_implied = self.trusted_frames == 0 && scan.sets > 1 && is_h264_intra(codec, &payload);
         let random_access = (is_marked || is_implied) && is_complete(codec);
         let payload = if random_access { lead_with_sets(codec, payload, &scan) } else { tidy(codec, payload, &scan) };
         Some(CodecInspection { payload, random_access, discardable: !random_access && !scan.referenced })
+    }
+
+    /// Puts the SEI that has been waiting before the unit's own SEI and slices.
+    fn join_early_sei(&mut self, codec: &Codec, payload: Payload) -> Payload {
+        if self.early_sei.is_empty() || payload.frames().len() + self.early_sei.len() > UNIT_FRAMES_MAX {
+            return payload;
+        }
+        let mut builder = PayloadBuilder::default();
+        for frame in payload.frames() {
+            if matches!(role(codec, header(frame), 0), NalRole::Sei | NalRole::Slice { .. }) {
+                self.early_sei.drain(..).for_each(|sei| builder.push_frame(sei));
+            }
+            push(&mut builder, frame);
+        }
+        builder.finish()
     }
 }
 
@@ -113,6 +140,12 @@ impl NalScan {
         }
         scan
     }
+}
+
+/// Whether a unit of H.264 or H.265 has a picture at which decoding could start, given its parameter sets.
+pub fn has_keyframe_slice(codec: &Codec, payload: &Payload) -> bool {
+    let is_keyframe = |frame| matches!(role(codec, header(frame), 0), NalRole::Slice { random: true, .. });
+    matches!(codec, Codec::H264(_) | Codec::H265(_)) && payload.frames().any(is_keyframe)
 }
 
 fn is_h264_intra(codec: &Codec, payload: &Payload) -> bool {

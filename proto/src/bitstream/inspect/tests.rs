@@ -178,3 +178,14 @@ fn audio_passes_through() {
     let expected = MpegAudioConfig { sample_rate: 48_000, channels: 2, layer: 3 };
     assert_eq!(inspector.codec(), &Codec::MpegAudio(expected));
 }
+
+#[test]
+fn sei_in_its_own_unit_joins_the_next_picture() {
+    let [first, second]: [&[u8]; 2] = [&[0x06, 0x05, 0x01, 0x01, 0x80], &[0x06, 0x05, 0x01, 0x02, 0x80]];
+    let mut inspector = known_h264();
+    for unit in [first, AUD, second] {
+        assert_eq!((inspector.inspect(payload(&[unit])), inspector.awaits_picture()), (None, true));
+    }
+    assert_eq!(frames(&inspector.inspect(payload(&[AUD, DELTA])).unwrap()), [first, second, DELTA]);
+    assert_eq!(frames(&inspector.inspect(payload(&[DELTA])).unwrap()), [DELTA]);
+}

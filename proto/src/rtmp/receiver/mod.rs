@@ -234,7 +234,7 @@ impl Receiver {
         let before = input.track().is_some();
         let Some(parsed) = input.frame(data) else {
             // Frames that arrive before the codec parameters are known do not count as dropped.
-            self.dropped += u32::from(before);
+            self.dropped += u32::from(before && !input.awaits_picture());
             return;
         };
         let (pts, dts) = input.times(micros, composition_micros, &parsed.payload);

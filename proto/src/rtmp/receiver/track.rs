@@ -166,6 +166,11 @@ impl InboundTrack {
         })
     }
 
+    /// See [`Inspector::awaits_picture`].
+    pub(super) fn awaits_picture(&self) -> bool {
+        self.inspector.as_ref().is_some_and(Inspector::awaits_picture)
+    }
+
     /// Infers the codec from the first frame if no configuration record preceded it.
     fn guess(&self, data: &MessageBody) -> Option<Codec> {
         let head = data.peek::<1>()?;

@@ -1,8 +1,8 @@
 //! The timestamps of AAC in RTP.
 //!
 //! Some cameras declare a clock of 8 kHz for all audio, and count the samples of their 16 kHz AAC. Their audio would
-//! run twice as fast as their video. The sign is a timestamp that advances by exactly the samples of each packet,
-//! although the clock is not the sample rate. Such timestamps are converted to the declared clock.
+//! run twice as fast as their video. Others declare 48 or 90 kHz. The sign is a timestamp that advances by exactly the
+//! samples of each packet, although the clock is not the sample rate. Such timestamps are converted to the declared clock.
 
 use crate::time::ClockRate;
 
@@ -26,7 +26,9 @@ impl AacClock {
     pub(super) const fn new(clock_rate: ClockRate, sample_rate: u32, unit_samples: u32) -> Self {
         let clock_rate = clock_rate.hertz();
         // If the two rates are close, the sample rate is as likely to be the wrong one.
-        let is_suspect = sample_rate > clock_rate && sample_rate.is_multiple_of(clock_rate);
+        let is_suspect = sample_rate > clock_rate && sample_rate.is_multiple_of(clock_rate)
+            || clock_rate > sample_rate.saturating_mul(2)
+            || clock_rate == ClockRate::VIDEO.hertz();
         let matching_steps = if is_suspect { Some(0) } else { None };
         Self { clock_rate, sample_rate, unit_samples, matching_steps, anchor: None, last: None }
     }
@@ -76,5 +78,22 @@ impl AacClock {
     fn to_ticks(&self, samples: i128) -> i64 {
         let ticks = samples * i128::from(self.clock_rate) / i128::from(self.sample_rate);
         ticks.clamp(i64::MIN.into(), i64::MAX.into()) as i64
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn counted_samples_are_converted_to_any_declared_clock() {
+        for hertz in [8_000, 16_000, 48_000, 90_000] {
+            let rate = ClockRate::new(hertz).unwrap();
+            let mut clock = AacClock::new(rate, 16_000, 1024);
+            for number in 0..20 {
+                assert_eq!(rate.to_micros(clock.on_packet(number * 1024, false)), number * 64_000, "{hertz}");
+                clock.count_units(1);
+            }
+        }
     }
 }

@@ -23,13 +23,17 @@ mod av1;
 mod fragments;
 mod h264;
 mod h265;
+mod mislabelled;
 mod mpeg_audio;
 mod nal;
 mod single;
 mod vp8;
 mod vp9;
 
+pub use mislabelled::true_video_codec;
+
 use super::OrderedPacket;
+use super::payload_type::g711_law;
 use crate::media::{Codec, Payload};
 use crate::time::ClockRate;
 
@@ -170,9 +174,24 @@ impl Unpacker {
     }
 
     /// Returns the true codec if the packet shows that the declared one is wrong. Call it before [`Self::push`].
-    pub fn correct_codec(&mut self, ordered: &OrderedPacket) -> Option<Codec> {
-        let CodecUnpacker::Aac(inner) = &mut self.inner else { return None };
-        inner.correct_config(&ordered.packet.payload).map(Codec::Aac)
+    pub fn correct_codec(&mut self, ordered: &OrderedPacket, known: &Codec) -> Option<Codec> {
+        let payload = &ordered.packet.payload;
+        match (&mut self.inner, known) {
+            (CodecUnpacker::Aac(inner), _) => inner.correct_config(payload).map(Codec::Aac),
+            (CodecUnpacker::H264(_) | CodecUnpacker::H265(_), _) => {
+                let codec = true_video_codec(known, payload)?;
+                self.inner = match codec {
+                    Codec::H264(_) => CodecUnpacker::H264(h264::H264Unpacker::default()),
+                    _ => CodecUnpacker::H265(h265::H265Unpacker::default()),
+                };
+                Some(codec)
+            }
+            (_, Codec::G711(declared, layout)) => {
+                let law = g711_law(ordered.packet.payload_type).filter(|law| law != declared && !payload.is_empty())?;
+                Some(Codec::G711(law, *layout))
+            }
+            _ => None,
+        }
     }
 
     /// Converts a timestamp of the sender as those of the units are, if it does not count at the declared clock rate.

@@ -114,9 +114,9 @@ fn fill_in(offer: &Transport, capabilities: &ServerCapabilities, tracks: &[SetUp
     Some(chosen)
 }
 
-/// Returns the client's channels if they are a free, consecutive even-odd pair, and otherwise the lowest free pair.
+/// Returns the client's channels if they are a free, consecutive pair, and otherwise the lowest free pair.
 fn channels(wanted: Option<Channels>, tracks: &[SetUpTrack]) -> Option<Channels> {
-    let is_pair = |pair: &Channels| pair.rtp.is_multiple_of(2) && pair.rtcp == pair.rtp + 1;
+    let is_pair = |pair: &Channels| pair.rtp.checked_add(1) == Some(pair.rtcp);
     wanted.filter(|pair| is_pair(pair) && channels_free(tracks, *pair)).or_else(|| {
         let mut pairs = (0..=u8::MAX - 1).step_by(2).map(|rtp| Channels { rtp, rtcp: rtp + 1 });
         pairs.find(|pair| channels_free(tracks, *pair))

@@ -261,9 +261,9 @@ fn requested_channels_are_used_if_free() {
     let pair = |rtp| Channels { rtp, rtcp: rtp + 1 };
     assert_eq!(given(&mut m, 0, ";interleaved=2-3"), pair(2));
     assert_eq!(given(&mut m, 1, ";interleaved=2-3"), pair(0));
-    assert_eq!(given(&mut m, 2, ";interleaved=5-6"), pair(4));
+    assert_eq!(given(&mut m, 2, ";interleaved=5-6"), pair(5));
     assert_eq!(given(&mut m, 3, ";interleaved=254"), pair(254));
-    assert_eq!(given(&mut m, 4, ""), pair(6));
+    assert_eq!(given(&mut m, 4, ""), pair(8));
 }
 
 #[test]
