@@ -30,6 +30,7 @@ fn entry(tracks: &Tracks, payload: &Payload, n: u64) -> Arc<Entry> {
         arrived: Now::from_micros(n * 33_333),
         marks: None,
         group_start: key,
+        date: Default::default(),
         missed: false,
         omitted_bytes: 0,
         is_relayed: false,

@@ -5,13 +5,14 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use tokio::sync::mpsc;
+use weft_proto::bitstream::has_keyframe_slice;
 use weft_proto::id::{Epoch, PathName};
-use weft_proto::media::{Codec, Kind, TrackId, Tracks, Unit};
+use weft_proto::media::{ClockRepair, Codec, Kind, TrackId, Tracks, Unit};
 use weft_proto::time::Now;
 
 use crate::path::{
-    AcceptedPublisher, PathShared, PublishError, PublishRequest, PublisherEvent, PublisherSlot, RegistryHandle,
-    RelayRequest, SessionInfo, Watchers,
+    AcceptedPublisher, PathShared, PublishError, PublishRequest, PublisherEvent, PublisherOrigin, PublisherSlot,
+    RegistryHandle, RelayRequest, SessionInfo, VideoFault, Watchers,
 };
 use crate::stream::{ArrivalEstimator, RelayedUnit, Replaced, Stream};
 use crate::trace::{FirstFrame, Trace, Waiter, failover, publisher_arrived};
@@ -25,6 +26,8 @@ pub struct Publication {
     tracks: Tracks,
     staged: Vec<Unit>,
     video_may_pause: bool,
+    /// `None` if the timestamps are true, whenever they arrive.
+    clock_repair: Option<ClockRepair>,
     arrival_window: Option<RangeInclusive<Now>>,
     arrivals: ArrivalEstimator,
     first_frame: Option<FirstFrame>,
@@ -35,7 +38,11 @@ impl Publication {
     /// Asks the registry to accept a publisher.
     pub(crate) async fn open(registry: Arc<RegistryHandle>, request: PublishRequest) -> Result<Self, PublishError> {
         let tracks = request.tracks.clone();
-        let PublishRequest { path, info, .. } = &request;
+        let PublishRequest { path, info, origin, .. } = &request;
+        let clock_repair = match origin {
+            PublisherOrigin::Filler => None,
+            origin => Some(ClockRepair::new(&tracks, *origin == PublisherOrigin::Client)),
+        };
         publisher_arrived(path, info.kind);
         let span = Trace::Path(path).span("publish").session(info.kind, &info.id).waiting_as(Waiter::Publisher, path);
         let key = span.key();
@@ -48,6 +55,7 @@ impl Publication {
             tracks,
             staged: Vec::new(),
             video_may_pause: false,
+            clock_repair,
             first_frame: key.map(FirstFrame::after),
             events,
         };
@@ -56,7 +64,7 @@ impl Publication {
             Ok(publication) => span.set("weft.result", if publication.is_active() { "active" } else { "standby" }),
             Err(error) => span.fail(error),
         };
-        opened
+        opened.inspect(Self::update_expected_video)
     }
 
     /// Returns the published path.
@@ -80,10 +88,32 @@ impl Publication {
         self.staged.push(unit);
     }
 
-    /// Declares that the timestamps are the path time of another path, and are to be kept. Call it before the first flush.
-    pub fn keep_timestamps(&self) {
+    /// Declares that the timestamps are the path time of another path, and are to be kept. The capture times of the video
+    /// are then its dates. Call it before the first flush.
+    pub fn keep_timestamps(&mut self) {
+        self.trust_clock();
         let target = self.slot.target.lock();
         target.stream.keep_timestamps(target.generation);
+    }
+
+    /// Declares that the arrival of the units says nothing about their clock, so that they are never rescaled.
+    pub fn trust_clock(&mut self) {
+        self.clock_repair = None;
+    }
+
+    /// Whether a track is being rescaled, because its clock is wrong.
+    pub fn has_wrong_clock(&self) -> bool {
+        self.clock_repair.as_ref().is_some_and(|repair| repair.wrong_clock().is_some())
+    }
+
+    /// Reports video packets that do not fit the declared codec.
+    pub fn note_unreadable_video(&self) {
+        self.slot.health.lock().note_unusable(VideoFault::OtherCodec);
+    }
+
+    /// Reports the undeclared RTP payload type of audio that is being dropped, or that none is.
+    pub fn set_dropped_audio(&self, payload_type: Option<u8>) {
+        self.slot.health.lock().dropped_audio = payload_type;
     }
 
     /// Announces a keyframe between the regular ones. It starts no HLS segment, because the first segment fixes the
@@ -118,12 +148,16 @@ impl Publication {
         }
         let (now, wall) = self.registry.clocks();
         self.slot.stall_detector.note_activity(self.arrival_window.as_ref().map_or(now, |window| *window.end()));
-        if self.keeps_video_alive() {
-            self.slot.video_detector.note_activity(now);
+        if let Some(repair) = &mut self.clock_repair {
+            self.staged.iter_mut().for_each(|unit| repair.apply(unit, at.min(now)));
         }
+        self.note_health(now);
         // Hold the lock so that a promotion or demotion waits until the batch is appended.
         let target = self.slot.target.lock();
         target.stream.sync_clocks(now, wall);
+        if self.clock_repair.as_ref().is_some_and(ClockRepair::holds_video_back) {
+            target.stream.follow_delay();
+        }
         if let Some(window) = self.arrival_window.clone() {
             let arrival = self.arrivals.batch(&self.staged, &self.tracks, window);
             return target.stream.append(target.generation, &mut self.staged, arrival);
@@ -132,15 +166,35 @@ impl Publication {
         target.stream.append(target.generation, &mut self.staged, |_| at.min(now))
     }
 
-    /// Whether the staged units have video, or none is expected.
-    fn keeps_video_alive(&self) -> bool {
-        let is_video = |unit: &Unit| self.tracks.get(unit.track).is_some_and(|track| track.kind() == Kind::Video);
-        self.video_may_pause || self.staged.iter().any(is_video) || self.tracks.video().next().is_none()
+    /// Notes whether the staged units have usable video.
+    fn note_health(&self, now: Now) {
+        let mut health = self.slot.health.lock();
+        health.wrong_clock = self.clock_repair.as_ref().and_then(ClockRepair::wrong_clock);
+        let mut has_video = false;
+        for unit in &self.staged {
+            let Some(track) = self.tracks.get(unit.track).filter(|track| track.kind() == Kind::Video) else { continue };
+            if unit.random_access || health.has_had_video() {
+                health.note_frame(now);
+                has_video = true;
+            } else if has_keyframe_slice(&track.codec, &unit.payload) {
+                health.note_unusable(VideoFault::NoParameterSets);
+            } else {
+                health.note_unusable(VideoFault::NoKeyframe);
+            }
+        }
+        if has_video || !health.expects_video {
+            self.slot.video_detector.note_activity(now);
+        }
     }
 
-    /// Declares that video which stops while the audio continues is no fault, as with a shared screen.
-    pub const fn allow_video_pauses(&mut self) {
+    fn update_expected_video(&self) {
+        self.slot.health.lock().expects_video = !self.video_may_pause && self.tracks.video().next().is_some();
+    }
+
+    /// Declares that video which stops is no fault, as with a shared screen.
+    pub fn allow_video_pauses(&mut self) {
         self.video_may_pause = true;
+        self.update_expected_video();
     }
 
     /// Those who need this publisher's units at once. Without any, its input may be read in batches.
@@ -175,7 +229,9 @@ impl Publication {
     pub fn set_tracks(&mut self, tracks: Tracks) -> Result<(), Replaced> {
         self.flush()?;
         self.arrivals.reset_tracks(&tracks);
+        self.clock_repair.iter_mut().for_each(|repair| repair.set_tracks(&tracks));
         self.tracks = tracks;
+        self.update_expected_video();
         let target = self.slot.target.lock();
         target.stream.set_tracks(target.generation, self.tracks.clone())
     }
@@ -246,8 +302,9 @@ impl RelayPublication {
 
     /// Appends units, in order.
     pub(crate) fn push(&mut self, units: &mut Vec<RelayedUnit>) -> Result<(), Replaced> {
-        let now = self.registry.now();
+        let (now, wall) = self.registry.clocks();
         self.slot.stall_detector.note_activity(now);
+        self.shared.stream.sync_clocks(now, wall);
         self.shared.stream.relay(&mut self.generation, &mut self.last, units, now)
     }
 

@@ -9,7 +9,7 @@ use weft_proto::time::WallClock;
 
 use super::Fabric;
 use crate::ownership::NodeId;
-use crate::path::{PathShared, PublisherSlot, SessionInfo};
+use crate::path::{InputFault, InputHealth, PathShared, PublisherSlot, SessionInfo};
 use crate::stream::Stream;
 
 /// Identifies a publisher or reader.
@@ -81,15 +81,24 @@ impl Fabric {
         directory.find(path).is_some_and(|shared| directory.is_available(&shared))
     }
 
-    /// The paths whose publisher on this node has stopped sending video, but not its other tracks.
-    pub fn with_stalled_video(&self) -> Vec<PathName> {
+    /// What is wrong with the media of the active publishers on this node.
+    pub fn input_faults(&self) -> Vec<(PathName, InputFault)> {
         let now = self.clock().now();
-        let has_stalled =
-            |slot: Arc<PublisherSlot>| slot.video_detector.has_failed(now) && !slot.stall_detector.has_failed(now);
-        let paths = self.inner.directory.paths.read();
-        let stalled =
-            paths.iter().filter(|(path, shared)| !path.is_companion() && shared.active().is_some_and(has_stalled));
-        stalled.map(|(path, _)| path.clone()).collect()
+        let mut faults = Vec::new();
+        for (path, shared) in self.inner.directory.paths.read().iter().filter(|(path, _)| !path.is_companion()) {
+            let Some(slot) = shared.active() else { continue };
+            let health = *slot.health.lock();
+            let has_stalled = slot.video_detector.has_failed(now) && !slot.stall_detector.has_failed(now);
+            let stalled = has_stalled.then_some(InputFault::VideoStalled(health.instead()));
+            faults.extend(health.faults(now).chain(stalled).map(|fault| (path.clone(), fault)));
+        }
+        faults
+    }
+
+    /// The state of a path's publisher of this kind on this node, whether it is active or a standby.
+    pub fn input_health(&self, path: &PathName, kind: &str) -> Option<InputHealth> {
+        let slot = self.inner.directory.find(path)?.publisher_with(|slot| !slot.relayed && slot.info.kind == kind)?;
+        Some(*slot.health.lock())
     }
 
     /// The stream of a live path, without becoming its reader.

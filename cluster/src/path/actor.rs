@@ -236,6 +236,7 @@ impl PathActor {
             reader_joined: Default::default(),
             stall_detector: StallDetector::begin(self.clock.now()),
             video_detector: StallDetector::for_video(self.clock.now()),
+            health: Mutex::new(super::InputHealth::begin(self.clock.now())),
             relayed: role == PublisherRole::Relayed,
             is_filler: role == PublisherRole::Filler,
             is_source: role == PublisherRole::SourceStandby,

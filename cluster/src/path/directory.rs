@@ -100,6 +100,11 @@ pub trait Policy: Send + Sync + 'static {
         false
     }
 
+    /// Whether a path is dated by its publisher's clock.
+    fn uses_capture_time(&self, _: &PathName) -> bool {
+        false
+    }
+
     /// Whether a path's clients stay when its own entry is deleted and another entry admits them.
     fn keeps_clients_of_deleted_entry(&self) -> bool {
         false

@@ -169,6 +169,7 @@ impl Registry {
         stream.set_history(policy.history(path));
         stream.set_history_min(policy.history_min(path));
         stream.set_lead_changes(policy.has_renditions(path));
+        stream.set_uses_capture_time(policy.uses_capture_time(path));
     }
 
     fn review_history(&self) {

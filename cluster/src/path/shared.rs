@@ -102,6 +102,8 @@ pub(crate) struct PublisherSlot {
     pub(crate) stall_detector: StallDetector,
     /// Unused for a relay.
     pub(crate) video_detector: StallDetector,
+    /// Unused for a relay.
+    pub(crate) health: Mutex<super::InputHealth>,
     /// Whether this is a relay of another node's publisher.
     pub(crate) relayed: bool,
     /// Whether this is a filler, which yields to any other publisher.

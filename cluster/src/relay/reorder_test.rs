@@ -23,6 +23,7 @@ fn relayed(track: u8, seq: u64, after: &[(u8, u64)]) -> ReceivedUnit {
         seq,
         unit,
         marks: None,
+        date: None,
         group_start: false,
         missed: false,
         omitted_bytes: 0,

@@ -1,11 +1,11 @@
 //! An entry of a stream log: a unit and the metadata that the owner assigned to it.
 
 use weft_proto::id::Position;
-use weft_proto::media::{Marks, Tracks, Unit};
+use weft_proto::media::{Marks, Tracks, Unit, UnitDate};
 use weft_proto::time::Now;
 
 /// A unit with its log metadata. Immutable and shared by all readers.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Entry {
     /// The unit's position in the path, identical on every node.
     pub position: Position,
@@ -15,6 +15,8 @@ pub struct Entry {
     pub dts_micros: i64,
     /// The arrival time on this node.
     pub arrived: Now,
+    /// The date that the owner has given it.
+    pub date: UnitDate,
     /// The segment and part boundaries before this unit.
     pub marks: Option<Marks>,
     /// Whether this unit starts a group.

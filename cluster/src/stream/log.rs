@@ -343,7 +343,7 @@ impl Log {
     }
 
     /// The entries from `index` on.
-    pub fn from(&self, index: u64) -> impl Iterator<Item = &Arc<Entry>> {
+    pub fn from(&self, index: u64) -> impl DoubleEndedIterator<Item = &Arc<Entry>> {
         let skip = usize::try_from(index.saturating_sub(self.first)).unwrap_or(usize::MAX).min(self.entries.len());
         self.entries.range(skip..)
     }

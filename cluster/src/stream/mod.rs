@@ -5,6 +5,8 @@ mod audience;
 mod audio_filler;
 mod budget;
 mod cursor;
+mod date_queue;
+mod dating;
 mod derived;
 mod entry;
 mod event_rate;
@@ -16,6 +18,7 @@ mod omitted;
 mod relayed;
 mod retained;
 mod seam;
+mod segment_dates;
 mod splice;
 mod stalled_video;
 mod start;
@@ -24,7 +27,6 @@ pub(crate) mod testing;
 mod time_origin;
 mod timestamps;
 mod wake;
-mod wall_clock;
 mod writer;
 
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
@@ -33,6 +35,7 @@ use std::time::Duration;
 
 use parking_lot::{Mutex, RwLock};
 use weft_proto::id::{Epoch, PathName};
+use weft_proto::media::dates::CLOCK_STEP_MICROS;
 use weft_proto::media::marks::Cadence;
 use weft_proto::media::{Tracks, Unit};
 use weft_proto::time::{Now, WallClock};
@@ -40,11 +43,11 @@ use weft_proto::wire::relay::PathProgress;
 
 use crate::epochs::EpochGuard;
 use crate::metrics::SkipReason;
-use wall_clock::SET_MICROS;
 
 pub use audience::{WakeReader, WorkerReaders};
 pub use budget::{Budget, Holder};
 pub use cursor::{Cursor, Delivery, ReadState};
+pub use date_queue::DateQueue;
 pub use derived::{Derivation, DerivedUnits, Transform};
 pub use entry::Entry;
 pub use event_rate::EventRate;
@@ -102,8 +105,6 @@ pub struct Stream {
     origin: Mutex<TimeOrigin>,
     /// The wall clock minus the monotonic clock at the last push, in microseconds.
     skew_micros: AtomicI64,
-    /// The wall clock at path time zero as last stamped, in Unix microseconds.
-    zero_micros: AtomicI64,
     /// When a relayed unit was last appended, in microseconds of the monotonic clock; 0 before the first.
     relayed_micros: AtomicU64,
     /// Readers on different workers share the lock, and wait only for an append.
@@ -161,7 +162,6 @@ impl Stream {
             epochs: Mutex::new(EpochGuard::new(epoch)),
             origin: Mutex::new(origin),
             skew_micros: AtomicI64::new(origin.skew_micros()),
-            zero_micros: AtomicI64::new(origin.wall().unix_micros()),
             relayed_micros: AtomicU64::new(0),
             log: RwLock::new(Log::new(settings.log)),
             writer: Mutex::new(Writer::new(epoch, origin, settings.cadence)),
@@ -225,30 +225,26 @@ impl Stream {
         *self.root().origin.lock()
     }
 
-    /// The current estimate of the wall clock at path time zero. Each segment keeps the value stamped on it.
-    pub fn born_wall(&self) -> WallClock {
-        WallClock::from_unix_micros(self.root().zero_micros.load(Ordering::Relaxed))
+    /// The wall clock at path time zero for the newest unit, unless its publisher has only just begun.
+    pub fn zero(&self) -> Option<WallClock> {
+        self.root().log.read().from(0).next_back()?.date.after_burst()
     }
 
-    /// The wall clock minus the monotonic clock at the last push, in microseconds. Converts [`Entry::arrived`] to a
-    /// date.
-    pub fn clock_skew_micros(&self) -> i64 {
-        self.root().skew_micros.load(Ordering::Relaxed)
+    /// The date of a recent frame with this path time. A frame of a burst is dated like the first one after it.
+    pub fn date_of(&self, pts_micros: i64) -> WallClock {
+        let log = self.root().log.read();
+        let later = log.from(0).rev().take_while(|entry| entry.dts_micros >= pts_micros);
+        let zero = later.filter_map(|entry| entry.date.after_burst()).last();
+        let newest = || log.from(0).next_back().map_or_else(|| self.origin().wall(), |entry| entry.date.zero);
+        WallClock::from_unix_micros(zero.unwrap_or_else(newest).unix_micros().saturating_add(pts_micros))
     }
 
     /// Records a simultaneous reading of both clocks, so that dates follow steps of the wall clock.
     pub(crate) fn sync_clocks(&self, now: Now, wall: WallClock) {
         let skew = TimeOrigin::new(now, wall).skew_micros();
         let moved = skew.saturating_sub(self.skew_micros.swap(skew, Ordering::Relaxed));
-        if moved.saturating_abs() > SET_MICROS {
+        if moved.saturating_abs() > CLOCK_STEP_MICROS {
             self.origin.lock().correct(moved);
-        }
-    }
-
-    /// Stores the wall clock stamp of a segment's first entry.
-    fn note_zero(&self, entry: &Entry) {
-        if let Some(zero) = entry.marks.and_then(|marks| marks.segment?.zero.wall()) {
-            self.zero_micros.store(zero.unix_micros(), Ordering::Relaxed);
         }
     }
 
@@ -256,7 +252,6 @@ impl Stream {
     pub(crate) fn set_origin(&self, origin: TimeOrigin) {
         if self.writer.lock().set_origin(origin) {
             *self.origin.lock() = origin;
-            self.zero_micros.store(origin.wall().unix_micros(), Ordering::Relaxed);
         }
     }
 
@@ -298,6 +293,16 @@ impl Stream {
     /// Sets whether another video track leads while the first is silent.
     pub(crate) fn set_lead_changes(&self, may_change: bool) {
         self.writer.lock().lead_changes = may_change;
+    }
+
+    /// Sets whether units are dated by their publisher's clock.
+    pub(crate) fn set_uses_capture_time(&self, uses: bool) {
+        self.writer.lock().dating.uses_capture_time = uses;
+    }
+
+    /// Declares that the publisher's fast clock is being held back, so that its dates must follow its delay.
+    pub(crate) fn follow_delay(&self) {
+        self.writer.lock().dating.follow_delay();
     }
 
     /// Sets how often the cluster has restarted. Call it before the first unit.
@@ -393,13 +398,10 @@ impl Stream {
         let overdrawn = {
             let mut log = self.log.write();
             let before = log.bytes();
-            writer.set_skew(self.skew_micros.load(Ordering::Relaxed));
+            writer.dating.skew_micros = self.skew_micros.load(Ordering::Relaxed);
             for unit in units.drain(..) {
                 let arrived = arrival(&unit);
-                writer.write(unit, arrived, |entry| {
-                    self.note_zero(&entry);
-                    log.push(Arc::new(entry));
-                });
+                writer.write(unit, arrived, |entry| log.push(Arc::new(entry)));
             }
             self.budget.note(before, log.bytes())
         };

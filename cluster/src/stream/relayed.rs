@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use weft_proto::id::{Epoch, Position};
-use weft_proto::media::Tracks;
+use weft_proto::media::{Tracks, UnitDate};
 use weft_proto::time::Now;
 use weft_proto::wire::relay::{LiveEdge, ReceivedUnit, UnitMeta};
 
@@ -26,8 +26,8 @@ pub(crate) struct RelayedUnit {
 impl Entry {
     /// Describes the whole unit for another node.
     pub(crate) const fn relay_meta(&self) -> UnitMeta {
-        let Self { position, marks, group_start, missed, .. } = *self;
-        UnitMeta { seq: position.seq, marks, group_start, missed, omitted_bytes: 0 }
+        let Self { position, marks, date, group_start, missed, .. } = *self;
+        UnitMeta { seq: position.seq, marks, date: Some(date), group_start, missed, omitted_bytes: 0 }
     }
 }
 
@@ -60,6 +60,7 @@ impl Stream {
         let overdrawn = {
             let mut log = self.log.write();
             let before = log.bytes();
+            writer.dating.skew_micros = self.skew_micros.load(Ordering::Relaxed);
             for unit in units.drain(..) {
                 let is_known = log.last_position().is_some_and(|last| unit.position <= last);
                 if is_known || self.epoch_guard().is_fenced_off(unit.position.epoch) {
@@ -73,9 +74,10 @@ impl Stream {
                 if last.replace(publisher).is_some_and(|last| last != publisher) {
                     *generation = writer.begin_relay();
                 }
-                let entry = entry(unit, *generation, now);
+                let owners_date = unit.relayed.date;
+                let mut entry = entry(unit, *generation, now);
+                writer.dating.follow(&mut entry, owners_date);
                 writer.follow(&entry);
-                self.note_zero(&entry);
                 self.relayed_micros.store(now.micros(), Ordering::Relaxed);
                 tracks = Some(entry.tracks.clone());
                 log.push(Arc::new(entry));
@@ -198,6 +200,7 @@ fn entry(unit: RelayedUnit, generation: u32, now: Now) -> Entry {
         unit,
         dts_micros,
         arrived: now,
+        date: UnitDate::default(),
         marks,
         group_start,
         group,

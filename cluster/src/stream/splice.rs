@@ -123,10 +123,9 @@ impl Stream {
         let overdrawn = {
             let mut log = self.log.write();
             let before = log.bytes();
-            writer.set_skew(self.skew_micros.load(Ordering::Relaxed));
+            writer.dating.skew_micros = self.skew_micros.load(Ordering::Relaxed);
             for (unit, came) in units {
                 writer.write(unit, came, |mut entry| {
-                    self.note_zero(&entry);
                     // Readers could not see these units earlier, so they must not count as late.
                     entry.arrived = now;
                     log.push(Arc::new(entry));

@@ -9,12 +9,13 @@ use std::time::Duration;
 
 use smallvec::SmallVec;
 use weft_proto::id::{Epoch, Position};
-use weft_proto::media::marks::{Cadence, Lead, Numbers, PublisherTag, SpreadsAudio, Stamper, Zero};
-use weft_proto::media::{Kind, Marks, Track, Tracks, Unit};
+use weft_proto::media::marks::{Cadence, Lead, Numbers, PublisherTag, SpreadsAudio, Stamper};
+use weft_proto::media::{Kind, Marks, Track, Tracks, Unit, UnitDate};
 use weft_proto::time::Now;
 
 use self::crossing::SeamCrossing;
 use super::audio_filler::AudioFiller;
+use super::dating::Dating;
 use super::entry::Entry;
 use super::lead::LeadingTrack;
 use super::log::Log;
@@ -23,7 +24,6 @@ use super::seam::Seam;
 use super::stalled_video::{MarkRole, StalledVideo};
 use super::time_origin::TimeOrigin;
 use super::timestamps::TimestampMapper;
-use super::wall_clock::WallClockEstimator;
 
 /// The gap between two publishers, so that players never see an overlap.
 const SPLICE_GAP_MICROS: i64 = 200_000;
@@ -64,7 +64,7 @@ pub struct Writer {
     stamper: Stamper,
     /// The numbers that the path started with.
     first: Numbers,
-    wall_estimator: WallClockEstimator,
+    pub(super) dating: Dating,
     cadence: Cadence,
     /// The latest assigned path time.
     latest_micros: Option<i64>,
@@ -115,7 +115,7 @@ impl Writer {
             publisher: 0,
             stamper: Stamper::new(cadence, FIRST_NUMBERS, false),
             first: FIRST_NUMBERS,
-            wall_estimator: WallClockEstimator::new(origin.skew_micros()),
+            dating: Dating::new(origin.skew_micros()),
             cadence,
             latest_micros: None,
             last_group_micros: None,
@@ -127,6 +127,11 @@ impl Writer {
 
     /// Starts a new publisher with these tracks and returns its generation.
     pub fn begin(&mut self, tracks: Tracks) -> u32 {
+        self.dating.begin();
+        self.begin_session(tracks)
+    }
+
+    fn begin_session(&mut self, tracks: Tracks) -> u32 {
         if let Some(epoch) = self.next_epoch {
             self.begin_epoch(epoch);
         }
@@ -153,7 +158,6 @@ impl Writer {
         self.publisher = RandomState::new().hash_one(self.generation);
         let follows = self.latest_micros.is_some() || self.stamper.numbers() != self.first;
         self.stamper = Stamper::new(self.cadence, self.stamper.numbers(), follows);
-        self.wall_estimator.begin();
         self.last_group_micros = None;
         self.group = self.next_seq;
         self.generation
@@ -162,7 +166,7 @@ impl Writer {
     /// Starts a publisher that continues the last one's stream with its next frame, and returns its generation.
     pub(super) fn begin_at_seam(&mut self, tracks: Tracks, seam: Seam) -> u32 {
         let publisher = self.publisher;
-        let generation = self.begin(tracks);
+        let generation = self.begin_session(tracks);
         self.publisher = publisher;
         self.stamper = Stamper::new(self.cadence, self.stamper.numbers(), false);
         if let Some(session) = &mut self.session {
@@ -209,6 +213,7 @@ impl Writer {
     pub(crate) fn begin_relay(&mut self) -> u32 {
         self.generation += 1;
         self.session = None;
+        self.dating.begin();
         self.generation
     }
 
@@ -222,9 +227,6 @@ impl Writer {
         if let Some(marks) = entry.marks {
             self.stamper.follow(marks);
             self.publisher = marks.segment.and_then(|segment| segment.publisher.0).map_or(self.publisher, u64::from);
-            if let Some(zero) = marks.segment.and_then(|segment| segment.zero.wall()) {
-                self.wall_estimator.follow(zero, entry.dts_micros);
-            }
         }
     }
 
@@ -298,11 +300,6 @@ impl Writer {
         session.leading = LeadingTrack::first_of(&tracks);
         session.filler.set_tracks(&tracks);
         session.tracks = tracks;
-    }
-
-    /// Sets the difference between the wall clock and the monotonic clock, which dates the units.
-    pub(super) const fn set_skew(&mut self, micros: i64) {
-        self.wall_estimator.set_skew(micros);
     }
 
     /// The current generation.
@@ -392,6 +389,7 @@ impl Writer {
         let session = self.session.as_mut()?;
         let tracks = session.tracks.clone();
         let track = tracks.get(unit.track)?;
+        let inherits_dates = session.keeps_time;
         let dependent = track.codec.has_dependent_units();
         let dts_micros = track.clock_rate.to_micros(unit.dts);
         let is_covered = unit.is_covered_audio(&tracks);
@@ -416,7 +414,7 @@ impl Writer {
         }
         let group_start = leads && self.begins_group(&unit, dependent, dts_micros);
         let random_access = if dependent { unit.random_access && !is_extra_keyframe } else { group_start || !leads };
-        let marks = self.mark(role, Lead { dts_micros, random_access }, now);
+        let marks = self.mark(role, Lead { dts_micros, random_access });
         self.latest_micros = Some(self.latest_micros.map_or(dts_micros, |latest| latest.max(dts_micros)));
         let position = Position { epoch: self.epoch, seq: self.next_seq };
         if group_start {
@@ -424,11 +422,12 @@ impl Writer {
         }
         self.next_seq += 1;
         let (group, generation, publication) = (self.group, self.generation, self.generation);
-        Some(Entry {
+        let mut entry = Entry {
             position,
             unit,
             dts_micros,
             arrived: now,
+            date: UnitDate::default(),
             marks,
             group_start,
             group,
@@ -438,21 +437,21 @@ impl Writer {
             omitted_bytes: 0,
             is_relayed: false,
             tracks,
-        })
+        };
+        self.dating.date(&mut entry, inherits_dates);
+        Some(entry)
     }
 
-    fn mark(&mut self, role: MarkRole, lead: Lead, now: Now) -> Option<Marks> {
+    fn mark(&mut self, role: MarkRole, lead: Lead) -> Option<Marks> {
         if role == MarkRole::Follows {
             self.stamper.note_other(lead.dts_micros);
             return None;
         }
-        self.wall_estimator.saw(lead.dts_micros, now);
         let mut marks =
             if role == MarkRole::TakesLead { self.stamper.change_lead(lead) } else { self.stamper.stamp(lead)? };
         if let Some(segment) = &mut marks.segment {
             segment.spreads_audio = SpreadsAudio(true);
             segment.publisher = PublisherTag(NonZeroU64::new(self.publisher));
-            segment.zero = Zero::new(self.wall_estimator.stamp(lead.dts_micros));
         }
         Some(marks)
     }

@@ -64,7 +64,7 @@ async fn run(
         let (_, channel) = channels.iter().find(|(set_up, _)| *set_up == id)?;
         Some((*channel, sdp::payload_type(id, track)))
     };
-    let reader = RtpReader::with_setup(egress, &tracks, stream.born_wall(), setup);
+    let reader = RtpReader::with_setup(egress, &tracks, stream.zero(), setup);
     let reading = Reading::for_rtp(subscription, &forward.worker);
     let mut player = Player::new(reading, reader, MediaTransport::Interleaved, Rc::default());
     let Err(end) = send(forward, &mut client, &mut player).await;

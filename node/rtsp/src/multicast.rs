@@ -147,7 +147,7 @@ fn sender(
             octets: 0,
         })
     });
-    let reader = RtpReader::new(egress, tracks.clone(), set_up.collect(), stream.born_wall());
+    let reader = RtpReader::new(egress, tracks.clone(), set_up.collect(), stream.zero());
     let targets = (0..tracks.len()).map(|track| Some(group.target(track))).collect();
     let media_transport = MediaTransport::Udp { targets, outbox: UdpOutbox::new(udp) };
     Some(Player::new(Reading::for_rtp(subscription, &local.worker), reader, media_transport, std::rc::Rc::default()))

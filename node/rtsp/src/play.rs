@@ -57,7 +57,6 @@ pub(super) struct Player {
     srtp: Rc<RefCell<SrtpTracks>>,
     /// The first batch, read before the PLAY response, and the time when the next is due.
     first: Option<(Vec<Delivery>, Option<Now>)>,
-    started: bool,
 }
 
 impl Player {
@@ -67,7 +66,7 @@ impl Player {
         media_transport: MediaTransport,
         srtp: Rc<RefCell<SrtpTracks>>,
     ) -> Self {
-        Self { reading, reader, media_transport, srtp, first: None, started: false }
+        Self { reading, reader, media_transport, srtp, first: None }
     }
 
     /// Reads the first batch and returns each track's RTP timestamp at its start, or at path time `now_micros` if it is
@@ -112,8 +111,7 @@ impl Player {
         let mut sent = 0;
         for delivery in batch.drain(..) {
             let Some((id, rewritten)) = self.reader.rewrite(&delivery) else { continue };
-            if !core::mem::replace(&mut self.started, true) {
-                // Players need the NTP-to-RTP mapping before the first packet for lip sync.
+            if self.reader.take_report_due() {
                 self.send_reports(write_queue, counters);
             }
             sent += self.send(id, &rewritten, write_queue, counters);

@@ -8,13 +8,14 @@ use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use tracing::info;
+use weft_cluster::path::EndReason;
 use weft_cluster::stream::Stream;
 use weft_cluster::{Publication, ReaderHandle, Subscription};
 use weft_media::egress::reader_start::ClientLibrary;
 use weft_media::egress::rtp::{RtpEgress, RtpStream};
 use weft_media::egress::rtp_reader::{ReaderTrack, RtpReader};
 use weft_proto::id::PathName;
-use weft_proto::media::Tracks;
+use weft_proto::media::{TrackId, Tracks};
 use weft_proto::rtp::mikey::TAG_BYTES;
 use weft_proto::rtsp::machine::{Action, Outcome, PendingRequest, State};
 use weft_proto::rtsp::{Delivery, Ports, Request, StatusCode, Transport};
@@ -168,7 +169,9 @@ impl Session {
         let (srtp, clock) = (self.offers_srtp().then(|| self.srtp.clone()), self.connection.services.fabric.clock());
         let work = async move {
             let (permit, target, tracks) = match readable.await {
-                Err(refusal) if is_missing_stream(&refusal) => return fallback.ok_or(refusal),
+                Err(refusal) if is_missing_stream(&refusal) => {
+                    return fallback.map(|outcome| (outcome, None)).ok_or(refusal);
+                }
                 readable => readable?,
             };
             let tracks = services.reader_tracks(&target, &permit.query, &tracks)?;
@@ -179,9 +182,12 @@ impl Session {
                 sdp::write_secure(&WriteParams { title: permit.path.as_str(), tracks: &tracks, delivery }, |track| {
                     srtp.as_ref()?.borrow_mut().offer(track.0.into(), clock.wall()).ok()
                 });
-            Ok(Outcome::Described { sdp })
+            Ok((Outcome::Described { sdp }, Some((permit.path, tracks))))
         };
-        self.reply_later(pending, Role::Reader, path, work, |_, outcome| outcome);
+        self.reply_later(pending, Role::Reader, path, work, |session, (outcome, described)| {
+            session.described = described;
+            outcome
+        });
     }
 
     fn announce(&mut self, pending: PendingRequest, request: AccessRequest, body: Bytes) {
@@ -351,6 +357,10 @@ impl Session {
 
     fn start_playing(&mut self, subscription: Subscription) -> Outcome {
         let (server, tracks) = (&self.local.server, subscription.tracks().clone());
+        if self.has_outdated_description(&tracks) {
+            info!(path = %self.machine.path(), peer = %self.record.peer, "reader refused: {}", EndReason::TracksChanged.as_str());
+            return Outcome::refused(StatusCode::SERVICE_UNAVAILABLE);
+        }
         let Some(media_transport) = self.media_transport(tracks.len(), self.uses_udp()) else {
             return Outcome::refused(StatusCode::UNSUPPORTED_TRANSPORT);
         };
@@ -359,7 +369,10 @@ impl Session {
             if is_secure { (&server.secure_egresses, TAG_BYTES) } else { (&server.egresses, 0) };
         let egress = egresses.of(subscription.stream(), &tracks, server.settings.load().packet_bytes_max - tag_bytes);
         let reader_tracks = self.reader_tracks(&tracks, &egress);
-        let reader = RtpReader::new(egress, tracks, reader_tracks, subscription.stream().born_wall());
+        let mut reader = RtpReader::new(egress, tracks, reader_tracks, subscription.stream().zero());
+        if ClientLibrary::from_user_agent(&self.record.status().user_agent) == ClientLibrary::Libavformat {
+            reader.keep_reports_steady();
+        }
         let subscription = subscription.relying_on(reader.tracks().map(|(id, _)| id));
         let path_micros = self.path_micros(subscription.stream());
         let mut player =
@@ -385,6 +398,17 @@ impl Session {
     /// Returns the current path time of a stream.
     fn path_micros(&self, stream: &Stream) -> i64 {
         i64::try_from(stream.age(self.connection.now()).as_micros()).unwrap_or(0)
+    }
+
+    /// Whether a track that was set up has changed its codec since DESCRIBE, as when a camera's first packets disprove
+    /// its SDP.
+    fn has_outdated_description(&self, tracks: &Tracks) -> bool {
+        let Some((_, described)) = self.described.as_ref().filter(|(path, _)| path.as_str() == self.machine.path())
+        else {
+            return false;
+        };
+        let ids = self.machine.tracks().iter().map(|set_up| TrackId(set_up.track as u8));
+        ids.filter_map(|id| tracks.get(id).zip(described.get(id))).any(|(new, old)| !new.continues(old))
     }
 
     fn reader_tracks(&self, tracks: &Tracks, egress: &Arc<RtpEgress>) -> Vec<Option<ReaderTrack>> {

@@ -11,6 +11,8 @@ use std::time::Duration;
 use bytes::BytesMut;
 use uuid::Uuid;
 use weft_cluster::{Publication, ReaderHandle};
+use weft_proto::id::PathName;
+use weft_proto::media::Tracks;
 use weft_proto::rtsp::machine::ServerMachine;
 use weft_proto::rtsp::{MessageReader, Response, RtspMessage, write_interleaved_header};
 use weft_proto::sdp::MediaDescription;
@@ -61,6 +63,8 @@ pub(super) struct Session {
     pub(super) last_permit: Rc<RefCell<Option<ReaderPermit>>>,
     /// The media sections that a publisher announced.
     pub(super) media: Vec<MediaDescription>,
+    /// The path and the tracks that DESCRIBE gave to a reader.
+    pub(super) described: Option<(PathName, Tracks)>,
     pub(super) inbox: Arc<UdpInbox<TrackPort>>,
     /// The client's UDP ports that are routed to `inbox`.
     pub(super) routes: Vec<(PortKind, SocketAddr)>,
@@ -109,6 +113,7 @@ impl Session {
             nonce: secret(),
             last_permit: Rc::default(),
             media: Vec::new(),
+            described: None,
             inbox: Arc::default(),
             routes: Vec::new(),
             group: None,

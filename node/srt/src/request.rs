@@ -210,6 +210,7 @@ mod tests {
                 group: frame / 50 * 100,
                 generation: 0,
                 publication: 0,
+                date: Default::default(),
                 missed: false,
                 omitted_bytes: 0,
                 is_relayed: false,

@@ -5,9 +5,11 @@
 
 use std::net::IpAddr;
 
-use axum::http::header::{CACHE_CONTROL, CONTENT_TYPE, ETAG, IF_NONE_MATCH, LAST_MODIFIED, RETRY_AFTER};
-use axum::http::{HeaderMap, HeaderValue, Response, StatusCode};
-use weft_base::clock::from_unix_micros;
+use axum::http::header::{
+    ACCESS_CONTROL_EXPOSE_HEADERS, CACHE_CONTROL, CONTENT_TYPE, ETAG, IF_NONE_MATCH, LAST_MODIFIED, RETRY_AFTER,
+};
+use axum::http::{HeaderMap, HeaderName, HeaderValue, Response, StatusCode};
+use weft_base::clock::{from_unix_micros, rfc3339};
 use weft_cluster::path::{Identity, SessionInfo};
 use weft_media::snapshot::{Snapshot, SnapshotError, SnapshotFormat, SnapshotRequest};
 use weft_proto::query::parameter;
@@ -18,6 +20,9 @@ use weft_serve::session::permit::{Permit, Refusal};
 
 /// Only the client may cache a snapshot, and it must revalidate it.
 const CACHE: &str = "private, no-cache";
+
+/// The exact date of the frame.
+const FRAME_DATE: HeaderName = HeaderName::from_static("weft-date");
 
 /// The parameters of a snapshot, which mean nothing to a source.
 const PARAMETERS: [&str; 3] = ["width", "height", "maxAge"];
@@ -112,8 +117,11 @@ pub fn success(snapshot: Snapshot, format: SnapshotFormat, if_none_match: Option
         respond(StatusCode::OK, format.media_type(), snapshot.body.into())
     };
     response.headers_mut().extend(HeaderValue::from_str(&snapshot.etag).map(|etag| (ETAG, etag)));
-    let date = httpdate::fmt_http_date(from_unix_micros(snapshot.arrived.unix_micros().min(DATE_MICROS_MAX)));
-    response.headers_mut().extend(HeaderValue::from_str(&date).map(|date| (LAST_MODIFIED, date)));
+    let date = from_unix_micros(snapshot.date.unix_micros().min(DATE_MICROS_MAX));
+    let headers = response.headers_mut();
+    headers.extend(HeaderValue::from_str(&httpdate::fmt_http_date(date)).map(|date| (LAST_MODIFIED, date)));
+    headers.extend(HeaderValue::from_str(&rfc3339(date)).map(|date| (FRAME_DATE, date)));
+    headers.insert(ACCESS_CONTROL_EXPOSE_HEADERS, HeaderValue::from_static("Weft-Date"));
     response
 }
 

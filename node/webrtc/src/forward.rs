@@ -122,7 +122,7 @@ impl<'a> WhipSender<'a> {
         let setup = |id, track: &Track| {
             Some((0, format_of(&track.codec).filter(|_| forward.tracks.contains(&id))?.payload_type))
         };
-        let reader = RtpReader::with_setup(egress, joined, stream.born_wall(), setup);
+        let reader = RtpReader::with_setup(egress, joined, stream.zero(), setup);
         let (mut codecs, mut tracks) = (MediaEngine::default(), Vec::new());
         for (id, sent) in reader.tracks() {
             let Some((kind, codec)) = joined.get(id).and_then(offered_codec) else { continue };

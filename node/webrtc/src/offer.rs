@@ -278,7 +278,7 @@ fn reader(
 ) -> RtpReader {
     let egress = local_server.server.egresses.of(subscription.stream(), tracks, PACKET_BYTES);
     let setup = |id, _: &_| Some((0, agreed.iter().find(|mapping| mapping.track == id)?.format.payload_type));
-    RtpReader::with_setup(egress, tracks, subscription.stream().born_wall(), setup)
+    RtpReader::with_setup(egress, tracks, subscription.stream().zero(), setup)
 }
 
 /// Adds the SSRCs of the outgoing tracks to the answer.

@@ -114,7 +114,7 @@ impl Player {
         record: Arc<SessionRecord<Details>>,
         current: usize,
     ) {
-        let start = (&self.feed.reader, self.feed.reading.subscription.stream().born_wall());
+        let start = (&self.feed.reader, self.feed.reading.subscription.stream().zero());
         self.switcher = Some(Box::new(RenditionSwitcher::new(session, record, current, start)));
     }
 

@@ -189,8 +189,9 @@ impl From<HttpError> for HttpResponse {
 /// Adds the common response headers, including the ones that CORS exposes.
 pub(super) fn finish(headers: &mut HeaderMap, allowed: &[String], origin: Option<&HeaderValue>) {
     if http::finish(headers, allowed, origin) {
-        let exposed =
-            HeaderValue::from_static("Accept-Patch, ETag, ID, Link, Location, Retry-After, Weft-Error, Weft-Left-Out");
+        let exposed = HeaderValue::from_static(
+            "Accept-Patch, ETag, ID, Link, Location, Retry-After, Weft-Date, Weft-Error, Weft-Left-Out",
+        );
         headers.insert(ACCESS_CONTROL_EXPOSE_HEADERS, exposed);
     }
 }

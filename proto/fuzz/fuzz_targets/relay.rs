@@ -20,8 +20,8 @@ fuzz_target!(|input: (u8, Vec<u8>)| {
     }
     for relayed in whole.iter().flatten() {
         assert!(relayed.unit.payload.len() <= UNIT_BYTES_MAX && relayed.unit.payload.frames().len() <= UNIT_FRAMES_MAX);
-        let ReceivedUnit { seq, unit, marks, group_start, missed, omitted_bytes, tracks, after } = relayed;
-        let placed = UnitMeta { seq: *seq, marks: *marks, group_start: *group_start, missed: *missed, omitted_bytes: *omitted_bytes };
+        let ReceivedUnit { seq, unit, marks, date, group_start, missed, omitted_bytes, tracks, after } = relayed;
+        let placed = UnitMeta { seq: *seq, marks: *marks, date: *date, group_start: *group_start, missed: *missed, omitted_bytes: *omitted_bytes };
         UnitWriter::new(0).write(placed, unit, tracks, after.iter().copied());
         assert_eq!(decode_tracks(&encode_tracks(tracks)).as_ref(), Some(tracks));
     }

@@ -1,7 +1,9 @@
 //! The media model: codecs, tracks, units and marks. These are the only media types that the fabric uses.
 
 mod capture_clock;
+mod clock_repair;
 mod codec;
+pub mod dates;
 pub mod marks;
 pub(crate) mod pause;
 mod payload;
@@ -12,10 +14,12 @@ mod unit;
 mod video_set;
 
 pub use capture_clock::CaptureClock;
+pub use clock_repair::ClockRepair;
 pub use codec::{
     AacConfig, Ac3Config, AudioLayout, Av1Config, Codec, FlacConfig, G711Law, H264Config, H265Config, Kind, LpcmConfig,
     MpegAudioConfig, OpaqueConfig, OpusConfig, Vp8Config, Vp9Config,
 };
+pub use dates::{DateState, UnitDate};
 pub use marks::{Marks, PartMark, SegmentMark};
 pub use payload::{Frame, Payload, PayloadBuilder};
 pub use tags::{AudioRole, Language, TrackTags};

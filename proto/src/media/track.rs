@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use smallvec::SmallVec;
+
 use super::{Codec, Kind, TrackTags};
 use crate::limits::TRACKS_MAX;
 use crate::time::ClockRate;
@@ -36,9 +38,10 @@ impl Track {
     }
 }
 
-/// The tracks of a stream, shared and immutable; a change makes a new list.
+/// The tracks of a stream, shared and immutable; a change makes a new list. It is a thin pointer, because every log entry
+/// has one.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Tracks(Arc<[(Track, TrackTags)]>);
+pub struct Tracks(Arc<SmallVec<[(Track, TrackTags); 2]>>);
 
 /// The reason a track list is invalid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -63,7 +66,7 @@ impl Tracks {
         let tracks: Vec<_> = tracks.into_iter().collect();
         match tracks.len() {
             0 => Err(TracksError::Empty),
-            1..=TRACKS_MAX => Ok(Self(tracks.into())),
+            1..=TRACKS_MAX => Ok(Self(Arc::new(tracks.into()))),
             _ => Err(TracksError::TooMany),
         }
     }
@@ -116,7 +119,7 @@ impl Tracks {
         if let Some((track, _)) = tracks.get_mut(usize::from(id.0)) {
             track.codec = codec;
         }
-        Self(tracks.into())
+        Self(Arc::new(tracks.into()))
     }
 
     /// Returns a copy of the list with one track replaced. Its tags stay.
@@ -126,7 +129,7 @@ impl Tracks {
         if let Some((track, _)) = tracks.get_mut(usize::from(id.0)) {
             *track = new;
         }
-        Self(tracks.into())
+        Self(Arc::new(tracks.into()))
     }
 }
 

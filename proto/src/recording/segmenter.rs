@@ -67,6 +67,8 @@ pub struct RecordingSegmenter {
     stream: [u8; 16],
     is_aligned: bool,
     omits_audio: bool,
+    /// From this path time on, any change of the date ends a segment.
+    exact_from_micros: i64,
     queue: LateAudioQueue<(Unit, Tracks, WallClock)>,
     next_number: u64,
     tracks: Option<Tracks>,
@@ -95,6 +97,9 @@ const START_GRACE_MICROS: i64 = 3_000_000;
 /// A segment whose date is off by more than this ends at the next random access point.
 const DATE_DRIFT_MICROS: u64 = 1_000_000;
 
+/// A smaller change of the date ends a segment at most this often, so that a bad clock does not make countless files.
+const EXACT_CUT_MICROS: i64 = 60_000_000;
+
 /// If it is off by more than this, the date has jumped, and the next segment starts a new span.
 const DATE_JUMP_MICROS: u64 = 2_000_000;
 
@@ -109,6 +114,7 @@ impl RecordingSegmenter {
             stream,
             is_aligned: false,
             omits_audio: false,
+            exact_from_micros: i64::MAX,
             queue: LateAudioQueue::new(),
             next_number: 0,
             tracks: None,
@@ -129,6 +135,12 @@ impl RecordingSegmenter {
     #[must_use]
     pub fn aligned(self) -> Self {
         Self { is_aligned: true, ..self }
+    }
+
+    /// Begins a segment whenever the date changes, so that frames are stored with the very date that they had live.
+    #[must_use]
+    pub fn with_exact_dates(self) -> Self {
+        Self { exact_from_micros: i64::MIN, ..self }
     }
 
     /// Sets whether the files leave out all audio tracks.
@@ -240,8 +252,10 @@ impl RecordingSegmenter {
 
     /// The pending frames of the old track are timed by its clock, so they must leave first.
     fn replace_input(&mut self, index: usize, track: &Track, out: &mut Vec<RecordingEvent>) {
-        self.flush(out);
-        self.pending.retain(|frame| usize::from(frame.track.0) != index);
+        // Otherwise the first file's header would be written without a track that has yet to begin.
+        if self.pending.iter().any(|frame| usize::from(frame.track.0) == index) {
+            self.flush(out);
+        }
         self.inputs[index] = TrackInput::new(self.options.format, track);
     }
 
@@ -274,6 +288,9 @@ impl RecordingSegmenter {
             self.end_part(Some(&frame), out);
             // A gap in the numbers ends the span, also for MediaMTX.
             self.next_number += u64::from(self.date_error(zero) > DATE_JUMP_MICROS);
+            if self.date_error(zero) > 0 {
+                self.exact_from_micros = self.exact_from_micros.max(micros.saturating_add(EXACT_CUT_MICROS));
+            }
             let next = self.new_segment(micros, zero);
             self.previous = self.open.replace(next).filter(SegmentMuxer::is_begun);
         } else if self.is_part_over(index, micros, is_leading) {
@@ -328,7 +345,9 @@ impl RecordingSegmenter {
             || (0..).zip(&self.inputs).any(|(index, input)| open.track(index) != input.described.as_ref());
         let slot = |micros: i64| micros.div_euclid(wanted.max(1));
         let is_long = if self.is_aligned { slot(micros) > slot(open.start_micros) } else { elapsed >= wanted };
-        let is_due = is_entry_point && elapsed > 0 && (is_long || self.needs_keyframe(zero) || is_outdated());
+        let is_redated = micros >= self.exact_from_micros && self.date_error(zero) > 0;
+        let is_due =
+            is_entry_point && elapsed > 0 && (is_long || is_redated || self.needs_keyframe(zero) || is_outdated());
         is_due || elapsed >= wanted.saturating_mul(2).saturating_add(OVERDUE_MICROS)
     }
 

@@ -48,7 +48,7 @@ impl Writer {
     /// Returns an upper bound for the segment and part numbers of any earlier path.
     fn highest(&self, now: Now) -> Numbers {
         let shortest = self.cadence.part.clamp(Duration::from_millis(1), PART_MIN);
-        let longest = self.wall_estimator.wall(now).unix_micros().saturating_sub(EARLIEST.unix_micros());
+        let longest = self.dating.wall(now).unix_micros().saturating_sub(EARLIEST.unix_micros());
         // The path's age is the fallback if the wall clock is unset.
         let longest = u128::try_from(longest).unwrap_or(0).max(self.origin.age(now).as_micros());
         let highest = u64::try_from(longest / shortest.as_micros()).unwrap_or(0);

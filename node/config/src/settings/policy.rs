@@ -178,6 +178,10 @@ impl Policy for ConfigPolicy {
         self.config.load().path(path).is_some_and(|(_, found)| !found.renditions.is_empty())
     }
 
+    fn uses_capture_time(&self, path: &PathName) -> bool {
+        self.config.load().path(path).is_some_and(|(_, found)| found.uses_capture_time)
+    }
+
     fn keeps_clients_of_deleted_entry(&self) -> bool {
         self.config.load().compatibility.matched_release.is_some()
     }

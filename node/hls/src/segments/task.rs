@@ -10,11 +10,11 @@ use std::time::Duration;
 use tracing::{info, warn};
 use weft_cluster::Subscription;
 use weft_cluster::path::EndReason;
-use weft_cluster::stream::Entry;
+use weft_cluster::stream::{DateQueue, Entry};
 use weft_cluster::task::spawn_local;
 use weft_proto::hls::{Segmenter, SegmenterEvent, SegmenterInput};
-use weft_proto::media::Marks;
 use weft_proto::media::marks::Zero;
+use weft_proto::media::{DateState, Marks};
 use weft_serve::io::worker::{ReaderWaker, Worker};
 
 use super::aligned::AlignedVideo;
@@ -35,8 +35,12 @@ const SECONDARY_IDLE_MAX: Duration = Duration::from_secs(60);
 /// a link until then.
 const MEMBER_IDLE_MIN: Duration = Duration::from_secs(6);
 
+/// A publisher that is silent for this long has ended its burst.
+const BURST_SILENCE: Duration = Duration::from_millis(500);
+
 /// The steps from a path's entries to a muxer's segments.
 struct Pipeline {
+    dates: DateQueue,
     merger: Option<AudioMerger>,
     segmenter: Segmenter,
     aligned: Option<AlignedVideo>,
@@ -59,7 +63,7 @@ pub(super) async fn run(
         None => Segmenter::new(config.variant, muxer.renditions().to_vec(), config.segment_bytes_max),
     };
     let merger = muxer.is_converted().then(|| AudioMerger::new(muxers.services.clone(), muxer.stream().clone()));
-    let mut pipeline = Pipeline { merger, segmenter, aligned, has_warned_of_size: false };
+    let mut pipeline = Pipeline { dates: DateQueue::default(), merger, segmenter, aligned, has_warned_of_size: false };
     let clock = muxers.services.fabric.clock();
     let is_member = muxer.key().member().is_some();
     if is_member {
@@ -82,6 +86,10 @@ pub(super) async fn run(
             once(&fetching, &muxer, |muxer| async move { muxer.fetch_missing().await });
         }
         if let Some(reason) = subscription.ended() {
+            if pipeline.dates.is_waiting() {
+                pipeline.dates.flush();
+                continue;
+            }
             break (reason.as_str(), reason == EndReason::PublisherGone);
         }
         let mut idle_max = muxers.config.load().close_after.unwrap_or(SECONDARY_IDLE_MAX);
@@ -93,11 +101,11 @@ pub(super) async fn run(
         if is_idle && !(muxers.runs_always() && muxers.is_primary(&muxer)) {
             break ("no more requests", false);
         }
-        let _ = tokio::time::timeout(
-            CHECK_INTERVAL,
-            poll_fn(|cx| if waker.poll(cx) { Poll::Ready(()) } else { Poll::Pending }),
-        )
-        .await;
+        let wait = if pipeline.dates.is_waiting() { BURST_SILENCE } else { CHECK_INTERVAL };
+        let woken = poll_fn(|cx| if waker.poll(cx) { Poll::Ready(()) } else { Poll::Pending });
+        if tokio::time::timeout(wait, woken).await.is_err() {
+            pipeline.dates.flush();
+        }
     };
     let (Pipeline { mut merger, mut segmenter, mut aligned, .. }, mut cuts) = (pipeline, Vec::new());
     if let Some(merger) = &mut merger {
@@ -139,7 +147,7 @@ fn once<F: Future<Output = ()> + 'static>(
 async fn feed(
     muxer: &Muxer,
     subscription: &mut Subscription,
-    Pipeline { merger, segmenter, aligned, has_warned_of_size }: &mut Pipeline,
+    Pipeline { dates, merger, segmenter, aligned, has_warned_of_size }: &mut Pipeline,
     uses_capture_time: bool,
 ) {
     let (mut batch, mut cuts) = (Vec::new(), Vec::new());
@@ -154,7 +162,7 @@ async fn feed(
             merger.iter_mut().for_each(AudioMerger::discard);
             aligned.iter_mut().for_each(AlignedVideo::lost);
         }
-        let entries = batch.drain(..).map(|delivery| delivery.entry);
+        let entries = dated(dates, batch.drain(..).map(|delivery| delivery.entry)).into_iter();
         match merger {
             Some(merger) => {
                 merger.uses_capture_time = uses_capture_time;
@@ -183,6 +191,31 @@ async fn feed(
         }
         tokio::task::yield_now().await;
     }
+}
+
+/// Holds the first entries of a path until its burst has been dated back, because a listed date cannot be changed.
+fn dated(dates: &mut DateQueue, entries: impl Iterator<Item = Arc<Entry>>) -> Vec<Arc<Entry>> {
+    let is_provisional = |entry: &Entry| entry.date.state == DateState::FirstBurst;
+    let mut ready = Vec::new();
+    let mut take = |dates: &mut DateQueue| {
+        let Some((entries, zero)) = dates.take() else { return };
+        ready.extend(entries.into_iter().map(|mut entry| {
+            if is_provisional(&entry)
+                && entry.marks.is_some()
+                && let Some(Marks { segment: Some(segment), .. }) = &mut Arc::make_mut(&mut entry).marks
+            {
+                segment.zero = Zero::new(zero);
+            }
+            entry
+        }));
+    };
+    take(dates);
+    for entry in entries {
+        let waits = is_provisional(&entry);
+        dates.push(entry, waits);
+        take(dates);
+    }
+    ready
 }
 
 /// Tells the segmenter what precedes an entry, and returns the entry as its input.

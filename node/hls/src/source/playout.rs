@@ -182,7 +182,7 @@ impl<'a> Playout<'a> {
         let Some(tracks) = self.number_tracks()? else { return Ok(false) };
         let (path, info) = (self.pull.path.clone(), self.pull.info());
         let published = self.pull.fabric.publish_source(path, info, tracks.clone()).await;
-        self.publication = Some(published.map_err(SourceEnd::Refused)?);
+        self.publication.insert(published.map_err(SourceEnd::Refused)?).trust_clock();
         info!(path = %self.pull.path, source = "hlsSource", tracks = labels(&tracks), "source ready");
         Ok(true)
     }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use weft_cluster::stream::{Delivery, Entry};
+use weft_cluster::stream::Delivery;
 use weft_proto::media::{Track, TrackId, Tracks};
 use weft_proto::rtp::HEADER_BYTES;
 use weft_proto::rtp::rtcp::SenderInfo;
@@ -30,15 +30,11 @@ pub struct ReaderTrack {
     pub octets: u32,
 }
 
-/// Limits slewing to one part in this many of the elapsed time, which is twice the drift of a poor clock. Players shift
-/// playback whenever a sender report shifts, and a publisher's reports jitter by several milliseconds.
-const SLEW_DIVISOR: i64 = 5_000;
+/// Steady reports move by at most one part in this many of the time, which is less than an audio frame for each report.
+const SLEW_DIVISOR: i64 = 1_000;
 
-/// A larger offset means that the clock was stepped, and is applied immediately.
-const STEP_MICROS: i64 = 500_000;
-
-/// Interval between slew adjustments.
-const SLEW_INTERVAL_MICROS: i64 = 1_000_000;
+/// A larger correction is not spread, because that would take hours.
+const SLEW_MICROS_MAX: i64 = 10_000_000;
 
 /// The packets of one unit as sent to this reader.
 #[derive(Debug)]
@@ -62,38 +58,6 @@ pub struct SequencedUnit {
     pub shift: u32,
 }
 
-/// The mapping from path time to wall-clock time used in a reader's sender reports, in microseconds.
-#[derive(Clone, Copy, Debug)]
-struct TimeReference {
-    /// Wall-clock time at path time zero.
-    zero_micros: i64,
-    /// Whether the time comes from the publisher rather than from the path's origin. Fixed for the session.
-    captured: bool,
-    /// Path time of the last adjustment.
-    followed_micros: i64,
-}
-
-impl TimeReference {
-    const fn wall_at(self, path_micros: i64) -> i64 {
-        self.zero_micros.saturating_add(path_micros)
-    }
-
-    /// Adjusts towards a new measurement of the origin, taken at `path_micros`.
-    fn follow(&mut self, zero_micros: i64, path_micros: i64) {
-        let passed = path_micros.saturating_sub(self.followed_micros);
-        let off = zero_micros.saturating_sub(self.zero_micros);
-        if off.saturating_abs() > STEP_MICROS {
-            self.zero_micros = zero_micros;
-        } else if passed >= SLEW_INTERVAL_MICROS {
-            let max_slew = passed / SLEW_DIVISOR;
-            self.zero_micros += off.clamp(-max_slew, max_slew);
-        } else {
-            return;
-        }
-        self.followed_micros = path_micros;
-    }
-}
-
 /// A reader of a stream's packets.
 #[derive(Debug)]
 pub struct RtpReader {
@@ -104,30 +68,53 @@ pub struct RtpReader {
     current: Option<Tracks>,
     /// Maps each current track to the joined track that it continues.
     map: Vec<Option<TrackId>>,
-    /// Shared by all tracks to preserve lip sync.
-    reference: Option<TimeReference>,
     /// Path time of the last unit sent.
-    latest_micros: i64,
-    /// The path's current origin: wall-clock time at path time zero.
-    born: WallClock,
+    latest_micros: Option<i64>,
+    /// The wall clock at path time zero. All tracks share it, which preserves lip sync.
+    zero: Option<WallClock>,
+    /// The estimate so far, while a publisher's first burst is being dated back.
+    provisional_zero: WallClock,
+    /// Whether sender reports are due, because there have been none or their date has changed.
+    is_report_due: bool,
+    /// Whether the reader moves its timestamps with each report, so that corrections must be spread.
+    needs_steady_reports: bool,
+    /// The path time up to which they have been.
+    slewed_until: Option<i64>,
 }
 
 impl RtpReader {
     /// Creates a reader that joined with the tracks `joined` and set up `tracks`.
-    pub fn new(egress: Arc<RtpEgress>, joined: Tracks, mut tracks: Vec<Option<ReaderTrack>>, born: WallClock) -> Self {
+    pub fn new(
+        egress: Arc<RtpEgress>,
+        joined: Tracks,
+        mut tracks: Vec<Option<ReaderTrack>>,
+        zero: Option<WallClock>,
+    ) -> Self {
         for (track, rtp_stream) in tracks.iter_mut().zip(egress.rtp_streams_of(&joined)) {
             if let (Some(track), Some(rtp_stream)) = (track, rtp_stream) {
                 track.rtp_stream = rtp_stream;
             }
         }
-        Self { egress, tracks, joined, current: None, map: Vec::new(), reference: None, latest_micros: 0, born }
+        Self {
+            egress,
+            tracks,
+            joined,
+            current: None,
+            map: Vec::new(),
+            latest_micros: None,
+            zero,
+            provisional_zero: WallClock::default(),
+            is_report_due: true,
+            needs_steady_reports: false,
+            slewed_until: None,
+        }
     }
 
     /// Creates a reader for the tracks to which `setup` gives a channel and a payload type.
     pub fn with_setup(
         egress: Arc<RtpEgress>,
         joined: &Tracks,
-        born: WallClock,
+        zero: Option<WallClock>,
         setup: impl Fn(TrackId, &Track) -> Option<(u8, u8)>,
     ) -> Self {
         let tracks = joined.iter().zip(egress.rtp_streams_of(joined)).map(|((id, track), rtp_stream)| {
@@ -138,7 +125,7 @@ impl RtpReader {
             Some(ReaderTrack { channel, payload_type, rate, rtp_stream, next_sequence: None, packets: 0, octets: 0 })
         });
         let tracks = tracks.collect();
-        Self::new(egress, joined.clone(), tracks, born)
+        Self::new(egress, joined.clone(), tracks, zero)
     }
 
     /// The tracks that were set up.
@@ -169,8 +156,9 @@ impl RtpReader {
             self.current = Some(entry.tracks.clone());
             self.map = weft_cluster::map_tracks(&self.joined, &entry.tracks);
         }
-        if let Some(zero) = entry.marks.and_then(|marks| marks.segment?.zero.wall()) {
-            self.born = zero;
+        self.provisional_zero = entry.date.zero;
+        if let Some(zero) = entry.date.after_burst() {
+            self.follow(zero, entry.dts_micros);
         }
         // RTP receivers tolerate a pause, whereas late silence would lengthen their jitter buffers.
         if entry.unit.is_filled_silence(&entry.tracks) {
@@ -190,29 +178,41 @@ impl RtpReader {
         track.next_sequence = Some(sequence.wrapping_add(packed.count()));
         track.packets = track.packets.wrapping_add(u32::from(packed.count()));
         track.octets = track.octets.wrapping_add(packed.payload_bytes() as u32);
-        let path_micros = track.rate.to_micros(entry.unit.pts);
-        self.update_reference(entry, path_micros);
-        self.latest_micros = path_micros;
+        self.latest_micros = Some(track.rate.to_micros(entry.unit.pts));
         Some(SequencedUnit { track: id, packed, sequence, shift })
     }
 
-    /// Updates the time reference from a unit.
-    fn update_reference(&mut self, entry: &Entry, path_micros: i64) {
-        let captured = entry.unit.captured.map(|wall| wall.unix_micros().saturating_sub(path_micros));
-        let zero_micros = captured.unwrap_or(self.born.unix_micros());
-        let captured = captured.is_some();
-        let new = TimeReference { zero_micros, captured, followed_micros: path_micros };
-        let known = self.reference.get_or_insert(new);
-        match known.captured {
-            true if captured => known.follow(zero_micros, path_micros),
-            true => {}
-            false => known.follow(self.born.unix_micros(), path_micros),
+    /// Gives the reader no provisional reports, and spreads corrections of the date. libavformat would otherwise take its
+    /// timestamps back.
+    pub const fn keep_reports_steady(&mut self) {
+        self.needs_steady_reports = true;
+    }
+
+    fn follow(&mut self, zero: WallClock, dts_micros: i64) {
+        let slewed_until = self.slewed_until.unwrap_or(dts_micros);
+        self.slewed_until = Some(slewed_until.max(dts_micros));
+        let error = |known: WallClock| zero.unix_micros().saturating_sub(known.unix_micros());
+        match self.zero {
+            Some(known) if self.needs_steady_reports && error(known).saturating_abs() < SLEW_MICROS_MAX => {
+                let slew_max = dts_micros.saturating_sub(slewed_until).max(0) / SLEW_DIVISOR;
+                self.zero =
+                    Some(WallClock::from_unix_micros(known.unix_micros() + error(known).clamp(-slew_max, slew_max)));
+            }
+            _ => self.is_report_due |= self.zero.replace(zero) != Some(zero),
         }
+    }
+
+    /// Whether sender reports must precede the last unit: it is the first, or its date has changed. Players need them for
+    /// lip sync.
+    pub const fn take_report_due(&mut self) -> bool {
+        std::mem::replace(&mut self.is_report_due, false)
     }
 
     /// Returns the sender report fields for a track, or `None` before the first unit.
     pub fn sender_info(&self, track: &ReaderTrack) -> Option<SenderInfo> {
-        let (path_micros, wall_micros) = (self.latest_micros, self.reference?.wall_at(self.latest_micros));
+        let path_micros = self.latest_micros?;
+        let zero = self.zero.or((!self.needs_steady_reports).then_some(self.provisional_zero))?;
+        let wall_micros = zero.unix_micros().saturating_add(path_micros);
         Some(SenderInfo {
             ssrc: track.rtp_stream.ssrc,
             ntp: NtpTime::from_wall(WallClock::from_unix_micros(wall_micros)),
@@ -239,26 +239,4 @@ fn patch(packed: &PackedUnit, track: &ReaderTrack, sequence: u16, shift: u32) ->
         at += FRAME_BYTES + length;
     }
     own.into()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    const SECOND: i64 = 1_000_000;
-
-    #[test]
-    fn slews_on_drift_and_jumps_on_step() {
-        let mut reference = TimeReference { zero_micros: 0, captured: true, followed_micros: 0 };
-        let mut before = 0;
-        for n in 0..3_600_i64 {
-            // A clock that is off by 100 ppm, and reports that jitter by 8 ms.
-            reference.follow(n * 100 + n % 3 * 4_000, n * SECOND);
-            assert!((reference.zero_micros - before).abs() <= 200, "playback must not jump");
-            assert!((reference.zero_micros - n * 100).abs() < 10_000);
-            before = reference.zero_micros;
-        }
-        reference.follow(-3_600 * SECOND, 3_600 * SECOND);
-        assert_eq!(reference.wall_at(3_600 * SECOND), 0);
-    }
 }

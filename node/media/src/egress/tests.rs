@@ -70,6 +70,7 @@ async fn sequence_numbers_of_old_groups_are_forgotten() {
             group: 0,
             generation: 0,
             publication: 0,
+            date: Default::default(),
             missed: false,
             omitted_bytes: 0,
             is_relayed: false,

@@ -8,7 +8,7 @@ use weft_base::rate::note_input;
 use weft_cluster::Publication;
 use weft_cluster::stream::Replaced;
 use weft_proto::bitstream::DtsEstimator;
-use weft_proto::media::{Track, TrackId, Unit};
+use weft_proto::media::{Kind, Track, TrackId, Unit};
 use weft_proto::rtp::{PacketOutcome, PayloadFormat, ReceivedUnit, TrackAligner, TrackReceiver, rtcp};
 use weft_proto::sdp::{AuHeaderLengths, MediaDescription};
 use weft_proto::time::{Now, WallClock};
@@ -62,6 +62,7 @@ struct UnalignedUnit {
 /// The receive state of one track.
 #[derive(Debug)]
 struct IngressTrack {
+    kind: Kind,
     receiver: TrackReceiver,
     dts: DtsEstimator,
     report_ssrc: u32,
@@ -80,6 +81,7 @@ impl RtpIngress {
     /// [`TrackReceiver::holding`]).
     pub fn new(publication: Publication, tracks: &[TrackSpec], (wait, packets): (Duration, usize), now: Now) -> Self {
         let input = |expected: &TrackSpec| IngressTrack {
+            kind: expected.track.kind(),
             receiver: TrackReceiver::new(&expected.track, expected.payload_type, &expected.format, wait)
                 .holding(packets),
             dts: DtsEstimator::new(&expected.track.codec),
@@ -146,7 +148,16 @@ impl RtpIngress {
         }
         let (first, held) = (self.held.len(), &mut self.held);
         let hold = &mut |received| held.push(UnalignedUnit { track, received, arrived: now, lost_before: false });
+        let (in_error, unexpected) = (input.receiver.in_error(), input.receiver.unexpected_payload_type());
         let verdict = input.receiver.rtp(bytes, now, hold);
+        let (receiver, now_unexpected) = (&input.receiver, input.receiver.unexpected_payload_type());
+        match input.kind {
+            Kind::Video if receiver.in_error() > in_error || now_unexpected.is_some() => {
+                self.publication.note_unreadable_video();
+            }
+            Kind::Audio if now_unexpected != unexpected => self.publication.set_dropped_audio(now_unexpected),
+            _ => {}
+        }
         self.settle(track, first);
         verdict
     }
@@ -181,6 +192,8 @@ impl RtpIngress {
         if !self.aligner.is_ready(now, self.publication.is_read()) && self.held.len() < ALIGN_UNITS_MAX {
             return self.publish_parameters();
         }
+        // A wrong clock also spoils its sender reports.
+        self.aligner.slews = !self.publication.has_wrong_clock();
         let mut held = core::mem::take(&mut self.held);
         let mut before = now;
         for UnalignedUnit { track, received, arrived, lost_before } in held.drain(..) {

@@ -27,7 +27,8 @@ pub(super) type KeyframeId = (u8, StreamKey, Position);
 pub(super) struct Keyframe {
     pub(super) id: KeyframeId,
     /// When it reached the cluster.
-    pub(super) arrived: WallClock,
+    arrived: WallClock,
+    pub(super) date: WallClock,
     pub(super) track: Track,
     pub(super) unit: Unit,
 }
@@ -65,7 +66,8 @@ impl<'a> KeyframeSearch<'a> {
         let entry = self.stream.retained(video).into_iter().rfind(|entry| entry.unit.random_access)?;
         Some(Keyframe {
             id: (self.track, self.stream.key(), entry.position),
-            arrived: arrival(self.stream, &entry, self.clock),
+            arrived: arrival(&entry, self.clock),
+            date: date(self.stream, &entry),
             track: entry.tracks.get(video)?.clone(),
             unit: entry.unit.clone(),
         })
@@ -84,12 +86,21 @@ impl<'a> KeyframeSearch<'a> {
     }
 }
 
+fn date(stream: &Stream, entry: &Entry) -> WallClock {
+    let track = entry.tracks.get(entry.unit.track);
+    let micros = track.map_or(entry.dts_micros, |track| track.clock_rate.to_micros(entry.unit.pts));
+    let own =
+        entry.date.after_burst().map(|zero| WallClock::from_unix_micros(zero.unix_micros().saturating_add(micros)));
+    own.unwrap_or_else(|| stream.date_of(micros))
+}
+
 /// When an entry reached the cluster.
-fn arrival(stream: &Stream, entry: &Entry, clock: Clock) -> WallClock {
+fn arrival(entry: &Entry, clock: Clock) -> WallClock {
     let age = clock.now().since(entry.arrived).as_micros() as i64;
     let here = clock.wall().unix_micros() - age;
     // A new relay receives the cached group long after its owner did.
-    let by_timestamp = stream.born_wall().unix_micros().saturating_add(entry.dts_micros);
+    let stamped = entry.marks.and_then(|marks| marks.segment?.zero.wall());
+    let by_timestamp = stamped.unwrap_or(entry.date.zero).unix_micros().saturating_add(entry.dts_micros);
     WallClock::from_unix_micros(if entry.is_relayed { here.min(by_timestamp) } else { here })
 }
 
@@ -98,7 +109,8 @@ pub(super) fn newest(stream: &Stream, clock: Clock) -> Result<Option<Keyframe>, 
     let tracks = stream.tracks().ok_or(SnapshotError::NoStream)?;
     let keyframe = |entry: &Entry, track, unit| Keyframe {
         id: (0, stream.key(), entry.position),
-        arrived: arrival(stream, entry, clock),
+        arrived: arrival(entry, clock),
+        date: date(stream, entry),
         track,
         unit,
     };

@@ -56,8 +56,8 @@ pub struct Snapshot {
     pub body: Bytes,
     /// A quoted hash of the file, so it is the same on every node.
     pub etag: Arc<str>,
-    /// When the keyframe arrived.
-    pub arrived: WallClock,
+    /// The date of the keyframe.
+    pub date: WallClock,
 }
 
 /// Makes and caches the snapshots of a node.
@@ -74,9 +74,9 @@ pub struct Snapshots {
 }
 
 impl Snapshot {
-    fn new(body: Bytes, arrived: WallClock) -> Self {
+    fn new(body: Bytes, date: WallClock) -> Self {
         let hash = digest::digest(&digest::SHA256, &body);
-        Self { etag: format!("\"{}\"", URL_SAFE_NO_PAD.encode(&hash.as_ref()[..15])).into(), body, arrived }
+        Self { etag: format!("\"{}\"", URL_SAFE_NO_PAD.encode(&hash.as_ref()[..15])).into(), body, date }
     }
 }
 
@@ -239,7 +239,7 @@ impl Snapshots {
         }
         let _slot = self.threads.reserve().await?;
         let image = ffmpeg.still(&keyframe.track, &keyframe.unit, [width.into(), height.into()]).await;
-        let result = image.map(|body| Snapshot::new(body, keyframe.arrived)).map_err(SnapshotError::undecodable);
+        let result = image.map(|body| Snapshot::new(body, keyframe.date)).map_err(SnapshotError::undecodable);
         self.cache.lock().insert_snapshot(path, format, ItemOrigin::Keyframe(keyframe.id), &result);
         result
     }

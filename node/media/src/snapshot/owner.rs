@@ -24,7 +24,7 @@ const QUERY_TIMEOUT: Duration = Duration::from_secs(13);
 /// The first byte of a response that has an error as JSON. The value 0 is retired.
 const ERROR: u8 = 1;
 
-/// The first byte of a response that has the arrival time in Unix microseconds, as 8 big-endian bytes, then the file.
+/// The first byte of a response that has the date in Unix microseconds, as 8 big-endian bytes, then the file.
 const DATED_FILE: u8 = 2;
 
 /// The height of a request that does not limit it.
@@ -151,8 +151,8 @@ fn encode(result: Result<Snapshot, SnapshotError>) -> Option<Vec<u8>> {
     /// Space for the envelope of the response.
     const MARGIN_BYTES: usize = 1024;
     let error = match result {
-        Ok(Snapshot { body, arrived, .. }) if body.len() + MARGIN_BYTES <= QUERY_RESPONSE_BYTES_MAX => {
-            return Some([&[DATED_FILE][..], &arrived.unix_micros().to_be_bytes(), &body].concat());
+        Ok(Snapshot { body, date, .. }) if body.len() + MARGIN_BYTES <= QUERY_RESPONSE_BYTES_MAX => {
+            return Some([&[DATED_FILE][..], &date.unix_micros().to_be_bytes(), &body].concat());
         }
         Ok(_) => SnapshotError::OwnerUnavailable,
         Err(error) => error,
@@ -183,7 +183,7 @@ mod tests {
     fn transmit(result: Result<Vec<u8>, SnapshotError>) -> Result<Vec<u8>, SnapshotError> {
         let response = encode(result.map(|body| Snapshot::new(body.into(), ARRIVED))).unwrap();
         let snapshot = decode(&response.into())?;
-        assert_eq!(snapshot.arrived, ARRIVED);
+        assert_eq!(snapshot.date, ARRIVED);
         Ok(snapshot.body.into())
     }
 

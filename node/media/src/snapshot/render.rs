@@ -18,7 +18,7 @@ pub(super) fn into_cache(
     format: SnapshotFormat,
     has_ffmpeg: bool,
 ) -> Result<Snapshot, SnapshotError> {
-    let result = catch_panic(|| file(cache, path, keyframe, format)).map(|body| Snapshot::new(body, keyframe.arrived));
+    let result = catch_panic(|| file(cache, path, keyframe, format)).map(|body| Snapshot::new(body, keyframe.date));
     if !has_ffmpeg || !result.as_ref().is_err_and(SnapshotError::is_declined) {
         cache.lock().insert_snapshot(path, format, ItemOrigin::Keyframe(keyframe.id), &result);
     }

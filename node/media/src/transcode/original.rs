@@ -21,6 +21,7 @@ use weft_cluster::{Backoff, Fabric, Publication, Subscription};
 use weft_config::transcode::{TRANSCODER, TranscodeProfile, TranscoderConfig};
 use weft_proto::id::PathName;
 use weft_proto::media::VideoSet;
+use weft_proto::time::ClockRate;
 
 use super::Transcoders;
 use super::encoder::{Encoder, EncoderChoice};
@@ -251,7 +252,8 @@ impl OriginalTask {
         self.start_at = Some(Instant::now() + delay);
     }
 
-    async fn publish(&mut self, frame: OutputFrame, original: &Stream) {
+    async fn publish(&mut self, mut frame: OutputFrame, original: &Stream) {
+        frame.unit.captured = Some(original.date_of(ClockRate::VIDEO.to_micros(frame.unit.pts)));
         let Some(run) = self.runs.iter_mut().find(|run| run.serial == frame.run) else { return };
         run.has_output = true;
         let Some((path, output)) =
@@ -333,7 +335,7 @@ async fn begin(fabric: &Fabric, path: &PathName, output: &mut Output, original: 
 async fn claim(fabric: &Fabric, path: &PathName, output: &Output) -> Option<Publication> {
     let tracks = output.tracks(output.backlog.first()?.codec.clone())?;
     for _ in 0..CLAIM_ATTEMPTS {
-        if let Ok(publication) = fabric.publish_source(path.clone(), session_info(), tracks.clone()).await {
+        if let Ok(mut publication) = fabric.publish_source(path.clone(), session_info(), tracks.clone()).await {
             publication.keep_timestamps();
             return Some(publication);
         }

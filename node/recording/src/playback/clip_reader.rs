@@ -34,6 +34,10 @@ pub(super) struct ClipReader {
     opened: usize,
     cursor: Option<SegmentCursor>,
     scans: Arc<Mutex<ScanCache>>,
+    /// The date of the first video frame, which is a keyframe.
+    pub(super) keyframe_date: Option<i64>,
+    /// Until then, the date of each keyframe by its segment and offset. A clip changes the times of its first frames.
+    keyframes: Vec<((usize, u64), i64)>,
 }
 
 /// The read position in one segment.
@@ -60,7 +64,17 @@ impl ClipReader {
         let (tracks, (segments, duration_micros)) = (read_movie(span.first()).await?.tracks, span.layout());
         let clip = new_clip(&tracks, duration_micros);
         let tracks = OutputTracks::new(&tracks, audio);
-        Ok(Self { segments, tracks, duration_micros, clip, opened: 0, cursor: None, scans: state.scans.clone() })
+        Ok(Self {
+            segments,
+            tracks,
+            duration_micros,
+            clip,
+            opened: 0,
+            cursor: None,
+            scans: state.scans.clone(),
+            keyframe_date: None,
+            keyframes: Vec::new(),
+        })
     }
 
     /// After the last sample: the date up to which a recording that is still growing will not change. `None` if that
@@ -79,6 +93,8 @@ impl ClipReader {
     /// The samples of the next fragment that has any; `None` at the end.
     pub(super) async fn next(&mut self) -> Result<Option<MediaPart>, ArchiveError> {
         while let Some(samples) = self.next_selected().await? {
+            let date = |it: &ClipSample| self.keyframes.iter().find(|(at, _)| *at == (it.segment, it.sample.offset));
+            self.keyframe_date = self.keyframe_date.or_else(|| Some(samples.iter().find_map(date)?.1));
             let part = self.tracks.push(&samples);
             if !part.samples.is_empty() {
                 return Ok(Some(part));
@@ -91,12 +107,26 @@ impl ClipReader {
         while !self.clip.is_complete() {
             let Some(samples) = self.next_fragment().await? else { break };
             let index = self.opened - 1;
+            self.note_keyframes(index, &samples);
             let selected = self.clip.select(index, self.segments[index].shift_micros, samples);
             if !selected.is_empty() {
                 return Ok(Some(selected));
             }
         }
         Ok(Some(self.clip.finish()).filter(|rest| !rest.is_empty()))
+    }
+
+    fn note_keyframes(&mut self, segment: usize, samples: &[Sample]) {
+        if self.keyframe_date.is_some() {
+            return;
+        }
+        let start_micros = self.segments[segment].segment.summary.start_micros;
+        for sample in samples.iter().filter(|sample| sample.is_sync) {
+            if let Some(track) = self.tracks.entries.get(sample.track).filter(|track| track.is_video) {
+                let date = start_micros.saturating_add(track.rate.to_micros(sample.pts));
+                self.keyframes.push(((segment, sample.offset), date));
+            }
+        }
     }
 
     async fn next_fragment(&mut self) -> Result<Option<Vec<Sample>>, ArchiveError> {

@@ -16,6 +16,7 @@ use super::clip_reader::ClipReader;
 use super::error::PlaybackError;
 use super::query::PlaybackAudio;
 use super::state::PlaybackState;
+use super::timeline::date;
 use crate::archive::LocatedSegment;
 
 /// A sample of M-JPEG begins with this.
@@ -47,7 +48,8 @@ pub(super) async fn respond(
         let head = mp4::fragment_head(1, tracks, &[Sample { track: 0, dts: 0, pts: 0, ..sample }]);
         snapshots.of_recorded(path, [&mp4::init_of(tracks, None)[..], &head, &frame].concat(), [width, height]).await?
     };
-    Ok(([(CONTENT_TYPE, format.media_type()), (CACHE_CONTROL, "no-store")], image).into_response())
+    let date = reader.keyframe_date.map(|micros| [("weft-date", date(micros))]);
+    Ok(([(CONTENT_TYPE, format.media_type()), (CACHE_CONTROL, "no-store")], date, image).into_response())
 }
 
 /// Finds a track's first sample, and its bytes. A piece holds whole samples.

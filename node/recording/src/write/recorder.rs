@@ -15,16 +15,16 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 use tracing::{debug, error, info, warn};
 use uuid::Uuid;
-use weft_cluster::stream::{Entry, Start, WorkerWaker};
+use weft_cluster::stream::{DateQueue, Entry, Start, WorkerWaker};
 use weft_cluster::task::spawn_blocking;
 use weft_cluster::{Fabric, LogThrottle, Subscription};
 use weft_config::audio::AudioChoice;
 use weft_config::record::RecordConfig;
-use weft_media::convert::Conversions;
+use weft_media::convert::{Conversions, choose_target};
 use weft_media::rendition::Renditions;
 use weft_proto::id::PathName;
-use weft_proto::media::{CaptureClock, Kind, Tracks};
-use weft_proto::recording::{Arrival, DateQueue, RecordingEvent, RecordingSegmenter, stream_id};
+use weft_proto::media::{DateState, Kind, Track, Tracks};
+use weft_proto::recording::{RecordingEvent, RecordingSegmenter, stream_id};
 use weft_proto::time::{Now, WallClock};
 
 use super::WriteContext;
@@ -76,8 +76,7 @@ pub(super) struct Recorder {
     /// Closing this channel stops the recorder.
     updates: watch::Receiver<Arc<RecordConfig>>,
     config: Arc<RecordConfig>,
-    dates: DateQueue<Arc<Entry>>,
-    capture_clock: CaptureClock,
+    dates: DateQueue,
     segmenter: RecordingSegmenter,
     /// The path time of the first filled silence after the last real audio.
     audio_absent_since: Option<i64>,
@@ -133,7 +132,6 @@ impl Recorder {
             awaits_group: publisher.is_copy(),
             updates,
             dates: DateQueue::default(),
-            capture_clock: CaptureClock::default(),
             segmenter: segmenter(&config, &publisher),
             audio_absent_since: None,
             publisher,
@@ -178,6 +176,10 @@ impl Recorder {
             Some(track) => renditions.select(subscription, track),
             None => subscription,
         };
+        // Audio that the format cannot carry is converted rather than left out.
+        let is_carried = |track: &Track| self.config.options.format.carries(&track.codec);
+        let needed = choose_target(AudioChoice::Automatic, subscription.tracks(), is_carried);
+        let audio = needed.filter(|_| audio == AudioChoice::Original).map_or(audio, AudioChoice::Codec);
         let subscription = conversions.apply(subscription, audio, |_| true).await;
         let mut subscription = subscription.with_covered_audio().with_spare_backlog(BACKLOG_MAX);
         if self.config.enabled {
@@ -279,8 +281,7 @@ impl Recorder {
             if self.awaits_group {
                 continue;
             }
-            let arrival = Arrival { dts_micros: entry.dts_micros, at_micros: entry.arrived.micros().cast_signed() };
-            self.dates.push(entry.clone(), entry.weight(), arrival, is_leading(entry));
+            self.dates.push(entry.clone(), entry.date.state != DateState::Firm);
             self.push_dated(subscription).await;
         }
         self.report_late();
@@ -316,10 +317,11 @@ impl Recorder {
 
     /// Passes the units whose date is known to the segmenter.
     async fn push_dated(&mut self, subscription: &Subscription) {
-        let Some((entries, zero)) = self.dates.take(subscription.stream().clock_skew_micros()) else { return };
+        let Some((entries, zero)) = self.dates.take() else { return };
+        // Requests name a segment by its start, so a copy must not have exactly that of its original.
+        let zero = WallClock::from_unix_micros(zero.unix_micros().saturating_add(self.publisher.is_copy().into()));
         let event = *self.event.lock();
         for entry in entries {
-            self.capture_clock.observe(&entry.unit, &entry.tracks);
             self.observe_audio(&entry);
             // New settings wait for a keyframe, so that no frame is lost.
             if entry.group_start && self.updates.has_changed().unwrap_or(false) {
@@ -327,14 +329,14 @@ impl Recorder {
             }
             if self.config.enabled {
                 let is_protected = event.is_some_and(|event| event.is_protected && entry.arrived <= event.until);
-                self.push(&entry, self.origin(zero), is_protected);
+                self.push(&entry, zero, is_protected);
             } else {
-                self.push_for_event(entry, self.origin(zero), event).await;
+                self.push_for_event(entry, zero, event).await;
             }
         }
         // Browsers send keyframes only on request.
-        let needs_keyframe = self.segmenter.needs_keyframe(self.origin(zero))
-            || matches!(self.clip, ClipState::Open { needs_keyframe: true });
+        let needs_keyframe =
+            self.segmenter.needs_keyframe(zero) || matches!(self.clip, ClipState::Open { needs_keyframe: true });
         if !std::mem::replace(&mut self.has_requested_keyframe, needs_keyframe) && needs_keyframe {
             subscription.want_keyframe();
         }
@@ -412,13 +414,6 @@ impl Recorder {
             self.is_fallback = false;
             info!(path = %self.path, "clip ended");
         }
-    }
-
-    /// The wall clock at timestamp zero: the publisher's if it is wanted and known, or else the node's.
-    fn origin(&self, by_node: WallClock) -> WallClock {
-        let origin = self.capture_clock.origin().filter(|_| self.config.uses_capture_time).unwrap_or(by_node);
-        // Requests name a segment by its start, so a copy must not have exactly that of its original.
-        WallClock::from_unix_micros(origin.unix_micros().saturating_add(self.publisher.is_copy().into()))
     }
 
     fn push(&mut self, entry: &Entry, zero: WallClock, is_protected: bool) {
@@ -570,14 +565,10 @@ impl Recorder {
     }
 }
 
-/// Whether the unit belongs to the track that dates the recording: the video, or else any track with a steady clock.
-fn is_leading(entry: &Entry) -> bool {
-    let is_media = || entry.tracks.get(entry.unit.track).is_some_and(|track| track.kind() != Kind::Data);
-    entry.tracks.leading().map_or_else(is_media, |leading| leading == entry.unit.track)
-}
-
 fn segmenter(config: &RecordConfig, publisher: &RecordedPublisher) -> RecordingSegmenter {
     let segmenter = RecordingSegmenter::new(config.options, stream_id(publisher.id, Uuid::new_v4().into_bytes()));
     let segmenter = segmenter.omitting_audio(config.omits_audio);
+    // A publisher's own clock jitters with each of its reports.
+    let segmenter = if config.uses_capture_time { segmenter } else { segmenter.with_exact_dates() };
     if config.has_copy { segmenter.aligned() } else { segmenter }
 }

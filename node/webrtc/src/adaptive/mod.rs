@@ -100,7 +100,7 @@ pub(super) struct RenditionSwitcher {
     /// By joined track.
     tracks: Vec<Option<SessionTrack>>,
     /// The wall clock at session time zero.
-    zero: WallClock,
+    zero: Option<WallClock>,
     /// `None` until the session is established.
     choice_at: Option<Now>,
     tick_at: Option<Now>,
@@ -117,12 +117,12 @@ impl RenditionSwitcher {
         session: AdaptiveSession,
         record: Arc<SessionRecord<Details>>,
         current: usize,
-        (reader, zero): (&RtpReader, WallClock),
+        (reader, zero): (&RtpReader, Option<WallClock>),
     ) -> Self {
         let mut tracks: Vec<Option<SessionTrack>> = session.joined.iter().map(|_| None).collect();
         for (id, track) in reader.tracks() {
             let (ssrc, rtp_timestamp) = (track.rtp_stream.ssrc, track.rtp_stream.offset);
-            let report = SenderInfo { ssrc, ntp: NtpTime::from_wall(zero), rtp_timestamp, packets: 0, octets: 0 };
+            let report = SenderInfo { ssrc, ntp: NtpTime(0), rtp_timestamp, packets: 0, octets: 0 };
             let timeline = TrackTimeline::new(track.rate, id == session.video);
             tracks[usize::from(id.0)] = Some(SessionTrack { timeline, report });
         }
@@ -190,6 +190,8 @@ impl RenditionSwitcher {
                 return None;
             }
             self.taken_micros = Some(delivery.entry.dts_micros);
+            let zero_micros = delivery.entry.date.zero.unix_micros().saturating_sub(self.offset_micros);
+            self.zero = Some(WallClock::from_unix_micros(zero_micros));
         }
         let SessionTrack { timeline, report } = self.tracks.get_mut(usize::from(unit.track.0))?.as_mut()?;
         let ticks = timeline.place(delivery.pts(timeline.rate))?;
@@ -205,8 +207,9 @@ impl RenditionSwitcher {
     /// The sender reports. They follow the session's timeline, so a switch does not disturb lip sync.
     pub(super) fn reports(&self) -> Vec<SenderInfo> {
         let tracks = || self.tracks.iter().flatten();
-        let Some(micros) = tracks().filter_map(|track| track.timeline.last_micros()).max() else { return Vec::new() };
-        let ntp = NtpTime::from_wall(WallClock::from_unix_micros(self.zero.unix_micros().saturating_add(micros)));
+        let latest = tracks().filter_map(|track| track.timeline.last_micros()).max();
+        let Some((micros, zero)) = latest.zip(self.zero) else { return Vec::new() };
+        let ntp = NtpTime::from_wall(WallClock::from_unix_micros(zero.unix_micros().saturating_add(micros)));
         let report = |SessionTrack { timeline, report }: &SessionTrack| {
             let rtp_timestamp = report.rtp_timestamp.wrapping_add(timeline.rate.from_micros(micros) as u32);
             SenderInfo { ntp, rtp_timestamp, ..*report }
@@ -361,7 +364,7 @@ impl RenditionSwitcher {
 
         let egress = local_server.server.egresses.of(stream, own, PACKET_BYTES);
         let setup = |id, _: &Track| spliced.contains(&id).then_some((0, 0));
-        let reader = RtpReader::with_setup(egress, joined, stream.born_wall(), setup);
+        let reader = RtpReader::with_setup(egress, joined, stream.zero(), setup);
         let subscription = new.subscription.described_as(joined.clone()).relying_on([*video]);
         let reading = Reading::for_rtp(subscription, &local_server.worker);
         let old = std::mem::replace(feed, RenditionFeed { reading, reader });

@@ -151,3 +151,19 @@ fn video_does_not_wait_for_stopped_audio() {
         assert_eq!(counts(&record(options, &units_with_silence(30, 4), |_| tracks())), [750, 1380]);
     }
 }
+
+#[test]
+fn small_change_of_the_date_cuts_once_a_minute() {
+    let options = RecordingOptions { segment_duration: Duration::from_secs(3_600), ..OPTIONS };
+    let (mut segmenter, mut events) = (RecordingSegmenter::new(options, [1; 16]).with_exact_dates(), Vec::new());
+    let tracks = tracks();
+    for unit in units(100, 0) {
+        let corrections = tracks.get(unit.track).unwrap().clock_rate.to_micros(unit.dts) / (10 * SECOND);
+        let zero = WallClock::from_unix_micros(ZERO.unix_micros() + corrections * 80_000);
+        segmenter.push(&unit, &tracks, zero, &mut events);
+    }
+    segmenter.finish(&mut events);
+    let segments = summaries(&files_of(events));
+    assert_eq!(Vec::from_iter(segments.iter().map(|segment| segment.start_micros)), [0, 10_080_000, 70_560_000]);
+    assert_eq!(span_times(&segments).len(), 1);
+}

@@ -1,7 +1,7 @@
 //! A change of one track costs no frame of the others.
 
 use super::*;
-use crate::media::{AudioRole, Language, TrackTags};
+use crate::media::{AudioRole, H265Config, Language, TrackTags};
 
 /// The number of samples of each file's tracks.
 fn samples(files: &[File]) -> Vec<Vec<usize>> {
@@ -29,6 +29,17 @@ fn video_is_whole_when_audio_changes() {
         let files = record(options, &units(4, 0), |unit| if is_early(unit) { before.clone() } else { after.clone() });
         assert_eq!(samples(&files), expected);
     }
+}
+
+#[test]
+fn codec_that_changes_before_its_first_frame_costs_nothing() {
+    let declared = tracks().with_codec(TrackId(0), Codec::H265(H265Config::default()));
+    let mut units = units(1, 0);
+    // The first keyframe arrives after two frames of audio.
+    units[..3].rotate_left(1);
+    let is_early = |unit: &Unit| unit.track == TrackId(1) && unit.dts < 2048;
+    let files = record(OPTIONS, &units, |unit| if is_early(unit) { declared.clone() } else { tracks() });
+    assert_eq!(samples(&files), [[25, 46]]);
 }
 
 #[test]

@@ -10,7 +10,7 @@ use super::tracks::{decode_tracks, encode_tracks};
 use crate::id::Epoch;
 use crate::limits::{RELAY_HEAD_BYTES_MAX, TRACKS_MAX, UNIT_BYTES_MAX, UNIT_FRAMES_MAX, UNIT_SLICES_MAX};
 use crate::media::marks::{PublisherTag, SpreadsAudio, Zero};
-use crate::media::{Marks, PayloadBuilder, TrackId, Tracks, Unit};
+use crate::media::{DateState, Marks, PayloadBuilder, TrackId, Tracks, Unit, UnitDate};
 use crate::time::WallClock;
 use crate::wire::{from_bytes, from_bytes_with_rest, to_bytes};
 
@@ -63,6 +63,13 @@ struct PublisherExtension {
     publisher: NonZeroU64,
 }
 
+/// The last extension. It is present if a unit's date differs from that of the previous unit in this stream.
+#[derive(Encode, Decode)]
+struct UnitDateExtension {
+    zero_micros: i64,
+    state: DateState,
+}
+
 const RANDOM_ACCESS: u8 = 1;
 const DISCARDABLE: u8 = 2;
 const MARKER: u8 = 4;
@@ -81,6 +88,8 @@ pub struct ReceivedUnit {
     pub unit: Unit,
     /// The marks that precede the unit.
     pub marks: Option<Marks>,
+    /// The date that the owner has given it, if the sender has told.
+    pub date: Option<UnitDate>,
     /// Whether the unit starts a group.
     pub group_start: bool,
     /// Whether the sender missed units before this one.
@@ -100,6 +109,8 @@ pub struct UnitMeta {
     pub seq: u64,
     /// The marks that precede the unit.
     pub marks: Option<Marks>,
+    /// The unit's date.
+    pub date: Option<UnitDate>,
     /// Whether the unit starts a group.
     pub group_start: bool,
     /// Whether this node missed units before this one.
@@ -151,13 +162,14 @@ const LONG: u8 = 255;
 pub struct UnitWriter {
     seq: u64,
     dts: i64,
+    date: Option<UnitDate>,
     tracks: Option<Tracks>,
 }
 
 impl UnitWriter {
     /// Creates a writer for the group with this number.
     pub const fn new(group: u64) -> Self {
-        Self { seq: group, dts: 0, tracks: None }
+        Self { seq: group, dts: 0, date: None, tracks: None }
     }
 
     /// Encodes the next unit's header; the caller sends the payload's slices after it, unless they are omitted. `after`
@@ -169,7 +181,7 @@ impl UnitWriter {
         tracks: &Tracks,
         after: impl IntoIterator<Item = (TrackId, u64)>,
     ) -> Bytes {
-        let UnitMeta { seq, marks, group_start, missed, omitted_bytes } = placed;
+        let UnitMeta { seq, marks, date, group_start, missed, omitted_bytes } = placed;
         let flag = |is: bool, flag: u8| if is { flag } else { 0 };
         let tracks_changed = self.tracks.as_ref().is_none_or(|known| !known.is_same_list(tracks) && known != tracks);
         let head = UnitHead {
@@ -197,11 +209,20 @@ impl UnitWriter {
         }
         (self.seq, self.dts) = (seq, unit.dts);
         let mut bytes = to_bytes(&head);
-        if let Some(zero) = marks.and_then(|marks| marks.segment?.zero.wall()) {
+        let segment = marks.and_then(|marks| marks.segment);
+        if let Some(zero) = segment.and_then(|segment| segment.zero.wall()) {
             bytes.extend(to_bytes(&DateExtension { zero_micros: zero.unix_micros() }));
-            if let Some(publisher) = marks.and_then(|marks| marks.segment?.publisher.0) {
+            if let Some(publisher) = segment.and_then(|segment| segment.publisher.0) {
                 bytes.extend(to_bytes(&PublisherExtension { publisher }));
             }
+        }
+        // Extensions are known by their position, so none can follow one that is missing.
+        let can_follow = segment.is_none_or(|it| it.zero.wall().is_some() && it.publisher.0.is_some());
+        if let Some(UnitDate { zero, state }) = date
+            && can_follow
+            && core::mem::replace(&mut self.date, date) != date
+        {
+            bytes.extend(to_bytes(&UnitDateExtension { zero_micros: zero.unix_micros(), state }));
         }
         with_length(&bytes)
     }
@@ -215,6 +236,7 @@ pub struct GroupReader {
     head: Option<GroupHead>,
     seq: u64,
     dts: i64,
+    date: Option<UnitDate>,
     tracks: Option<Tracks>,
     /// The encoding of `tracks`, used to reuse the same list when an equal one arrives.
     tracks_bytes: Vec<u8>,
@@ -274,13 +296,7 @@ impl GroupReader {
         if self.open.is_none() {
             let Some(bytes) = self.take_with_length(RELAY_HEAD_BYTES_MAX)? else { return Ok(None) };
             let (mut head, rest): (UnitHead, _) = from_bytes_with_rest(&bytes).ok_or(GroupError::Head)?;
-            if let Some(segment) = head.marks.as_mut().and_then(|marks| marks.segment.as_mut()) {
-                segment.spreads_audio = SpreadsAudio(head.flags & SPREADS_AUDIO != 0);
-                if let Some((DateExtension { zero_micros }, rest)) = from_bytes_with_rest(rest) {
-                    segment.zero = Zero::new(WallClock::from_unix_micros(zero_micros));
-                    segment.publisher = PublisherTag(from_bytes(rest).map(|it: PublisherExtension| it.publisher));
-                }
-            }
+            self.read_extensions(&mut head, rest);
             self.open = Some(self.begin(head)?);
         }
         if !self.fill()? {
@@ -293,6 +309,22 @@ impl GroupReader {
     /// Whether no partial unit is buffered, so that the stream may end here.
     pub fn is_between_units(&self) -> bool {
         self.open.is_none() && self.buffered == 0
+    }
+
+    /// Reads the extensions up to the first that is missing.
+    fn read_extensions(&mut self, head: &mut UnitHead, mut rest: &[u8]) -> Option<()> {
+        if let Some(segment) = head.marks.as_mut().and_then(|marks| marks.segment.as_mut()) {
+            segment.spreads_audio = SpreadsAudio(head.flags & SPREADS_AUDIO != 0);
+            let (DateExtension { zero_micros }, after_date) = from_bytes_with_rest(rest)?;
+            segment.zero = Zero::new(WallClock::from_unix_micros(zero_micros));
+            let (PublisherExtension { publisher }, after_publisher) = from_bytes_with_rest(after_date)?;
+            segment.publisher = PublisherTag(Some(publisher));
+            rest = after_publisher;
+        }
+        let UnitDateExtension { zero_micros, state } = from_bytes(rest)?;
+        let zero = Zero::new(WallClock::from_unix_micros(zero_micros)).wall()?;
+        self.date = Some(UnitDate { zero, state });
+        Some(())
     }
 
     fn begin(&mut self, mut head: UnitHead) -> Result<PartialRelayUnit, GroupError> {
@@ -370,7 +402,17 @@ impl GroupReader {
         };
         let group_start = head.flags & GROUP_START != 0;
         let missed = head.flags & MISSED != 0;
-        Ok(ReceivedUnit { seq, unit, marks: head.marks, group_start, missed, omitted_bytes, tracks, after })
+        Ok(ReceivedUnit {
+            seq,
+            unit,
+            marks: head.marks,
+            date: self.date,
+            group_start,
+            missed,
+            omitted_bytes,
+            tracks,
+            after,
+        })
     }
 
     /// Takes a length-prefixed field once it has fully arrived.

@@ -53,12 +53,12 @@ fn written() -> (Vec<u8>, Vec<ReceivedUnit>) {
         bytes.extend_from_slice(&head);
         unit.payload.frames().for_each(|frame| bytes.extend_from_slice(&frame.to_bytes()));
     };
-    let placed = |seq, marks, group_start, missed| UnitMeta { seq, marks, group_start, missed, omitted_bytes: 0 };
+    let placed = |seq, marks, group_start, missed| UnitMeta { seq, marks, group_start, missed, ..UnitMeta::default() };
     add(writer.write(placed(300, Some(marks()), true, false), &first, &list, []), &first);
     add(writer.write(placed(303, None, false, true), &second, &list, [(TrackId(1), 302)]), &second);
     let whole = |placed: UnitMeta, unit, after| {
-        let UnitMeta { seq, marks, group_start, missed, omitted_bytes } = placed;
-        ReceivedUnit { seq, unit, marks, group_start, missed, omitted_bytes, tracks: list.clone(), after }
+        let UnitMeta { seq, marks, date, group_start, missed, omitted_bytes } = placed;
+        ReceivedUnit { seq, unit, marks, date, group_start, missed, omitted_bytes, tracks: list.clone(), after }
     };
     let units = vec![
         whole(placed(300, Some(marks()), true, false), first, vec![]),
@@ -156,4 +156,25 @@ fn invalid_headers_are_rejected() {
     assert_eq!(decode(UnitHead { tracks: None, ..valid }), Err(GroupError::Range));
     assert_eq!(read(&[255, 255, 255, 255, 255], 5), Err(GroupError::TooLarge));
     assert_eq!(read(&[3, 251, 1, 1, 1], 5), Err(GroupError::Head));
+}
+
+#[test]
+fn date_is_sent_where_it_changes() {
+    let date = |micros, state| Some(UnitDate { zero: WallClock::from_unix_micros(micros), state });
+    let dates = [date(7, DateState::FirstBurst), date(5, DateState::Firm), date(5, DateState::Firm)];
+    let segment = marks().segment.map(|segment| SegmentMark {
+        zero: Zero::new(WallClock::from_unix_micros(9)),
+        publisher: PublisherTag(NonZeroU64::new(1)),
+        ..segment
+    });
+    let (mut writer, list) = (UnitWriter::new(300), tracks());
+    let heads = [0, 1, 2].map(|at| {
+        let marks = (at == 0).then_some(Marks { segment, part: None });
+        let placed = UnitMeta { seq: 300 + at as u64, marks, date: dates[at], ..UnitMeta::default() };
+        [&writer.write(placed, &unit(0, &[b"x"]), &list, [])[..], b"x"].concat()
+    });
+    assert!(heads[2].len() < heads[1].len());
+    let units = read(&[HEAD.encode().to_vec(), heads.concat()].concat(), 1).unwrap();
+    assert_eq!(Vec::from_iter(units.iter().map(|unit| unit.date)), dates);
+    assert_eq!(units[0].marks.unwrap().segment, segment);
 }

@@ -10,7 +10,7 @@ use weft_tests::browser::{finish_script, script};
 use weft_tests::media::QUIET;
 use weft_tests::process::Process;
 use weft_tests::server::Server;
-use weft_tests::{http, tools, wait};
+use weft_tests::{http, signal, tools, wait};
 
 use super::footage::{Footage, RECORD_PATH, date, serve};
 use super::support::{assert_says, run_weft};
@@ -122,4 +122,17 @@ fn console_plays_and_exports_g711() {
     command.arg(downloads.path()).arg(tools::target().join("screenshots"));
     finish_script(command, 150);
     assert_sweep(&files(downloads.path())[0], 140..10_000, 0);
+}
+
+#[test]
+fn g726_is_recorded_by_default() {
+    let server = Server::with_paths("", "  cam: {record: yes, recordSegmentDuration: 1s}\n");
+    let options = format!("{} -c:a g726le -ar 8000 -b:a 32k -f rtsp -rtsp_transport tcp", signal::H264);
+    let _publisher = signal::publish(&options, 1, &server.rtsp("cam"));
+    let folder = server.folder().join("recordings/cam");
+    let first = wait::until("a whole segment", 30, || {
+        let names = Vec::from_iter(fs::read_dir(&folder).ok()?.flatten().map(|entry| entry.path()));
+        (names.len() > 2).then(|| names.into_iter().filter(|name| name.extension() == Some("mp4".as_ref())).min())?
+    });
+    assert_eq!(probe(&first, "a", "codec_name"), "aac");
 }
