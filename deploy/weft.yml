@@ -485,7 +485,7 @@ pathDefaults:
   maxReaders: 0
   # Disconnect a publisher that keeps sending more bits per second; 0 is no limit. Applies to new publishers.
   maxPublishBitrate: 0
-  # Date HLS segments and recordings by the publisher's clock instead of the node's.
+  # Date frames by the publisher's clock instead of the node's.
   useAbsoluteTimestamp: no
   # A new publisher replaces the current one.
   overridePublisher: yes
@@ -585,8 +585,6 @@ pathDefaults:
   ###############################################
   # RTSP
 
-  # Split an RTSP publisher's or source's single MPEG-TS track into its tracks.
-  rtspDemuxMpegts: no
   # Transport for pulling RTSP; `automatic` tries `tcp`, then `udp`, then `multicast`.
   rtspTransport: automatic
   # Client for pulling RTSP; `auto` tries `weft`, then `retina` after a protocol error.
@@ -643,6 +641,8 @@ pathDefaults:
 
   # The number of the program to take from an MPEG-TS publisher or source; 0 is the first.
   mpegtsProgram: 0
+  # Split the single MPEG-TS track of an RTSP publisher, or an RTSP or RTP source, into its tracks.
+  rtspDemuxMpegts: no
 
   ###############################################
   # Particular sources

@@ -259,17 +259,22 @@ pub fn request(method: &Method, uri: &str, cseq: u32, more: &str) -> String {
 
 /// The fields of an RTP header (RFC 3550 section 5.1) that the synthetic sources set.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct RtpHeader {
-    pub(crate) marker: bool,
-    pub(crate) payload_type: u8,
-    pub(crate) sequence: u16,
-    pub(crate) timestamp: u32,
-    pub(crate) ssrc: u32,
+pub struct RtpHeader {
+    /// The marker bit.
+    pub marker: bool,
+    /// The payload type.
+    pub payload_type: u8,
+    /// The sequence number.
+    pub sequence: u16,
+    /// The timestamp.
+    pub timestamp: u32,
+    /// The source.
+    pub ssrc: u32,
 }
 
 impl RtpHeader {
     /// Builds a packet, after the four bytes that interleave it on channel 0.
-    pub(crate) fn interleaved(self, payload: &[u8]) -> Vec<u8> {
+    pub fn interleaved(self, payload: &[u8]) -> Vec<u8> {
         let length = u16::try_from(12 + payload.len()).expect("a small packet");
         let mut packet = vec![b'$', 0];
         packet.extend(length.to_be_bytes());

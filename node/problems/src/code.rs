@@ -126,6 +126,8 @@ codes! {
     StandbyMissing = "standbyMissing", Warning, Local, 20, "Source without a standby";
     PublisherMissing = "publisherMissing", Warning, Local, 15, "No publisher to record";
     VideoStalled = "videoStalled", Warning, Local, 2, "Video has stalled";
+    TrackRescaled = "trackRescaled", Warning, Local, 0, "A camera's clock is wrong";
+    AudioDropped = "audioDropped", Warning, Local, 0, "Audio is dropped";
     CameraEventsFailing = "cameraEventsFailing", Warning, Local, 2, "No camera events";
     ForwardFailing = "forwardFailing", Warning, Local, 3, "Forward failing";
     TranscodeFailing = "transcodeFailing", Warning, Local, 5, "Transcoding failing";

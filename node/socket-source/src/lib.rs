@@ -101,8 +101,9 @@ impl<const IS_RTP: bool> SocketSource<IS_RTP> {
     async fn run(&self, pull: &PullContext) -> Result<std::convert::Infallible, SourceEnd> {
         let address = ListenAddress::parse(&pull.url).map_err(SourceEnd::Server)?;
         let open = socket::SourceSocket::open(&address, pull.udp_read_buffer_size);
-        if IS_RTP {
-            let input = RtpInput::new(pull, matches!(address, ListenAddress::Unix(_))).map_err(SourceEnd::Server)?;
+        let is_stream = matches!(address, ListenAddress::Unix(_));
+        if IS_RTP && (is_stream || !payload::demuxes_rtp(pull)) {
+            let input = RtpInput::new(pull, is_stream).map_err(SourceEnd::Server)?;
             Err(receive::run(pull, &address, pull.step("no socket", open).await?, input).await)
         } else {
             Err(receive::run(pull, &address, pull.step("no socket", open).await?, TsInput::new(pull)).await)

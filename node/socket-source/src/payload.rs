@@ -8,12 +8,14 @@ use weft_cluster::Publication;
 use weft_config::protocols::socket_source::described;
 use weft_media::ingress::rtp::{REORDER_WAIT, RtpIngress, TrackSpec};
 use weft_media::ingress::ts::{TsIngress, TsIngressError};
+use weft_media::ingress::ts_over_rtp::TsOverRtp;
 use weft_proto::id::PathName;
 use weft_proto::limits::REORDER_PACKETS_MAX;
 use weft_proto::media::{TrackId, Tracks};
 use weft_proto::rtp::header::{is_rtcp, payload_start};
 use weft_proto::rtp::split::PacketSplitter;
 use weft_proto::rtp::{HEADER_BYTES, Header};
+use weft_proto::sdp::MediaDescription;
 use weft_proto::time::Now;
 use weft_proto::ts::PACKET_BYTES;
 use weft_serve::pull::{PullContext, SourceEnd};
@@ -88,9 +90,16 @@ impl SocketInput for TsInput {
     }
 }
 
-/// Broadcast equipment often sends whole TS packets in RTP with payload type 33 (SMPTE ST 2022-2).
+/// Whether a source's `rtpSDP` describes only MPEG-TS, and `rtspDemuxMpegts` asks for its tracks.
+pub(super) fn demuxes_rtp(pull: &PullContext) -> bool {
+    let keys = &pull.config.protocol_keys;
+    let is_transport_stream = |(media, _): (Vec<_>, Tracks)| matches!(&media[..], [MediaDescription { track, .. }] if TsOverRtp::suits(track));
+    keys.bool("rtspDemuxMpegts") && described(keys).is_ok_and(is_transport_stream)
+}
+
+/// Broadcast equipment often sends whole TS packets in RTP (SMPTE ST 2022-2).
 fn without_rtp_header(datagram: &[u8]) -> Option<&[u8]> {
-    let [0x80..=0xbf, 33 | 0xa1, ..] = datagram else { return None };
+    let [0x80..=0xbf, ..] = datagram else { return None };
     let payload = datagram.get(payload_start(datagram)?..)?;
     (payload.starts_with(&[0x47]) && payload.len().is_multiple_of(PACKET_BYTES)).then_some(payload)
 }

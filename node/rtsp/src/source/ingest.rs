@@ -17,6 +17,7 @@ use weft_serve::session::registry::SessionCounters;
 use super::super::play::CNAME;
 use super::super::publish::{Publisher, announced};
 use super::super::session::REPORT_INTERVAL;
+use super::codec_check::check_codecs;
 use super::{AttemptError, RtpTransport};
 
 /// A packet of a media section.
@@ -67,6 +68,11 @@ pub(super) async fn receive(
     let counters = Arc::new(SessionCounters::default());
     let shown = counters.clone();
     pull.record.describe_connection(move || crate::api::source(&server, transport.name(), &shown.snapshot()));
+    let media = &mut media.to_vec()[..];
+    let mut first_packets = match check_codecs(media, sections, feed).await {
+        Ok(packets) => packets,
+        Err(end) => return end.into(),
+    };
     let keys = &pull.config.protocol_keys;
     let demuxing = Publisher::demuxing(&pull.path, keys, (media, sections), ordered, counters.clone(), clock.now());
     let mut recording = match (demuxing, announced(media, sections)) {
@@ -77,11 +83,22 @@ pub(super) async fn receive(
             Err(end) => return end.into(),
         },
     };
-    let end = run(pull, &mut recording, feed, &counters).await;
+    take_packets(&mut recording, &mut first_packets, &counters, clock.now());
+    let end = match recording.flush(clock.now()) {
+        Ok(()) => run(pull, &mut recording, feed, &counters).await,
+        Err(replaced) => replaced.into(),
+    };
     if !matches!(end, SourceEnd::Broken(_) | SourceEnd::Closed) {
         let _ = tokio::time::timeout(TEARDOWN_TIMEOUT, feed.teardown()).await;
     }
     AttemptError { has_played: counters.inbound_packets.load(Ordering::Relaxed) > 0, ..end.into() }
+}
+
+fn take_packets(recording: &mut Publisher, packets: &mut Vec<InboundPacket>, counters: &SessionCounters, now: Now) {
+    SessionCounters::add(&counters.inbound_bytes, packets.iter().map(|packet| packet.bytes.len()).sum());
+    for InboundPacket { section, is_rtcp, bytes } in packets.drain(..) {
+        recording.packet(section, is_rtcp, bytes, now);
+    }
 }
 
 /// The time allowed for sending TEARDOWN.
@@ -126,10 +143,7 @@ async fn run(
                 if let Some((socket, publication)) = feed.socket().zip(recording.publication()) {
                     batcher.note_read(socket, publication, now);
                 }
-                SessionCounters::add(&counters.inbound_bytes, inbound.iter().map(|packet| packet.bytes.len()).sum());
-                for InboundPacket { section, is_rtcp, bytes } in inbound.drain(..) {
-                    recording.packet(section, is_rtcp, bytes, now);
-                }
+                take_packets(recording, &mut inbound, counters, now);
                 if let Err(end) = got.and(recording.flush(now).map_err(SourceEnd::from)) {
                     return end;
                 }

@@ -8,6 +8,7 @@
 
 pub(super) mod camera;
 pub(super) mod client;
+mod codec_check;
 pub(super) mod error;
 mod ingest;
 pub(super) mod link;

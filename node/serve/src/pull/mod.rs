@@ -8,6 +8,7 @@ mod connection;
 pub mod http;
 mod registry;
 mod retry;
+mod video_watch;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,7 +17,7 @@ use percent_encoding::percent_decode_str;
 use tokio_util::sync::CancellationToken;
 use tracing::info;
 use url::{Position, Url};
-use weft_cluster::path::{EndReason, Identity, PublisherEvent, SessionInfo};
+use weft_cluster::path::{EndReason, Identity, InputHealth, PublisherEvent, SessionInfo, VideoFault};
 use weft_cluster::{Fabric, Publication, PublishError};
 use weft_config::SourceConfig;
 use weft_media::ingress::ts::TsIngressError;
@@ -86,6 +87,9 @@ pub enum SourceEnd {
     /// Nothing usable has arrived at a source that listens.
     #[error("timed out: {0}")]
     Silent(&'static str),
+    /// The server announces video, but has sent none that can be used for too long.
+    #[error("{}", .0.as_str())]
+    NoVideo(VideoFault),
     /// A camera has refused the login, and may lock it after a few more attempts.
     #[error(transparent)]
     Login(#[from] LoginHold),
@@ -103,7 +107,7 @@ impl SourceEnd {
             Self::Broken(error) => format!("connection failed: {}", error.kind()),
             Self::Login(_) => "the login was refused".into(),
             Self::Server(_) => "the server sent an error or an invalid response".into(),
-            Self::Closed | Self::TimedOut(_) | Self::Silent(_) => self.to_string(),
+            Self::Closed | Self::TimedOut(_) | Self::Silent(_) | Self::NoVideo(_) => self.to_string(),
         })
     }
 }
@@ -123,6 +127,11 @@ impl PullContext {
     pub fn info(&self) -> SessionInfo {
         let identity = Identity { user: String::new(), address: None };
         SessionInfo { kind: self.config.kind.name, id: String::new(), identity }
+    }
+
+    /// The state of the source's media, while it publishes.
+    fn input_health(&self) -> Option<InputHealth> {
+        self.fabric.input_health(&self.path, self.config.kind.name)
     }
 
     /// Claims the path for these tracks.

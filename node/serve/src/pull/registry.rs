@@ -144,7 +144,7 @@ impl SourceRegistry {
 
     /// Whether a path's source listens and receives something, even if that is not published yet.
     pub fn has_sender(&self, path: &PathName) -> bool {
-        self.statuses.lock().get(path).is_some_and(|status| status.has_sender.load(Ordering::Relaxed))
+        self.statuses.lock().get(path).is_some_and(|status| status.has_sender())
     }
 
     /// Returns a path's source if its server cannot be reached.
@@ -301,6 +301,10 @@ impl SourceStatus {
     /// Records whether a source that listens receives anything.
     pub fn set_has_sender(&self, has_sender: bool) {
         self.has_sender.store(has_sender, Ordering::Relaxed);
+    }
+
+    pub(super) fn has_sender(&self) -> bool {
+        self.has_sender.load(Ordering::Relaxed)
     }
 
     /// Records that the server has accepted a connection.

@@ -8,6 +8,7 @@ use tracing::{info, warn};
 use weft_cluster::PublishError;
 use weft_cluster::trace::{SourceTrace, Trace};
 
+use super::video_watch::VideoWatch;
 use super::{PullContext, SourceEnd};
 use crate::retry::ReconnectBackoff;
 
@@ -24,12 +25,13 @@ pub async fn run_with_retries(pull: PullContext, attempt: impl AsyncFn(&PullCont
     let _listed = pull.record.activity.start();
     let trace = SourceTrace::begin(path);
     let mut pauses = RetryPauses::default();
+    let mut video = VideoWatch::new();
     loop {
         let begun = Instant::now();
         let end = tokio::select! {
             biased;
             _turn = pull.record.pause() => {
-                let end = watch_recovery(&pull, attempt(&pull)).await;
+                let end = watch_recovery(&pull, video.run(&pull, &attempt)).await;
                 pull.record.clear_connection();
                 end
             }
@@ -102,7 +104,8 @@ async fn watch_recovery(pull: &PullContext, attempt: impl Future<Output = Source
             () = tokio::time::sleep(RECOVERY_POLL_INTERVAL) => {}
         }
         let by_now = received();
-        if by_now != 0 && by_now != before && pull.fabric.is_online_here(&pull.path) {
+        let awaits_video = pull.input_health().is_some_and(|health| health.awaits_video());
+        if by_now != 0 && by_now != before && !awaits_video && pull.fabric.is_online_here(&pull.path) {
             pull.record.recovered();
             if pull.record.logged.lock().should_log_recovery(Instant::now()) {
                 info!(path = %pull.path, source = pull.config.kind.name, "source recovered");

@@ -29,6 +29,7 @@ mod inputs;
 pub(super) mod links;
 mod load;
 pub(super) mod machine;
+mod media;
 pub(super) mod members;
 mod outputs;
 mod peers;
@@ -214,7 +215,7 @@ impl Checker {
         findings.extend(links::check(&members));
         findings.extend(sources::check(&self.parts, status.quorum));
         findings.extend(self.publishers.check(&self.parts));
-        findings.extend(services.fabric.with_stalled_video().iter().map(publishers::stalled_video));
+        findings.extend(media::check(services));
         findings.extend(outputs::check(&self.parts, &members));
         if !cluster.is_pool() {
             findings.extend(self.settings.check(&self.parts.configuration.in_force()).iter().cloned());

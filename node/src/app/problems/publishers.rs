@@ -91,9 +91,3 @@ fn missing(path: &PathName) -> ProblemFinding {
                   pattern, such as `~^live$`";
     ProblemFinding::new(ProblemCode::PublisherMissing, SubjectKind::Path, path.as_str(), cause, remedy)
 }
-
-pub(super) fn stalled_video(path: &PathName) -> ProblemFinding {
-    let cause = "its publisher is still sending, but no video";
-    let remedy = "check the video input of the camera or encoder, or restart it";
-    ProblemFinding::new(ProblemCode::VideoStalled, SubjectKind::Path, path.as_str(), cause, remedy)
-}

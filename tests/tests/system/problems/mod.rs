@@ -5,6 +5,7 @@ mod dark_paths;
 mod footage;
 mod healthy;
 mod machine;
+mod media;
 mod members;
 mod spare_voters;
 mod streams;

@@ -171,6 +171,17 @@ fn mpegts_in_rtsp_h265_and_opus() {
 }
 
 #[test]
+fn mpegts_in_rtp_is_demuxed_on_request() {
+    let (_limit, port) = (Deadline::seconds(120), ports::udp());
+    let sdp = r"v=0\nm=video 0 RTP/AVP 33";
+    let path = format!("  cam: {{source: 'udp+rtp://127.0.0.1:{port}', rtpSDP: \"{sdp}\", rtspDemuxMpegts: yes}}\n");
+    let node = Server::with_paths(PATIENT, &path);
+    let _sender = ffmpeg(H264, &format!("-c copy -f rtp_mpegts rtp://127.0.0.1:{port}?rtcpport={port}"));
+    node.wait_ready("cam");
+    assert_eq!(node.path("cam").unwrap()["tracks"][0], "H264");
+}
+
+#[test]
 fn groups_share_a_port() {
     namespace::alone(|| {
         let _limit = Deadline::seconds(60);

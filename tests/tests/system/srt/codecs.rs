@@ -129,14 +129,14 @@ fn h264_and_opus_from_whip() {
 }
 
 /// A transport stream with a numbered KLV item every 100 ms.
-fn klv_file(file: &Path) {
+pub(crate) fn klv_file(file: &Path, items: u16) {
     let klv =
         OpaqueConfig { kind: Kind::Data, label: "KLV", payload_type: 96, rtpmap: None, fmtp: None, in_band: None };
     let track = Track { codec: Codec::Opaque(klv), clock_rate: ClockRate::VIDEO };
     let key = [6, 0x0e, 0x2b, 0x34, 2, 0x0b, 1, 1, 0x0e, 1, 3, 1, 1, 0, 0, 0];
-    let unit = |number: u8| {
+    let unit = |number: u16| {
         let (payload, pts) = (
-            Payload::single(bytes::Bytes::from([&key[..], &[3, 0x41, 1, number]].concat())),
+            Payload::single(bytes::Bytes::from([&key[..], &[3, 0x41, 1, number as u8]].concat())),
             i64::from(number) * 9_000,
         );
         Unit {
@@ -150,7 +150,7 @@ fn klv_file(file: &Path) {
             payload,
         }
     };
-    let units: Vec<Unit> = (0..200).map(unit).collect();
+    let units: Vec<Unit> = (0..items).map(unit).collect();
     let mut bytes = weft_proto::ts::segment(weft_proto::ts::TsMuxer::new([(TrackId(0), &track)]).unwrap(), &units);
     // ffmpeg keeps the timestamps only of PES packets with the stream id for metadata.
     for at in 0..bytes.len() - 4 {
@@ -175,7 +175,7 @@ fn video_times(framecrc: &str) -> Vec<[i64; 2]> {
 fn klv_and_decode_times_are_kept() {
     let (_limit, folder) = (Deadline::seconds(120), tempfile::tempdir().unwrap());
     let run = |words: &str| tools::run(ffmpeg(words).current_dir(folder.path()));
-    klv_file(&folder.path().join("klv.ts"));
+    klv_file(&folder.path().join("klv.ts"), 200);
     run("-f lavfi -i testsrc2=size=64x64:rate=25:duration=20 -i klv.ts -map 0 -map 1 -c:d copy -c:v libx265 \
          -preset ultrafast -x265-params log-level=error:bframes=7:b-pyramid=1:rc-lookahead=8:keyint=25:open-gop=0:scenecut=0 sent.ts");
     let sent = video_times(&run("-i sent.ts -map 0:v -c copy -f framecrc -"));

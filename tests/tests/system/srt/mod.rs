@@ -1,7 +1,7 @@
 //! SRT with clients built on libsrt.
 
 mod access;
-mod codecs;
+pub(crate) mod codecs;
 mod failover;
 mod links;
 mod sources;

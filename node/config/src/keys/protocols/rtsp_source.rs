@@ -14,9 +14,6 @@ pub(super) const KIND: SourceKind = SourceKind {
 };
 
 pub(super) static KEYS: &[Key] = &[
-    key("rtspDemuxMpegts", Bool, "no", "Split an RTSP publisher's or source's single MPEG-TS track into its tracks.")
-        .shared()
-        .served(),
     key(
         "rtspTransport",
         Choice(&["automatic", "udp", "multicast", "tcp"]),

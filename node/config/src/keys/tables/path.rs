@@ -46,7 +46,7 @@ pub(crate) static SOURCE: &[Key] = &[
     )
     .shared()
     .served(),
-    key("useAbsoluteTimestamp", Bool, "no", "Date HLS segments and recordings by the publisher's clock instead of the node's.").shared().served(),
+    key("useAbsoluteTimestamp", Bool, "no", "Date frames by the publisher's clock instead of the node's.").shared().served(),
     key("overridePublisher", Bool, "yes", "A new publisher replaces the current one.").shared().served(),
     key("alwaysAvailable", Bool, "no", "The path can be read even without a publisher.").shared().served(),
     key(
@@ -271,14 +271,24 @@ pub(crate) static RECORD: &[Key] = &[
 ];
 
 /// Keys that several protocols read. They are part of every set of protocol keys.
-pub(crate) static INGEST: &[Key] = &[key(
-    "mpegtsProgram",
-    Int(0, 65_535),
-    "0",
-    "The number of the program to take from an MPEG-TS publisher or source; 0 is the first.",
-)
-.shared()
-.served()];
+pub(crate) static INGEST: &[Key] = &[
+    key(
+        "mpegtsProgram",
+        Int(0, 65_535),
+        "0",
+        "The number of the program to take from an MPEG-TS publisher or source; 0 is the first.",
+    )
+    .shared()
+    .served(),
+    key(
+        "rtspDemuxMpegts",
+        Bool,
+        "no",
+        "Split the single MPEG-TS track of an RTSP publisher, or an RTSP or RTP source, into its tracks.",
+    )
+    .shared()
+    .served(),
+];
 
 pub(crate) static PARTICULAR: &[Key] = &[
     key("moqTransport", Choice(&["quic", "webtransport"]), "quic", "How to pull MoQ.").shared(),
