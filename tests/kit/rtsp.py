@@ -56,6 +56,11 @@ class RtspClient:
         self._require("SETUP", f"{INTERLEAVED}0-1", control="trackID=0")
         self._require("PLAY")
 
+    def read_packet(self) -> tuple[int, bytes]:
+        """Returns the channel and the content of the next interleaved packet."""
+        head = self._incoming.read(4)
+        return head[1], self._incoming.read(int.from_bytes(head[2:], "big"))
+
     def _require(self, method: str, *headers: str, control: str = "", body: str = "") -> None:
         status = self.ask(method, *headers, control=control, body=body)
         assert status == 200, f"{method} {self.url}: {status}"

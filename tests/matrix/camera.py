@@ -25,9 +25,9 @@ class Clock:
         self.epoch = None
         self.is_stopped = False
 
-    def start(self):
-        self.epoch = self.epoch or time.time()
-        self.origin = self.origin or time.monotonic()
+    def start(self, burst):
+        self.epoch = self.epoch or time.time() - burst
+        self.origin = self.origin or time.monotonic() - burst
 
     def now(self):
         return time.monotonic() - self.origin if self.origin else 0
@@ -46,7 +46,8 @@ class Camera:
     def __init__(self, feed, clock):
         self.feed = feed
         self.clock = clock
-        self.description = rtp.describe(feed.encoding)
+        self.description = rtp.describe(feed.encoding, feed.quirks)
+        self.sessions = 0
 
     def publish(self, node, path):
         if self.feed.uses_rtmp:
@@ -67,12 +68,13 @@ class Camera:
             spawn(rtsp.serve, connection, self.description, partial(self._play, connection))
 
     def _play(self, connection):
+        self.sessions += 1
         spawn(self._send, connection, self.clock.now())
 
     def _send(self, connection, start):
         """Sends from the first keyframe at or after `start`, until the connection ends."""
         tracks = {
-            "video": rtp.Track(0, self.feed.encoding.codec, 90_000),
+            "video": rtp.Track(0, self.feed.encoding.codec, 90_000 * self.feed.video_speed, self.feed.quirks),
             "audio": rtp.Track(1, "aac", clips.AUDIO_RATE),
         }
         reported = {}
@@ -90,12 +92,12 @@ class Camera:
                 track = tracks[frames[0].kind]
                 if track not in reported or due - reported[track] > REPORT_SECONDS:
                     reported[track] = due
-                    connection.sendall(track.sender_report(self.clock.epoch, due))
+                    connection.sendall(track.sender_report(self.clock.epoch + self.feed.burst, due))
                 connection.sendall(track.pack(frames))
             connection.shutdown(socket.SHUT_RDWR)
 
     def _events(self, start):
-        self.clock.start()
+        self.clock.start(self.feed.burst)
         events = feeds.schedule(self.feed)
         for index, (_, (frame, *_)) in enumerate(events):
             if frame.kind == "video" and frame.is_key and frame.pts >= start:

@@ -42,6 +42,8 @@ class Session:
         self.file = file
         self.pictures = []
         self.tones = []
+        # For each frame that came with a date: the date minus the time at which the camera took it.
+        self.date_errors = []
         # Includes silence, which keeps a browser playing.
         self.audio_timestamps = []
         self.announces_audio = False

@@ -24,9 +24,13 @@ class Encoding:
     options: str = "bframes=0"
     drops_frames: bool = False
     start: int = 0
+    # The time from one frame to the next, if frames are left out.
+    frame_seconds: int = 0
 
     def frame_times(self):
-        numbers = range(self.start * self.frame_rate, SECONDS * self.frame_rate)
+        numbers = range(
+            self.start * self.frame_rate, SECONDS * self.frame_rate, self.frame_seconds * self.frame_rate or 1
+        )
         return [number / self.frame_rate for number in numbers if not (self.drops_frames and number % 47 in (45, 46))]
 
 

@@ -33,6 +33,12 @@ class Feed:
     new_height: int | None = None
     reconnects: bool = False
     uses_rtmp: bool = False
+    # The camera begins with this much buffered media, and its reports date the first frame by the time of sending.
+    burst: float = 0
+    # Ways in which its RTP is wrong; see rtp.py.
+    quirks: tuple = ()
+    # The speed of its video clock.
+    video_speed: float = 1
 
     @property
     def late_join(self):
@@ -73,6 +79,8 @@ FEEDS = {
     "resize": Feed(new_height=120),
     "b-frames": Feed(Encoding(options="bframes=2:b-adapt=0")),
     "h265": Feed(Encoding("h265", options="bframes=0:open-gop=0:info=0:pools=none:frame-threads=1:log-level=none")),
+    "burst": Feed(burst=4.7),
+    "cheap": Feed(quirks=("private-packets", "declares-h265", "no-audio-rate")),
     "from-rtmp": Feed(uses_rtmp=True),
 }
 

@@ -3,6 +3,7 @@
 from feeds import DISTURBANCE, FEEDS, NEVER, PAUSE
 
 SYNC_SECONDS = 0.1
+DATE_SECONDS = 0.1
 
 # A reader has recovered once it has played this much without a fault. A player gets time to switch variants.
 STRETCH_SECONDS = 3
@@ -41,6 +42,7 @@ def faults(cell, sessions):
             found += _as_sent(cell, feed, session)
             found += _pause_length(cell, feed, session)
             found += _size(cell, feed, session)
+            found += _dates(feed, session)
         if cell.output in BROWSER_OUTPUTS:
             found += _stalled_start(session)
     if any(session.pictures for session in sessions) and not cell.player:
@@ -138,6 +140,13 @@ def _sync(session):
     if errors:
         worst = max((error for _, error in errors), key=abs)
         yield f"audio is out of sync [{worst:+.2f} s, from {errors[0][0]:.1f} to {errors[-1][0]:.1f} s]"
+
+
+def _dates(feed, session):
+    """A feed with jitter is never on time, and one with B-frames is sent ahead of its time."""
+    tolerance = DATE_SECONDS + 8 * feed.jitter + (0.2 if "bframes=2" in feed.encoding.options else 0)
+    if session.date_errors and abs(session.date_errors[-1]) > tolerance:
+        yield f"frames have wrong dates [{session.date_errors[-1]:+.2f} s]"
 
 
 def _as_sent(cell, feed, session):

@@ -1,9 +1,12 @@
 """Runs a cluster of two nodes on loopback. `owner` has every stream, and `hop` relays them."""
 
 import secrets
+import tempfile
+from contextlib import contextmanager
 from pathlib import Path
 
 from kit.node import DEFAULT_SERVERS, Endpoints, Node
+from kit.processes import Processes
 from kit.waiting import wait
 
 PLACES = ("owner", "hop")
@@ -32,6 +35,19 @@ def start_cluster(processes, program):
         node.wait_ready()
     wait("the trial of ffmpeg", lambda: "this node can transcode" in nodes["owner"].log())
     return nodes
+
+
+@contextmanager
+def lone_node(program, paths):
+    """Runs one node with a playback server."""
+    with tempfile.TemporaryDirectory(prefix="weft-matrix-") as folder, Processes(Path(folder), quiet=True) as processes:
+        keys = COMMON_SETTINGS | {"playback": True, "transcodeEncoder": "software", "paths": paths}
+        node = Node.on_free_ports(processes, [Path(program).resolve()], [*LISTENERS, "playback"], **keys).start()
+        node.wait_ready()
+        try:
+            yield node
+        finally:
+            print(node.log())
 
 
 def start_mediamtx(processes, program):

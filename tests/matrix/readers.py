@@ -69,9 +69,13 @@ def snapshot(target, session):
         session.check_running()
         requested = target.scene.clock.now()
         if not session.pictures or requested >= target.scene.feed.late_join:
-            image = web.Client().open(target.url("hls", "/snapshot.jpg")).read()
+            response = web.Client().open(target.url("hls", "/snapshot.jpg"))
+            image = response.read()
             session.save("mjpeg", image)
+            count = len(session.pictures)
             session.add_image(requested, image)
+            for picture in session.pictures[max(count, 1) :]:
+                session.date_errors.append(web.frame_date(response) - target.scene.clock.epoch - picture.source)
         time.sleep(POLL_SECONDS)
 
 

@@ -8,33 +8,40 @@ import clips
 
 PAYLOAD_BYTES_MAX = 1400
 NTP_EPOCH_OFFSET = 2_208_988_800
+PRIVATE_TYPE = 107
+OMITTED_NAL_TYPES = {"no-keyframes": (5,), "no-parameter-sets": (7, 8)}
 
 
-def describe(encoding):
+def describe(encoding, quirks=()):
     units = _nal_units(clips.video(encoding)[0].data)
     sets = [base64.b64encode(unit).decode() for unit in units]
-    if encoding.codec == "h264":
+    if "no-parameter-sets" in quirks:
+        parameters = "packetization-mode=1"
+    elif encoding.codec == "h264":
         parameters = f"packetization-mode=1;sprop-parameter-sets={sets[0]},{sets[1]}"
     else:
         parameters = f"sprop-vps={sets[0]};sprop-sps={sets[1]};sprop-pps={sets[2]}"
+    codec = "H265" if "declares-h265" in quirks else encoding.codec.upper()
+    audio_rate = "" if "no-audio-rate" in quirks else f"/{clips.AUDIO_RATE}/1"
     return f"""v=0
 o=- 0 0 IN IP4 127.0.0.1
 s=Camera
 c=IN IP4 127.0.0.1
 t=0 0
 m=video 0 RTP/AVP 96
-a=rtpmap:96 {encoding.codec.upper()}/90000
+a=rtpmap:96 {codec}/90000
 a=fmtp:96 {parameters}
 a=control:track0
 m=audio 0 RTP/AVP 97
-a=rtpmap:97 MPEG4-GENERIC/{clips.AUDIO_RATE}/1
+a=rtpmap:97 MPEG4-GENERIC{audio_rate}
 a=fmtp:97 streamtype=5;mode=AAC-hbr;sizelength=13;indexlength=3;indexdeltalength=3;config={clips.AAC_CONFIG.hex()}
 a=control:track1
 """.replace("\n", "\r\n")
 
 
 class Track:
-    def __init__(self, index, codec, rate):
+    def __init__(self, index, codec, rate, quirks=()):
+        self.quirks = quirks
         self.index = index
         self.codec = codec
         self.rate = rate
@@ -48,14 +55,22 @@ class Track:
             headers = struct.pack(f">{len(frames) + 1}H", 16 * len(frames), *(len(frame.data) << 3 for frame in frames))
             payloads = [headers + b"".join(frame.data for frame in frames)]
         else:
-            payloads = [payload for unit in _nal_units(frames[0].data) for payload in self._fragment(unit)]
+            payloads = [payload for unit in self._video_units(frames[0]) for payload in self._fragment(unit)]
         data = b""
         for number, payload in enumerate(payloads, 1):
             self.count += 1
             marked_type = (number == len(payloads)) << 7 | 96 + self.index
             header = struct.pack(">BBHII", 0x80, marked_type, self.count, self._timestamp(frames[0].pts), self.ssrc)
             data += _interleave(2 * self.index, header + payload)
+            if "private-packets" in self.quirks and number < len(payloads):
+                self.count += 1
+                header = struct.pack(">BBHII", 0x80, PRIVATE_TYPE, self.count, 0, self.ssrc)
+                data += _interleave(2 * self.index, header + b"private")
         return data
+
+    def _video_units(self, frame):
+        omitted = [kind for quirk in self.quirks for kind in OMITTED_NAL_TYPES.get(quirk, ())]
+        return [unit for unit in _nal_units(frame.data) if unit[0] & 31 not in omitted]
 
     def sender_report(self, epoch, seconds):
         date = int((epoch + seconds + NTP_EPOCH_OFFSET) * 2**32) % 2**64

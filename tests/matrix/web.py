@@ -4,6 +4,7 @@ import base64
 import http.client
 import os
 import socket
+from datetime import datetime
 from urllib.parse import urljoin, urlsplit
 
 TIMEOUT_SECONDS = 60
@@ -37,6 +38,11 @@ class Client:
             response.read()
             return self.open(urljoin(url, response.headers["Location"]), method, body)
         return response
+
+
+def frame_date(response):
+    """The date of a still, in Unix seconds."""
+    return datetime.fromisoformat(response.headers["Weft-Date"]).timestamp()
 
 
 def chunks(url):

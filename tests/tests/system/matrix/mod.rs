@@ -20,6 +20,16 @@ fn gate_sample() {
 }
 
 #[test]
+fn every_output_has_the_same_date() {
+    run_script("dates.py");
+}
+
+#[test]
+fn long_health_of_cameras() {
+    run_script("health.py");
+}
+
+#[test]
 fn long_plain() {
     run_plan("long", &["*/plain"]);
 }
@@ -47,6 +57,12 @@ fn long_vlc_and_mpv() {
 fn run_plan(plan: &str, arguments: &[&str]) {
     let mut command = python(&["main.py"]);
     command.arg(std::path::absolute(tools::weft()).unwrap()).arg(plan).args(arguments);
+    run(command);
+}
+
+fn run_script(name: &str) {
+    let mut command = python(&[name]);
+    command.arg(std::path::absolute(tools::weft()).unwrap());
     run(command);
 }
 
