@@ -5,10 +5,10 @@
 #
 # It needs BuildKit, which is the default builder since Docker 23.
 # For both processors: docker buildx build --platform linux/amd64,linux/arm64 …
-# The base images can be overridden: --build-arg BUILD=registry.example/rust:1.95-trixie
+# The base images can be overridden: --build-arg BUILD=registry.example/rust:1.100-trixie
 
 # Provides Rust and a C compiler.
-ARG BUILD=rust:1.95-trixie
+ARG BUILD=rust:1.100-trixie
 # Provides the C library of the same Debian release, without a shell or package manager.
 ARG BASE=gcr.io/distroless/cc-debian13
 # Provides the same C library, a shell and apt.

@@ -21,7 +21,7 @@ jobs:
       contents: read
     container:
       # Debian has the browsers as ordinary packages.
-      image: rust:1.95-trixie
+      image: rust:1.100-trixie
       # The tests create namespaces.
       options: --privileged --shm-size 2g
     steps:
@@ -30,6 +30,13 @@ jobs:
           persist-credentials: false
       # The checkout belongs to the runner's user, and the job runs as root. Some tests change HOME, hence --system.
       - run: git config --system --add safe.directory "$GITHUB_WORKSPACE"
+      # Debian's Python and Node.js are too old.
+      - uses: mamba-org/setup-micromamba@v3
+        with:
+          environment-name: tests
+          create-args: python=3.15 nodejs=26
+          init-shell: none
+      - run: echo "$MAMBA_ROOT_PREFIX/envs/tests/bin" >>"$GITHUB_PATH"
       - run: rustup component add clippy rustfmt
       - run: .ci/run
       # The folders are named after tests, and an artifact's paths may not contain colons.

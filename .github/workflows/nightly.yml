@@ -16,7 +16,7 @@ jobs:
       contents: read
     container:
       # Debian has the browsers as ordinary packages.
-      image: rust:1.95-trixie
+      image: rust:1.100-trixie
       # The tests create namespaces and start a container engine.
       options: --privileged --shm-size 2g
     env:
@@ -31,9 +31,13 @@ jobs:
           fetch-depth: 0
       # The checkout belongs to the runner's user, and the job runs as root. Some tests change HOME, hence --system.
       - run: git config --system --add safe.directory "$GITHUB_WORKSPACE"
+      # Debian's Python and Node.js are too old.
       - uses: mamba-org/setup-micromamba@v3
         with:
+          environment-name: tests
+          create-args: python=3.15 nodejs=26
           init-shell: none
+      - run: echo "$MAMBA_ROOT_PREFIX/envs/tests/bin" >>"$GITHUB_PATH"
       - run: rustup component add clippy rustfmt
       - run: tests/run all
       # The folders are named after tests, and an artifact's paths may not contain colons.

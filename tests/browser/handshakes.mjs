@@ -59,7 +59,7 @@ async function play(session, sdp) {
   const { connection } = session;
   await connection.setRemoteDescription({ type: 'answer', sdp });
   let missing = '';
-  for (const end = performance.now() + 30_000; performance.now() < end; ) {
+  for (const end = performance.now() + 30_000; performance.now() < end;) {
     const hasVideo = [...(await connection.getStats()).values()].some((entry) => entry.framesDecoded > 0);
     missing = hasVideo ? (session.hasData ? '' : 'data') : `video (${connection.connectionState})`;
     if (!missing) break;

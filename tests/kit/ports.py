@@ -8,7 +8,7 @@ from collections.abc import Generator
 BLOCKS = range(10_000, 32_000, 50)
 
 
-def free_ports() -> Generator[int, None, None]:
+def free_ports() -> Generator[int]:
     """Yields ports of the blocks of weft-chaos's `PortBlock`. They are reserved while the generator lives."""
     with contextlib.ExitStack() as locks:
         for first in random.sample(BLOCKS, len(BLOCKS)):

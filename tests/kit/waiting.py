@@ -2,12 +2,9 @@
 
 import time
 from collections.abc import Callable
-from typing import TypeVar
-
-T = TypeVar("T")
 
 
-def wait(what: str, condition: Callable[[], T | None], seconds: float = 60, interval: float = 0.2) -> T:
+def wait[T](what: str, condition: Callable[[], T | None], seconds: float = 60, interval: float = 0.2) -> T:
     """Polls until `condition` returns a true value, and returns it."""
     limit = time.monotonic() + seconds
     while not (result := condition()):

@@ -50,7 +50,7 @@ def chunks(url):
     with Client().open(url) as response:
         try:
             yield from iter(response.read1, b"")
-        except (http.client.IncompleteRead, ConnectionError):
+        except http.client.IncompleteRead, ConnectionError:
             return
 
 

@@ -97,7 +97,8 @@ pub fn assert_clean_tone(file: &Path) -> f64 {
     // A sine's next sample follows from the two before it.
     let factor = 2.0 * (std::f64::consts::TAU * PITCH / 48_000.0).cos();
     let click = steady.windows(3).position(|it| (it[2] - factor * it[1] + it[0]).abs() > LEVEL / 25.0);
-    let pause = steady.chunks_exact(240).position(|chunk| chunk.iter().all(|sample| sample.abs() < LEVEL / 2.0));
+    let pause =
+        steady.as_chunks::<240>().0.iter().position(|chunk| chunk.iter().all(|sample| sample.abs() < LEVEL / 2.0));
     assert!(click.is_none() && pause.is_none(), "{}: click at {click:?}, pause at {pause:?}", file.display());
     samples.len() as f64 / 48_000.0
 }

@@ -48,11 +48,12 @@ impl Eq for Trust {}
 fn config(pinned: Vec<String>, authorities: Vec<CertificateDer<'_>>) -> Arc<ClientConfig> {
     let mut roots = RootCertStore::empty();
     roots.add_parsable_certificates(authorities);
-    let chains = WebPkiServerVerifier::builder(Arc::new(roots)).build().ok();
-    let verifier =
-        Arc::new(PinningVerifier { pinned, chains, algorithms: default_provider().signature_verification_algorithms });
-    let mut config =
-        ClientConfig::builder().dangerous().with_custom_certificate_verifier(verifier).with_no_client_auth();
+    let provider = Arc::new(default_provider());
+    let chains = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), provider.clone()).build().ok();
+    let verifier = Arc::new(PinningVerifier { pinned, chains, algorithms: provider.signature_verification_algorithms });
+    let builder = ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
+    let builder = builder.expect("the provider supports the default versions");
+    let mut config = builder.dangerous().with_custom_certificate_verifier(verifier).with_no_client_auth();
     // Each reader represents a separate client, so it should cost the server a full handshake.
     config.resumption = Resumption::disabled();
     Arc::new(config)

@@ -22,7 +22,7 @@ pub(crate) struct VideoDemand {
     path: PathName,
     table: Arc<DemandTable>,
     /// The number of readers of each set.
-    readers: Mutex<SmallVec<[(VideoSet, usize); 2]>>,
+    readers: Mutex<SmallVec<(VideoSet, usize), 2>>,
 }
 
 /// One reader's part of a demand, until it is dropped.
@@ -80,7 +80,7 @@ impl VideoNeed {
 
 impl Drop for VideoNeed {
     fn drop(&mut self) {
-        self.demand.readers.lock().retain(|(videos, count)| {
+        self.demand.readers.lock().retain_mut(|(videos, count)| {
             *count -= usize::from(*videos == self.videos);
             *count > 0
         });

@@ -52,7 +52,7 @@ pub(super) enum SendProgress {
     Blocked,
 }
 
-type Predecessors = SmallVec<[(TrackId, u64); 2]>;
+type Predecessors = SmallVec<(TrackId, u64), 2>;
 
 /// Sends one track of one subscription.
 pub(super) struct TrackSender {
@@ -73,7 +73,7 @@ pub(super) struct TrackSender {
     out: Option<GroupStream>,
     /// The unit that is being written.
     writing: Option<Arc<Entry>>,
-    chunks: SmallVec<[Bytes; 4]>,
+    chunks: SmallVec<Bytes, 4>,
     /// Total bytes written to the connection.
     written: u64,
     lead: KeyframePriority,
@@ -403,7 +403,7 @@ struct PredecessorTracker {
     /// The group of the last unit on the sender's own track.
     key: Option<GroupKey>,
     /// Each track's last sequence number in that epoch, and whether it has been announced on the current stream.
-    last: SmallVec<[Option<(u64, bool)>; 4]>,
+    last: SmallVec<Option<(u64, bool)>, 4>,
 }
 
 impl PredecessorTracker {
@@ -504,7 +504,7 @@ mod tests {
         let mut passed = PredecessorTracker::default();
         let log = [at(1, 0, 0), at(1, 1, 1), at(1, 1, 2), at(2, 0, 0), at(2, 1, 1), at(2, 0, 2), at(2, 1, 3)];
         let after: Vec<Predecessors> = log.iter().filter_map(|entry| passed.pass(entry, audio)).collect();
-        let says = |list: &[(TrackId, u64)]| Predecessors::from_slice(list);
+        let says = |list: &[(TrackId, u64)]| Predecessors::from(list);
         // A predecessor on the same track is only named at the start of a stream, and never across epochs.
         assert_eq!(after[0], says(&[(video, 0)]));
         assert_eq!(after[2], says(&[(video, 0)]), "the first audio unit of the second epoch");

@@ -41,8 +41,7 @@ impl LogFile {
         let open = || sys::private_file_options().read(true).write(true).create(true).truncate(false).open(path);
         let file = reserve.retry(open)?;
         let is_new = file.metadata()?.len() == 0;
-        let file = FileBackend::new(file).map_err(|error| opening(path, error))?;
-        let backend = ReserveBackend { file, reserve };
+        let backend = ReserveBackend { file: FileBackend::new(file), reserve };
         let builder = Database::builder().set_cache_size(CACHE_BYTES).create_with_backend(backend);
         let database = builder.map_err(|error| opening(path, error)).inspect_err(|error| {
             // A file that a full disk has left unfinished would look damaged at the next start.

@@ -104,33 +104,33 @@ pub(super) struct ReserveBackend {
 }
 
 impl StorageBackend for ReserveBackend {
-    fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
-        self.reserve.retry(|| self.file.write(offset, data))
+    fn write(&self, offset: u64, data: &[u8]) -> Result<(), BackendError> {
+        Ok(self.reserve.retry(|| Ok(self.file.write(offset, data)?))?)
     }
 
-    fn set_len(&self, len: u64) -> io::Result<()> {
-        self.reserve.retry(|| self.file.set_len(len))
+    fn set_len(&self, len: u64) -> Result<(), BackendError> {
+        Ok(self.reserve.retry(|| Ok(self.file.set_len(len)?))?)
     }
 
     /// A failed fsync must not be repeated. The log is then rewritten as a whole, which draws on the reserve.
-    fn sync_data(&self) -> io::Result<()> {
+    fn sync_data(&self) -> Result<(), BackendError> {
         self.file.sync_data().inspect_err(|error| {
             // Some file systems, such as NFS, report a full disk only here.
-            if is_full(error) {
+            if matches!(error, BackendError::Io(error) if is_full(error)) {
                 self.reserve.release(u64::MAX);
             }
         })
     }
 
-    fn len(&self) -> io::Result<u64> {
+    fn len(&self) -> Result<u64, BackendError> {
         self.file.len()
     }
 
-    fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
+    fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), BackendError> {
         self.file.read(offset, out)
     }
 
-    fn close(&self) -> io::Result<()> {
+    fn close(&self) -> Result<(), BackendError> {
         self.file.close()
     }
 

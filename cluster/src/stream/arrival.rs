@@ -16,12 +16,12 @@ pub(crate) struct ArrivalEstimator {
     latest: Now,
     /// For each track, the end of the window minus the newest timestamp, in its last two batches. A batch that is cut
     /// short by the end of a buffer overstates this, so the smaller one is used.
-    offsets: SmallVec<[[i64; 2]; 2]>,
+    offsets: SmallVec<[i64; 2], 2>,
 }
 
 impl ArrivalEstimator {
     pub(crate) fn new(tracks: &Tracks) -> Self {
-        Self { latest: Now::from_micros(0), offsets: SmallVec::from_elem([i64::MAX; 2], tracks.len()) }
+        Self { latest: Now::from_micros(0), offsets: std::iter::repeat_n([i64::MAX; 2], tracks.len()).collect() }
     }
 
     /// Forgets what was measured for the previous tracks.

@@ -28,7 +28,7 @@ const TOGETHER_MICROS: i64 = 2_000_000;
 pub(super) struct TimestampMapper {
     /// Path time minus publisher time, from the track that was mapped most recently.
     offset_micros: Option<i64>,
-    tracks: SmallVec<[TrackOffset; 2]>,
+    tracks: SmallVec<TrackOffset, 2>,
     /// The last plausible unit of any track. A track's first unit is compared with it.
     last: Option<TimeSample>,
     strays: u32,
@@ -84,7 +84,7 @@ impl TimestampMapper {
     pub(super) fn new(tracks: usize) -> Self {
         Self {
             offset_micros: None,
-            tracks: SmallVec::from_elem(TrackOffset::default(), tracks),
+            tracks: std::iter::repeat_n(TrackOffset::default(), tracks).collect(),
             last: None,
             strays: 0,
             leaps: 0,

@@ -85,7 +85,7 @@ struct PublisherState {
     filler: AudioFiller,
     timestamps: TimestampMapper,
     /// Whether each track has had its first random access point.
-    started: SmallVec<[bool; 2]>,
+    started: SmallVec<bool, 2>,
     /// The publisher is a standby. Its timestamps are mapped to path time only when it takes over.
     waits: bool,
     /// Its timestamps become the path time, unless that would take the path back.
@@ -138,7 +138,7 @@ impl Writer {
         self.generation += 1;
         let leading = LeadingTrack::first_of(&tracks);
         let timestamps = TimestampMapper::new(tracks.len());
-        let started = SmallVec::from_elem(false, tracks.len());
+        let started = std::iter::repeat_n(false, tracks.len()).collect();
         let mut filler = AudioFiller::default();
         filler.set_tracks(&tracks);
         self.session = Some(PublisherState {

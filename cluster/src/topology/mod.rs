@@ -12,7 +12,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use parking_lot::{RwLock, RwLockReadGuard, RwLockWriteGuard};
+use parking_lot::{RecursiveRwLock, RecursiveRwLockReadGuard, RecursiveRwLockWriteGuard};
 use weft_proto::wire::entry::NodeId;
 use weft_proto::wire::links::{LinkReport, ReportedLink};
 
@@ -31,15 +31,15 @@ pub(crate) fn allowance(round_trip: Duration) -> Duration {
 
 /// A node's [`LinkMap`], readable from any thread. Clones share state.
 #[derive(Clone, Debug, Default)]
-pub struct Topology(Arc<RwLock<LinkMap>>);
+pub struct Topology(Arc<RecursiveRwLock<LinkMap>>);
 
 impl Topology {
     /// Locks the map. Do not hold the guard across an await, or while taking another lock.
-    pub fn read(&self) -> RwLockReadGuard<'_, LinkMap> {
-        self.0.read_recursive()
+    pub fn read(&self) -> RecursiveRwLockReadGuard<'_, LinkMap> {
+        self.0.read()
     }
 
-    pub(crate) fn write(&self) -> RwLockWriteGuard<'_, LinkMap> {
+    pub(crate) fn write(&self) -> RecursiveRwLockWriteGuard<'_, LinkMap> {
         self.0.write()
     }
 }

@@ -78,7 +78,7 @@ impl Captions {
         let message: Vec<u8> = message.collect();
         let Some([flags, _, triples @ ..]) = message.strip_prefix(&ATSC_CAPTIONS) else { return Self::default() };
         let mut found = Self::default();
-        for triple in triples.chunks_exact(3).take(usize::from(flags & 0x1f)) {
+        for triple in triples.as_chunks::<3>().0.iter().take(usize::from(flags & 0x1f)) {
             if triple[0] & VALID == 0 {
                 continue;
             }

@@ -19,7 +19,7 @@ use crate::media::Codec;
 pub struct DtsEstimator {
     depth: ReorderDepth,
     /// The highest presentation times so far, highest first.
-    highest: SmallVec<[i64; DEPTH_MAX + 1]>,
+    highest: SmallVec<i64, { DEPTH_MAX + 1 }>,
     last: Option<LastTimestamps>,
     /// The SPS from which the depth was read.
     sps: Bytes,

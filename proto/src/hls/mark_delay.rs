@@ -37,7 +37,7 @@ pub(super) struct DelayedUnit {
     pub(super) publication: u32,
     pub(super) is_omitted: bool,
     /// For each playlist that this mark waits for, the fewest frames that have yet to overtake it.
-    awaited: SmallVec<[Option<u8>; 4]>,
+    awaited: SmallVec<Option<u8>, 4>,
 }
 
 impl DelayedUnit {

@@ -340,7 +340,7 @@ impl Segmenter {
             discontinuity: mark.discontinuity,
             assemblers,
             change: None,
-            last_dts: LastTimes::from_elem(None, tracks.len()),
+            last_dts: core::iter::repeat_n(None, tracks.len()).collect(),
             tracks,
             start_micros,
             part,

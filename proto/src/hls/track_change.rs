@@ -10,7 +10,7 @@ use crate::bitstream::aac::{self, AudioSpecificConfig};
 use crate::media::{Codec, Payload, Track, TrackId, Tracks, Unit};
 
 /// The last decode time of each track.
-pub(super) type LastTimes = SmallVec<[Option<i64>; 2]>;
+pub(super) type LastTimes = SmallVec<Option<i64>, 2>;
 
 const FRAME_SAMPLES: i64 = 1024;
 

@@ -12,9 +12,9 @@ const FRAGMENTS_EXPECTED: usize = 8;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Payload {
     /// Audio frames and the frames of RTMP and MPEG-TS mostly have one slice.
-    slices: SmallVec<[Bytes; 1]>,
+    slices: SmallVec<Bytes, 1>,
     /// The exclusive end of each frame, as an index into `slices`.
-    ends: SmallVec<[u32; 4]>,
+    ends: SmallVec<u32, 4>,
     bytes: usize,
 }
 

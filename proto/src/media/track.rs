@@ -41,7 +41,7 @@ impl Track {
 /// The tracks of a stream, shared and immutable; a change makes a new list. It is a thin pointer, because every log entry
 /// has one.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Tracks(Arc<SmallVec<[(Track, TrackTags); 2]>>);
+pub struct Tracks(Arc<SmallVec<(Track, TrackTags), 2>>);
 
 /// The reason a track list is invalid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]

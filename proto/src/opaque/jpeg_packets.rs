@@ -141,7 +141,7 @@ fn segments(image: &[u8]) -> impl Iterator<Item = (u8, &[u8], &[u8])> {
         let fill = bytes.iter().take_while(|byte| **byte == 0xff).count();
         let (&[marker, high, low], rest) = bytes[fill..].split_first_chunk().filter(|_| fill > 0)?;
         let (content, rest) = rest.split_at_checked(usize::from(u16::from_be_bytes([high, low]).checked_sub(2)?))?;
-        unread = Some(rest).filter(|_| marker != SCAN);
+        unread = (marker != SCAN).then_some(rest);
         Some((marker, content, rest))
     })
 }

@@ -74,7 +74,7 @@ impl OpaqueAssembler {
 pub fn config(opaque: &OpaqueConfig) -> Option<Vec<u8>> {
     let value = opaque.parameter("config")?;
     let digits: Vec<u8> = value.chars().map(|c| c.to_digit(16).map(|digit| digit as u8)).collect::<Option<_>>()?;
-    Some(digits.chunks_exact(2).map(|pair| pair[0] << 4 | pair[1]).collect())
+    Some(digits.as_chunks().0.iter().map(|[high, low]| high << 4 | low).collect())
 }
 
 #[cfg(test)]

@@ -60,8 +60,8 @@ impl TrackInput {
     }
 
     /// Returns the frames that this unit completes. Returns none if the track cannot be written.
-    pub(super) fn frames(&mut self, unit: &Unit) -> SmallVec<[Unit; 1]> {
-        let mut frames: SmallVec<[Unit; 1]> = SmallVec::new();
+    pub(super) fn frames(&mut self, unit: &Unit) -> SmallVec<Unit, 1> {
+        let mut frames: SmallVec<Unit, 1> = SmallVec::new();
         match &mut self.assembler {
             None => frames.push(unit.clone()),
             Some(assembler) => {

@@ -6,7 +6,7 @@ use smallvec::SmallVec;
 /// A message payload, with one slice per received piece. Reads consume bytes from the front without copying.
 #[derive(Clone, Debug, Default)]
 pub struct MessageBody {
-    slices: SmallVec<[Bytes; 2]>,
+    slices: SmallVec<Bytes, 2>,
     /// Index of the first unread slice.
     first: usize,
     bytes: usize,
@@ -118,7 +118,7 @@ impl MessageBody {
 
     /// Merges the slices from index `from` onwards into one.
     pub(super) fn join_from(&mut self, from: usize) {
-        let tail: SmallVec<[Bytes; 2]> = self.slices.drain(self.first + from..).collect();
+        let tail: SmallVec<Bytes, 2> = self.slices.drain(self.first + from..).collect();
         let bytes: usize = tail.iter().map(Bytes::len).sum();
         let mut joined = BytesMut::with_capacity(bytes);
         tail.iter().for_each(|slice| joined.extend_from_slice(slice));

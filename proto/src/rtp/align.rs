@@ -38,7 +38,7 @@ const MAX_SLEW_DIVISOR: i64 = 200;
 /// Maintains the timestamp offsets of a publisher's tracks.
 #[derive(Clone, Debug)]
 pub struct TrackAligner {
-    timings: SmallVec<[TrackTiming; 2]>,
+    timings: SmallVec<TrackTiming, 2>,
     first_at: Option<Now>,
     settled: bool,
     /// Whether drift is corrected. Turn it off while something else does that.

@@ -174,6 +174,6 @@ fn read_text(content: &[u8]) -> String {
 fn swap_words(bytes: &[u8]) -> Vec<u8> {
     let mut swapped = bytes.to_vec();
     swapped.resize(bytes.len().next_multiple_of(4), 0);
-    swapped.chunks_exact_mut(4).for_each(<[u8]>::reverse);
+    swapped.as_chunks_mut::<4>().0.iter_mut().for_each(|word| word.reverse());
     swapped
 }

@@ -33,7 +33,7 @@ pub(super) struct ProgramClock {
     /// The last DTS of the track that carries the PCR, and its PCR.
     last: Option<(i64, i64)>,
     /// The last DTS of each other audio track.
-    audio: SmallVec<[(TrackId, Option<i64>); 2]>,
+    audio: SmallVec<(TrackId, Option<i64>), 2>,
 }
 
 impl ProgramClock {

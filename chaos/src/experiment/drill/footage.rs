@@ -62,7 +62,7 @@ impl FootageLedger {
                 if account.was_deleted && !account.names.is_disjoint(&shared_names[&entry.id]) {
                     account.names.insert(path.clone());
                     // An entry that is added with the short retention takes over nothing.
-                    account.heirs.extend(Some(entry.id).filter(|_| !entry.is_short && account.name.is_none()));
+                    account.heirs.extend((!entry.is_short && account.name.is_none()).then_some(entry.id));
                 }
                 if entry.is_short && (entry.id == *id || account.heirs.contains(&entry.id)) {
                     account.shortened = Some(now + SEGMENT_SECONDS_MAX * FPS);

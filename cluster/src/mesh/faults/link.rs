@@ -102,7 +102,7 @@ impl Fault {
 }
 
 /// The deliveries of one packet: none if it is lost, several if it is duplicated.
-pub(crate) type PacketArrivals = SmallVec<[Arrival; 2]>;
+pub(crate) type PacketArrivals = SmallVec<Arrival, 2>;
 
 /// One delivery of a packet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -159,7 +159,7 @@ impl LinkEmulator {
             self.last = at.max(self.last);
             Arrival { at: self.last, flipped_bit }
         };
-        let mut arrivals = PacketArrivals::from_slice(&[arrival]);
+        let mut arrivals = PacketArrivals::from([arrival]);
         if duplicate < fault.duplicate {
             arrivals.push(arrival);
         }

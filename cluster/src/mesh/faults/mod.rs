@@ -293,7 +293,7 @@ impl FaultTable {
 
     /// Applies each matching fault in turn.
     fn pass(&mut self, peer: SocketAddr, direction: FaultDirection, bytes: usize, now: Now) -> PacketArrivals {
-        let mut arrivals = PacketArrivals::from_slice(&[Arrival { at: now, flipped_bit: None }]);
+        let mut arrivals = PacketArrivals::from([Arrival { at: now, flipped_bit: None }]);
         let concerned: Vec<u64> = self
             .leases
             .iter()

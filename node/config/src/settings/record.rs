@@ -126,7 +126,7 @@ impl RecordConfig {
                 _ => ReadAccess::Owner,
             },
             delete_after: Some(after).filter(|after| deletes && !after.is_zero()),
-            ignored_delete_after: Some(after).filter(|_| !deletes),
+            ignored_delete_after: (!deletes).then_some(after),
             delete_after_source: source("recordDeleteAfter"),
             omits_audio: keys.text("recordAudio").eq_ignore_ascii_case("none"),
             has_copy: keys.int("recordCopies") > 1,

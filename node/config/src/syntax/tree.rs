@@ -147,19 +147,20 @@ impl TreeBuilder<'_> {
     fn event(&mut self, event: Event<'_>, span: Span) {
         let origin = self.origin(span);
         match event {
-            Event::DocumentStart(..) => {
+            Event::DocumentStart { .. } => {
                 self.documents += 1;
                 if self.documents == 2 {
                     self.problem(&origin, "a second document begins here; a configuration is one document");
                 }
             }
-            Event::Scalar(text, style, anchor, tag) => {
-                let plain = style == ScalarStyle::Plain && !tag.is_some_and(|tag| tag.is_yaml_core_schema_tag("str"));
+            Event::Scalar { value: text, style, anchor_id: anchor, tag, .. } => {
+                let plain = matches!(style, ScalarStyle::Plain { .. })
+                    && !tag.is_some_and(|tag| tag.is_yaml_core_schema_tag("str"));
                 let style = if plain { Quoting::Plain } else { Quoting::Quoted };
                 let size = ExpandedSize { depth: 1, bytes: size_of::<YamlNode>() + text.len() };
                 self.finish(YamlNode { origin, body: YamlValue::Scalar(text.into_owned(), style) }, anchor, size);
             }
-            Event::SequenceStart(_, anchor, _) => {
+            Event::SequenceStart { anchor_id: anchor, .. } => {
                 self.stack.push(StackFrame {
                     origin,
                     anchor,
@@ -167,13 +168,13 @@ impl TreeBuilder<'_> {
                     open: OpenCollection::List(Vec::new()),
                 });
             }
-            Event::MappingStart(_, anchor, _) => {
+            Event::MappingStart { anchor_id: anchor, .. } => {
                 let open =
                     OpenCollection::Map { entries: Vec::new(), seen: HashMap::new(), merges: Vec::new(), key: None };
                 self.stack.push(StackFrame { origin, anchor, size: ExpandedSize::default(), open });
             }
-            Event::SequenceEnd | Event::MappingEnd => self.close(),
-            Event::Alias(id) => match self.anchors.get(&id).cloned() {
+            Event::SequenceEnd { .. } | Event::MappingEnd { .. } => self.close(),
+            Event::Alias { anchor_id, .. } => match self.anchors.get(&anchor_id).cloned() {
                 Some((node, size)) if self.may_repeat(size) => self.place(node, &origin, size),
                 Some(_) => self.place_nothing(&origin, "YAML aliases expand beyond the size limit of a configuration"),
                 None => self.place_nothing(&origin, "this YAML alias refers to a value that contains it"),

@@ -32,7 +32,7 @@ impl ProtectedSegments {
             self.unmarked = self.newest;
         }
         let until = self.until_micros.filter(|until| until.saturating_sub(date_micros) < CLOCK_STEP_MICROS);
-        self.until_micros = until.max(Some(date_micros).filter(|_| is_protected));
+        self.until_micros = until.max(is_protected.then_some(date_micros));
     }
 
     /// Returns the starts of the segments to mark once these events have been written. The protected intervals are those

@@ -11,7 +11,7 @@ use smallvec::SmallVec;
 /// A response body that holds the buffers still to be sent.
 #[derive(Debug, Default)]
 pub struct Body {
-    pieces: SmallVec<[Bytes; 1]>,
+    pieces: SmallVec<Bytes, 1>,
     next: usize,
     left: u64,
 }
@@ -19,7 +19,7 @@ pub struct Body {
 impl Body {
     /// A body of these pieces, in order.
     pub fn pieces(pieces: impl IntoIterator<Item = Bytes>) -> Self {
-        let pieces: SmallVec<[Bytes; 1]> = pieces.into_iter().collect();
+        let pieces: SmallVec<Bytes, 1> = pieces.into_iter().collect();
         let left = pieces.iter().map(|piece| piece.len() as u64).sum();
         Self { pieces, next: 0, left }
     }

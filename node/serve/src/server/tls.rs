@@ -74,7 +74,10 @@ impl Certificate {
         let own = files.map(|named| served.open(&named.files)).transpose();
         let own = own.map_err(|error| ServerError::Tls { what: listener.name, error })?;
         let resolver = Arc::new(CertificateResolver { own, managed: served.managed.clone() });
-        let mut tls = ServerConfig::builder().with_no_client_auth().with_cert_resolver(resolver);
+        let builder = ServerConfig::builder_with_provider(Arc::new(default_provider()));
+        let builder =
+            builder.with_safe_default_protocol_versions().expect("the provider supports the default versions");
+        let mut tls = builder.with_no_client_auth().with_cert_resolver(resolver);
         if config.acme.as_ref().is_some_and(|acme| acme.is_validated_at(listener)) {
             // Once there is a list, rustls refuses clients that offer only other protocols.
             tls.alpn_protocols = [b"http/1.1", b"http/1.0", CHALLENGE_ALPN].map(<[u8]>::to_vec).into();

@@ -63,7 +63,7 @@ struct NalScan {
     /// Number of parameter sets.
     sets: usize,
     /// Frame indices of the parameter sets that are new or changed.
-    fresh: SmallVec<[usize; 8]>,
+    fresh: SmallVec<usize, 8>,
 }
 
 impl NalInspector {

@@ -108,8 +108,8 @@ impl Window {
             let (before, next) = (pair[0], pair[1]);
             let (from, to) = (self.segments[before].mark.zero, self.segments[next].mark.zero);
             let first_break = (before + 1..=next).find(|at| self.segments[*at].place.breaks > 0);
-            for at in before + 1..next {
-                self.segments[at].mark.zero = match first_break {
+            for (at, segment) in (before + 1..).zip(self.segments.range_mut(before + 1..next)) {
+                segment.mark.zero = match first_break {
                     Some(first_break) if at < first_break => from,
                     Some(_) => to,
                     None => interpolate(from, to, at - before, next - before),

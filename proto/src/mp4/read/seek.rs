@@ -34,7 +34,7 @@ impl Movie {
                     chosen = chosen.or(Some(if track.is_video { 0 } else { offset }));
                     break;
                 }
-                chosen = Some(offset).filter(|_| track.is_video || pts >= paused_before);
+                chosen = (track.is_video || pts >= paused_before).then_some(offset);
             }
             offsets.extend(chosen);
         }

@@ -25,7 +25,7 @@ const CODECS_MAX: usize = TRACKS_MAX;
 /// The Enhanced RTMP features that a client supports.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ClientCapabilities {
-    codecs: SmallVec<[FourCc; 4]>,
+    codecs: SmallVec<FourCc, 4>,
     /// The client accepts all video and audio codecs.
     all: bool,
     /// The client supports reconnect requests.

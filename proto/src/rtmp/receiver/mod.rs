@@ -34,7 +34,7 @@ pub const GATHER: Duration = Duration::from_secs(1);
 pub struct Receiver {
     inputs: Vec<InboundTrack>,
     /// The tracks announced in the metadata.
-    announced: SmallVec<[(Kind, u8); 2]>,
+    announced: SmallVec<(Kind, u8), 2>,
     unwrapper: TimestampUnwrapper,
     held: VecDeque<BufferedUnit>,
     held_bytes: usize,
@@ -43,7 +43,7 @@ pub struct Receiver {
     stale: bool,
     dropped: u32,
     /// The unsupported codecs seen so far, without duplicates.
-    foreign: SmallVec<[(Kind, TagCodec); 2]>,
+    foreign: SmallVec<(Kind, TagCodec), 2>,
     reported: usize,
     metadata_changed: bool,
 }

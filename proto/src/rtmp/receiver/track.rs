@@ -209,7 +209,7 @@ impl InboundTrack {
             TagCodec::Avc | TagCodec::Hevc => self.framing.split(data, &mut builder)?,
             TagCodec::Lpcm(plain) if plain.bit_depth == 16 => {
                 let mut samples = BytesMut::from(&data.to_bytes()[..]);
-                samples.chunks_exact_mut(2).for_each(|sample| sample.swap(0, 1));
+                samples.as_chunks_mut::<2>().0.iter_mut().for_each(|sample| sample.swap(0, 1));
                 builder.push_frame(samples.freeze());
             }
             // The AV1 inspector needs contiguous OBUs. The data is almost always a single slice already.

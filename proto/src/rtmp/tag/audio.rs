@@ -58,7 +58,7 @@ pub fn read_audio(mut body: MessageBody) -> Result<Tags, TagError> {
         },
         _ => TagPacket::Frame { composition_millis: 0, data: body },
     };
-    Ok(Tags::from_buf([Tag { track: 0, codec, nanos: 0, packet }]))
+    Ok(Tags::from([Tag { track: 0, codec, nanos: 0, packet }]))
 }
 
 fn codec_of(four_cc: FourCc) -> TagCodec {

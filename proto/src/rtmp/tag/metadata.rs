@@ -11,7 +11,7 @@ use crate::media::{Codec, G711Law, Kind, Track};
 use crate::rtmp::amf0::{self, Object, Value};
 
 /// Returns the kind and number of each track that the metadata announces. The list is empty if it announces none.
-pub fn announced(values: &[Value]) -> SmallVec<[(Kind, u8); 2]> {
+pub fn announced(values: &[Value]) -> SmallVec<(Kind, u8), 2> {
     let Some(object) = values.iter().rev().find_map(Value::as_object) else { return SmallVec::new() };
     let mut tracks = SmallVec::new();
     for (kind, codec, map) in

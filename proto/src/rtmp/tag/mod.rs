@@ -115,7 +115,7 @@ pub enum TagPacket {
 }
 
 /// The tags of one message, one per track.
-pub type Tags = SmallVec<[Tag; 1]>;
+pub type Tags = SmallVec<Tag, 1>;
 
 /// An error from parsing a tag.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]

@@ -93,5 +93,5 @@ fn read_old(mut body: MessageBody, number: u8) -> Result<Tags, TagError> {
             _ => TagPacket::Nothing,
         }
     };
-    Ok(Tags::from_buf([Tag { track: 0, codec, nanos: 0, packet }]))
+    Ok(Tags::from([Tag { track: 0, codec, nanos: 0, packet }]))
 }

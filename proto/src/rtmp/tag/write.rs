@@ -106,7 +106,7 @@ pub fn write_unit(
             let samples_at = out.len();
             whole(out);
             // FLV's samples are little-endian.
-            out[samples_at..].chunks_exact_mut(2).for_each(|sample| sample.swap(0, 1));
+            out[samples_at..].as_chunks_mut::<2>().0.iter_mut().for_each(|sample| sample.swap(0, 1));
         }
         _ => whole(out),
     }

@@ -53,7 +53,7 @@ impl AacUnpacker {
     /// Returns the configuration of the payload's ADTS header, if its rate or channels differ from the current ones.
     pub(super) fn correct_config(&mut self, payload: &Bytes) -> Option<AacConfig> {
         let adts = match Adts::parse(payload) {
-            Ok(adts) => Some(adts).filter(|_| self.partial.size().is_none())?,
+            Ok(adts) => self.partial.size().is_none().then_some(adts)?,
             Err(_) => {
                 let (headers, data) = self.split(payload)?;
                 let mut bits = headers.bits;

@@ -48,7 +48,7 @@ pub(super) struct FrameSplitter {
     /// Where the next frame starts, if a picture follows.
     prefix_at: Option<usize>,
     /// The unused timestamps, each with the offset of its PES packet.
-    stamps: SmallVec<[(usize, PesTimes); 2]>,
+    stamps: SmallVec<(usize, PesTimes), 2>,
     field_flag_offset: Option<u32>,
 }
 

@@ -294,7 +294,7 @@ impl TsDemuxer {
     fn finish(&mut self, at: usize, ends_frame: bool) {
         let DemuxerStream { pes, parser, .. } = &mut self.program.slots[at];
         let (track, base, timeline) = (TrackId(at as u8), pes.time_base, &mut self.timeline);
-        let mut outputs: SmallVec<[ParserOutput; 2]> = SmallVec::new();
+        let mut outputs: SmallVec<ParserOutput, 2> = SmallVec::new();
         let out = &mut |output| outputs.push(output);
         self.dropped += match pes.take() {
             None => 0,

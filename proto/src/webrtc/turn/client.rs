@@ -211,7 +211,7 @@ impl TurnClient {
             return Some(deadlines.min().unwrap_or_default());
         }
         let is_pending = |request: &TurnRequest| self.is_pending(request);
-        let refresh = Some(self.renew_at).filter(|_| !is_pending(&TurnRequest::Refresh(LIFETIME)));
+        let refresh = (!is_pending(&TurnRequest::Refresh(LIFETIME))).then_some(self.renew_at);
         let permissions = self
             .permissions
             .iter()

@@ -207,7 +207,7 @@ impl Console {
 
     async fn keep_history(self: Arc<Self>) {
         let mut ticks = tokio::time::interval(meter::HISTORY_STEP);
-        for step in 0.. {
+        for step in 0..usize::MAX {
             ticks.tick().await;
             self.off_thread(|console| console.meter.lock().record(&*console.backends.paths, Instant::now())).await;
             let members = self.live.borrow().status.as_ref().map_or(1, |status| status.nodes.len());

@@ -56,7 +56,7 @@ impl SpeechConverter {
     /// Adds a frame, and appends the frames that it completes, each with its number of samples.
     pub fn push(&mut self, frame: &[u8], out: &mut Vec<(Bytes, u32)>) -> Result<(), String> {
         let samples = self.decoder.decode(frame)?;
-        self.decoded.extend(samples.interleaved.chunks_exact(2).map(|sides| sides[0].midpoint(sides[1])));
+        self.decoded.extend(samples.interleaved.as_chunks::<2>().0.iter().map(|sides| sides[0].midpoint(sides[1])));
         self.resample(samples.rate).map_err(|error| error.to_string())?;
         let length = self.frame_samples;
         for samples in self.resampled.chunks_exact(length) {

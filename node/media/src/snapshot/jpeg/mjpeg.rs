@@ -28,7 +28,7 @@ pub(super) fn decode(image: &[u8]) -> Result<DecodedFrame, SnapshotError> {
     if interleaved.len() != width * height * 3 {
         return Err(incomplete());
     }
-    let samples = |index: usize| interleaved.chunks_exact(3).map(|pixel| pixel[index]).collect();
+    let samples = |index: usize| interleaved.as_chunks::<3>().0.iter().map(|pixel| pixel[index]).collect();
     let planes = [0, 1, 2].map(|index| SamplePlane { width, height, samples: samples(index) });
     Ok(DecodedFrame { planes, format: FORMAT })
 }

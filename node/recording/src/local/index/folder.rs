@@ -272,7 +272,7 @@ impl IndexedFolder {
             segments.make_contiguous().sort_unstable();
             segments.shrink_to_fit();
         }
-        (self.stamp, self.read_at) = (Some(stamp).filter(|_| is_settled), Instant::now());
+        (self.stamp, self.read_at) = (is_settled.then_some(stamp), Instant::now());
         Ok(())
     }
 

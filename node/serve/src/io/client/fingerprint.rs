@@ -193,7 +193,12 @@ mod tests {
     async fn connect(hash: [u8; 32]) -> io::Result<()> {
         let key = any_supported_type(&PrivateKeyDer::Pkcs8(PrivatePkcs8KeyDer::from(decoded(KEY)))).unwrap();
         let camera = FixedCertResolver(Arc::new(CertifiedKey::new(vec![decoded(CERTIFICATE).into()], key)));
-        let server = ServerConfig::builder().with_no_client_auth().with_cert_resolver(Arc::new(camera));
+        let builder = ServerConfig::builder_with_provider(Arc::new(rustls::crypto::aws_lc_rs::default_provider()));
+        let server = builder
+            .with_safe_default_protocol_versions()
+            .unwrap()
+            .with_no_client_auth()
+            .with_cert_resolver(Arc::new(camera));
         let (ours, its) = tokio::io::duplex(16 << 10);
         let connector = TlsConnector::from(Arc::new(config(hash, false).unwrap()));
         let name = ServerName::try_from("camera").unwrap();

@@ -126,5 +126,7 @@ async fn system_config() -> Arc<ClientConfig> {
 }
 
 fn config_with(roots: Arc<RootCertStore>) -> Arc<ClientConfig> {
-    Arc::new(ClientConfig::builder().with_root_certificates(roots).with_no_client_auth())
+    let builder = ClientConfig::builder_with_provider(Arc::new(rustls::crypto::aws_lc_rs::default_provider()));
+    let builder = builder.with_safe_default_protocol_versions().expect("the provider supports the default versions");
+    Arc::new(builder.with_root_certificates(roots).with_no_client_auth())
 }

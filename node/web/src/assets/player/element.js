@@ -33,7 +33,7 @@ const ADMISSION_INTERVAL = 3000;
 const TEXT_ATTRIBUTES = { src: 'src', transports: 'transports', smallRendition: 'small-rendition', nodes: 'nodes' };
 const FLAG_ATTRIBUTES = { controls: 'controls', noAudio: 'no-audio' };
 
-/** @typedef {Omit<import('../weft-player.js').WeftPlayerElement, keyof TEXT_ATTRIBUTES | keyof FLAG_ATTRIBUTES>} DeclaredPlayer */
+/** @typedef {Omit<import('../weft-player.js').WeftPlayerElement, keyof typeof TEXT_ATTRIBUTES | keyof typeof FLAG_ATTRIBUTES>} DeclaredPlayer */
 
 /** @implements {DeclaredPlayer} */
 export class WeftPlayer extends HTMLElement {

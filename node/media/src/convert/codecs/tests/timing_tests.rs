@@ -49,7 +49,13 @@ impl HeardTone {
 
     /// The milliseconds in which the tone has less than half its level.
     fn quiet_millis(&self) -> usize {
-        self.samples.chunks_exact(240).filter(|block| block.iter().all(|sample| sample.abs() < LEVEL / 2.0)).count() * 5
+        self.samples
+            .as_chunks::<240>()
+            .0
+            .iter()
+            .filter(|block| block.iter().all(|sample| sample.abs() < LEVEL / 2.0))
+            .count()
+            * 5
     }
 
     /// The pitch of the last second.

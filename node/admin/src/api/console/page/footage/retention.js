@@ -10,10 +10,10 @@ export const UNITS = { d: 86400, h: 3600, m: 60, s: 1 };
 /** The length of a duration as the API writes it, such as `2d12h0m0s`. */
 export function secondsOf(/** @type {string} */ duration) {
   const parts = [...duration.matchAll(/([\d.]+)([dhms])(?!s)/g)];
-  return parts.reduce((sum, [, amount, unit]) => sum + Number(amount) * UNITS[/** @type {keyof UNITS} */ (unit)], 0);
+  return parts.reduce((sum, [, amount, unit]) => sum + Number(amount) * UNITS[/** @type {keyof typeof UNITS} */ (unit)], 0);
 }
 
-/** @returns {[number, keyof UNITS]} */
+/** @returns {[number, keyof typeof UNITS]} */
 export function inLargestUnit(/** @type {number} */ seconds) {
   const unit = /** @type {const} */ (['d', 'h', 'm']).find((name) => seconds % UNITS[name] === 0) || 's';
   return [seconds / UNITS[unit], unit];
