@@ -27,6 +27,7 @@ USABLE = {
     "time-lapse": (Feed(Encoding(frame_seconds=20), audio_gap=NO_AUDIO), None),
     "cheap": (FEEDS["cheap"], None),
     "slow-clock": (Feed(video_speed=0.83), "its video clock runs 1"),
+    "fast-clock": (Feed(video_speed=1.2), "% fast"),
 }
 UNUSABLE = {
     "frozen": (Feed(video_gap=STOPS, audio_gap=NO_AUDIO), "no video arrives"),
@@ -64,7 +65,7 @@ def main():
             # The second reconnect of a camera that has never worked waits for twice as long as the first.
             expected = {1} if path in USABLE else {2, 3} if path.startswith("frozen") else {2}
             assert cameras[path].sessions in expected, f"{path} had {cameras[path].sessions} sessions"
-        for path in ("slow-clock", "cheap"):
+        for path in ("slow-clock", "fast-clock", "cheap"):
             spans = json.loads(node.get("playback", f"/list?path={path}"))
             assert len(spans) == 1 and spans[0]["duration"] > 70, f"{path}: {spans}"
             offset = audio_offset(node, path, clock.epoch + 69)

@@ -5,14 +5,14 @@ use std::time::Duration;
 use weft_proto::media::Kind;
 use weft_proto::time::Now;
 
-/// Video is missing after this long, and after [`GAPS`] of its longest gaps.
+/// Video counts as missing once it has been absent for this long, and for [`GAPS`] times its longest gap so far.
 pub const VIDEO_PATIENCE: Duration = Duration::from_secs(30);
 const GAPS: u32 = 3;
 
 /// Video has worked once it has had this many frames.
 const WORKING_FRAMES: u64 = 10;
 
-/// What arrives instead of usable video. Later ones explain the earlier ones.
+/// What arrives instead of usable video. If several apply, the last in this list is reported, because it causes the others.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum VideoFault {
     /// No video at all.

@@ -3,18 +3,12 @@
 //! Players position frames by date, and expect the dates of two segments to be as far apart as their timestamps. The
 //! owner therefore spreads each correction over many segments, and stamps the result on them.
 
-use weft_proto::media::dates::CLOCK_STEP_MICROS;
+use weft_proto::media::dates::{CLOCK_STEP_MICROS, slew};
 use weft_proto::media::{DateState, UnitDate};
 use weft_proto::time::WallClock;
 
-/// Dates slew by at most 1/1,000 of path time. Players do not notice 1 ms per one-second segment.
-const SLEW_DIVISOR: i64 = 1_000;
-
-/// The largest slew per segment of any length. Dates have millisecond resolution.
-const STEP_MICROS_MAX: i64 = 900;
-
-/// A larger error is corrected at once, because spreading it would take hours.
-const FAR_MICROS: i64 = 10_000_000;
+/// A longer segment slews no further, which is by 0.9 ms. Dates have millisecond resolution.
+const SLEWED_MICROS_MAX: i64 = 900_000;
 
 /// After this much silence, the burst of a new publisher cannot be dated before the path's last segment.
 const SILENCE_MICROS: i64 = 20_000_000;
@@ -62,15 +56,9 @@ impl SegmentDates {
         let zero = self.last.map_or(date.zero, |last| {
             let step = skew_micros.saturating_sub(last.skew_micros);
             let is_step = step.saturating_abs() > CLOCK_STEP_MICROS;
-            let zero = last.zero_micros.saturating_add(if is_step { step } else { 0 });
-            let error = date.after_burst().map_or(0, |target| target.unix_micros().saturating_sub(zero));
-            let slew_max = (dts_micros.saturating_sub(last.dts_micros).max(0) / SLEW_DIVISOR).min(STEP_MICROS_MAX);
-            let is_far = error.saturating_abs() > FAR_MICROS;
-            WallClock::from_unix_micros(zero.saturating_add(if is_far {
-                error
-            } else {
-                error.clamp(-slew_max, slew_max)
-            }))
+            let zero = WallClock::from_unix_micros(last.zero_micros.saturating_add(if is_step { step } else { 0 }));
+            let elapsed_micros = dts_micros.saturating_sub(last.dts_micros).min(SLEWED_MICROS_MAX);
+            slew(zero, date.after_burst().unwrap_or(zero), elapsed_micros)
         });
         self.follow(zero, dts_micros, skew_micros);
         zero

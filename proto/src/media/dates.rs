@@ -39,6 +39,12 @@ const BURST_GAIN_MICROS: i64 = 100_000;
 /// A first burst that lasts longer is taken for a file upload, which is dated from its first unit.
 const BURST_MICROS_MAX: i64 = 6_000_000;
 
+/// Dates slew by at most 1/1,000 of path time. Players do not notice 1 ms per second.
+const SLEW_DIVISOR: i64 = 1_000;
+
+/// A larger error is corrected at once, because spreading it would take hours.
+const SLEW_MICROS_MAX: i64 = 10_000_000;
+
 /// The date of a unit, which is `zero` plus its path time. It is packed, because every log entry has one.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[repr(Rust, packed)]
@@ -217,6 +223,16 @@ impl DateEstimator {
         }
         zero
     }
+}
+
+/// Moves `zero` as far towards `target` as players tolerate within this much path time.
+pub fn slew(zero: WallClock, target: WallClock, elapsed_micros: i64) -> WallClock {
+    let error = target.unix_micros().saturating_sub(zero.unix_micros());
+    if error.saturating_abs() > SLEW_MICROS_MAX {
+        return target;
+    }
+    let step_max = elapsed_micros.max(0) / SLEW_DIVISOR;
+    WallClock::from_unix_micros(zero.unix_micros() + error.clamp(-step_max, step_max))
 }
 
 const fn date(zero_micros: i64, state: DateState) -> UnitDate {

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use weft_cluster::stream::Delivery;
+use weft_proto::media::dates::slew;
 use weft_proto::media::{Track, TrackId, Tracks};
 use weft_proto::rtp::HEADER_BYTES;
 use weft_proto::rtp::rtcp::SenderInfo;
@@ -29,12 +30,6 @@ pub struct ReaderTrack {
     /// Payload bytes sent.
     pub octets: u32,
 }
-
-/// Steady reports move by at most one part in this many of the time, which is less than an audio frame for each report.
-const SLEW_DIVISOR: i64 = 1_000;
-
-/// A larger correction is not spread, because that would take hours.
-const SLEW_MICROS_MAX: i64 = 10_000_000;
 
 /// The packets of one unit as sent to this reader.
 #[derive(Debug)]
@@ -78,7 +73,7 @@ pub struct RtpReader {
     is_report_due: bool,
     /// Whether the reader moves its timestamps with each report, so that corrections must be spread.
     needs_steady_reports: bool,
-    /// The path time up to which they have been.
+    /// The path time up to which corrections have been spread.
     slewed_until: Option<i64>,
 }
 
@@ -191,14 +186,11 @@ impl RtpReader {
     fn follow(&mut self, zero: WallClock, dts_micros: i64) {
         let slewed_until = self.slewed_until.unwrap_or(dts_micros);
         self.slewed_until = Some(slewed_until.max(dts_micros));
-        let error = |known: WallClock| zero.unix_micros().saturating_sub(known.unix_micros());
-        match self.zero {
-            Some(known) if self.needs_steady_reports && error(known).saturating_abs() < SLEW_MICROS_MAX => {
-                let slew_max = dts_micros.saturating_sub(slewed_until).max(0) / SLEW_DIVISOR;
-                self.zero =
-                    Some(WallClock::from_unix_micros(known.unix_micros() + error(known).clamp(-slew_max, slew_max)));
+        match &mut self.zero {
+            Some(known) if self.needs_steady_reports => {
+                *known = slew(*known, zero, dts_micros.saturating_sub(slewed_until));
             }
-            _ => self.is_report_due |= self.zero.replace(zero) != Some(zero),
+            known => self.is_report_due |= known.replace(zero) != Some(zero),
         }
     }
 

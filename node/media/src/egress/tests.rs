@@ -5,9 +5,11 @@ use std::sync::Arc;
 use weft_cluster::Subscription;
 use weft_cluster::stream::{Delivery, Entry};
 use weft_proto::id::Position;
-use weft_proto::media::Tracks;
+use weft_proto::media::{DateState, Tracks, UnitDate};
+use weft_proto::time::WallClock;
 
 use super::rtp::{PacketRetention, RtpEgress, RtpEgresses};
+use super::rtp_reader::RtpReader;
 use super::ts::{TsEgresses, TsReader};
 use crate::testing::{SDP, delivered, delivered_on};
 
@@ -101,6 +103,28 @@ async fn old_units_do_not_displace_new_ones() {
     let egress = RtpEgress::new(subscription.tracks(), 1200, PacketRetention { bytes_max: 3_500, retransmits: false });
     let sent = [7, 9, 0, 8, 1].map(|index| Arc::downgrade(&egress.pack(&all[index].entry)));
     assert_eq!(sent.map(|packed| packed.upgrade().is_some()), [true, true, false, true, false]);
+}
+
+#[actix::test]
+async fn steady_reports_spread_a_corrected_date() {
+    const ZERO: i64 = 1_800_000_000_000_000;
+    let (subscription, mut all) = delivered(&[160; 51]).await;
+    // After the first of a second's units, the dates move by half a second.
+    for (index, delivery) in all.iter_mut().enumerate() {
+        let zero = WallClock::from_unix_micros(if index == 0 { ZERO } else { ZERO + 500_000 });
+        Arc::make_mut(&mut delivery.entry).date = UnitDate { zero, state: DateState::Firm };
+    }
+    for (is_steady, expected_millis) in [(false, 500), (true, 1)] {
+        let egress = Arc::new(RtpEgress::new(subscription.tracks(), 1200, PacketRetention::SHARING));
+        let mut reader = RtpReader::with_setup(egress, subscription.tracks(), None, |_, _| Some((0, 0)));
+        if is_steady {
+            reader.keep_reports_steady();
+        }
+        all.iter().for_each(|delivery| drop(reader.number(delivery)));
+        let report = reader.sender_info(reader.tracks().next().unwrap().1).unwrap();
+        let moved = report.ntp.to_wall().unix_micros() - all[50].entry.dts_micros - ZERO;
+        assert_eq!((moved + 500) / 1_000, expected_millis);
+    }
 }
 
 fn mux_all<'a>(reader: &mut TsReader, deliveries: impl IntoIterator<Item = &'a Delivery>) -> Vec<bytes::Bytes> {

@@ -48,8 +48,6 @@ fn slow_clock_is_reported() {
     let _limit = Deadline::seconds(120);
     let server = Server::start();
     publish_during(&server, 0, 128, || {
-        // The clock is measured for half a minute.
-        sleep(Duration::from_secs(30));
         wait_start(server.api_address(), "trackRescaled", &["audio clock", "% slow"]);
     });
     wait_end(server.api_address(), "trackRescaled");

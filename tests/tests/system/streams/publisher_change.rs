@@ -2,8 +2,12 @@
 
 use std::time::{Duration, Instant};
 
+use weft_proto::rtsp::machine::ClientMachine;
+use weft_proto::rtsp::{Channels, LowerTransport, Transport};
 use weft_tests::deadline::Deadline;
 use weft_tests::live::VideoReader;
+use weft_tests::publisher::{claim, claim_with};
+use weft_tests::rtsp::Connection;
 use weft_tests::server::Server;
 use weft_tests::sys::Signal;
 use weft_tests::{ffmpeg, wait};
@@ -93,4 +97,20 @@ fn readers_end_when_hold_expires<P: Protocol>() {
     };
     assert!(P::END_OF_STREAM.is_none_or(|expected| ended == expected), "{ended}");
     wait::until("the path to be removed", 10, || server.path(P::PATH).is_none().then_some(()));
+}
+
+#[test]
+fn reader_with_an_outdated_description_is_refused() {
+    const OTHER_CODEC: &str =
+        "v=0\r\no=- 0 0 IN IP4 127.0.0.1\r\ns=-\r\nt=0 0\r\nm=audio 0 RTP/AVP 8\r\na=control:trackID=0\r\n";
+    let server = Server::start();
+    let _first = claim(server.rtsp_address(), "cam").unwrap();
+    let mut reader = Connection::open(server.rtsp_address(), &server.rtsp("cam"), None).unwrap();
+    assert!(reader.ask(ClientMachine::describe).unwrap().status.is_success());
+
+    let _second = claim_with(server.rtsp_address(), "cam", OTHER_CODEC).unwrap();
+    let interleaved = Some(Channels { rtp: 0, rtcp: 1 });
+    let offer = Transport { lower: LowerTransport::Tcp, interleaved, ..Transport::default() };
+    assert!(reader.ask(|machine| machine.setup("trackID=0", &offer)).unwrap().status.is_success());
+    assert_eq!(reader.ask(ClientMachine::play).unwrap().status.code(), 503);
 }
