@@ -1,7 +1,8 @@
 //! The Raft log on disk: a redb file with one table for entries and one for metadata.
 
-use std::fs::{self, File, TryLockError};
+use std::fs::{self, File};
 use std::io::{self, Read as _};
+use std::ops::Bound;
 use std::path::Path;
 
 use redb::backends::{FileBackend, InMemoryBackend};
@@ -59,7 +60,9 @@ impl LogFile {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(DiskImage::default()),
             file => file?,
         };
-        if matches!(file.try_lock_shared(), Err(TryLockError::WouldBlock)) {
+        // redb locks ranges of bytes, which a lock on the whole file would not notice.
+        let lock = FileBackend::new(file.try_clone()?);
+        if matches!(lock.try_lock_shared_range(Bound::Unbounded, Bound::Unbounded), Ok(false)) {
             return Err(opening(path, DatabaseError::DatabaseAlreadyOpen));
         }
         let mut bytes = Vec::new();

@@ -108,7 +108,7 @@ pub(super) fn moved(to: &str) -> HttpResponse {
 
 fn located(status: StatusCode, to: &str) -> HttpResponse {
     let mut response = Response::new(Body::default());
-    match HeaderValue::from_str(to) {
+    match HeaderValue::from_bytes(to.as_bytes()) {
         Ok(to) => {
             *response.status_mut() = status;
             response.headers_mut().insert(LOCATION, to);

@@ -95,7 +95,7 @@ pub(crate) fn ok(content_type: &'static str, body: Body) -> WebResponse {
 
 pub(crate) fn redirect(to: &str) -> Result<WebResponse, WebError> {
     let mut response = empty(StatusCode::TEMPORARY_REDIRECT, [(CACHE_CONTROL, NO_CACHE)]);
-    response.headers_mut().insert(LOCATION, HeaderValue::from_str(to).map_err(WebError::bad_request)?);
+    response.headers_mut().insert(LOCATION, HeaderValue::from_bytes(to.as_bytes()).map_err(WebError::bad_request)?);
     Ok(response)
 }
 

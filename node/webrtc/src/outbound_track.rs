@@ -357,7 +357,7 @@ mod tests {
             let numbers: Vec<_> = extensions(&restored).map(|(_, value)| transport_sequence(value)).collect();
             assert_eq!(numbers, [Some(number)], "RTX gets a new transport-wide number");
             let [restored, original] = [&restored, &original].map(|packet| Packet::parse(packet.clone()).unwrap());
-            assert_eq!((restored.sequence, restored.payload), (original.sequence, original.payload.clone()));
+            assert_eq!((restored.sequence, restored.payload), (original.sequence, original.payload));
         }
     }
 

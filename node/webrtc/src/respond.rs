@@ -122,7 +122,7 @@ pub(super) fn nothing() -> HttpResponse {
 /// 302 or 307: a redirect.
 pub(super) fn located(status: StatusCode, to: &str) -> HttpResponse {
     let mut response = Response::new(Body::default());
-    match HeaderValue::from_str(to) {
+    match HeaderValue::from_bytes(to.as_bytes()) {
         Ok(to) => {
             *response.status_mut() = status;
             response.headers_mut().insert(LOCATION, to);
@@ -208,7 +208,7 @@ pub(super) fn link_ice_servers(headers: &mut HeaderMap, servers: &[IceServer]) {
             let (username, password) = (quoted(&username), quoted(&password));
             link += &format!("; username=\"{username}\"; credential=\"{password}\"; credential-type=\"password\"");
         }
-        if let Ok(link) = HeaderValue::from_str(&link) {
+        if let Ok(link) = HeaderValue::from_bytes(link.as_bytes()) {
             headers.append(LINK, link);
         }
     }

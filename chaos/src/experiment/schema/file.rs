@@ -33,7 +33,10 @@ pub(crate) fn parse(text: &str) -> Result<Vec<Experiment>> {
     let sources: Vec<Value> = serde_saphyr::from_str_multiple(text).map_err(|error| error.to_string())?;
     // Check the kind first: errors about the fields of an unsupported kind would be confusing.
     sources.iter().try_for_each(|source| super::chaos_mesh::check_kind(source["kind"].as_str()))?;
-    let mut experiments: Vec<Experiment> = serde_saphyr::from_str_multiple(text).map_err(|error| error.to_string())?;
+    // Chaos Mesh writes some numbers as strings.
+    let options = serde_saphyr::options! { coerce_quoted_scalars: true };
+    let mut experiments: Vec<Experiment> =
+        serde_saphyr::from_str_multiple_with_options(text, options).map_err(|error| error.to_string())?;
     for (experiment, source) in experiments.iter_mut().zip(sources) {
         experiment.source = source;
         experiment.adopt_spec()?;

@@ -220,7 +220,7 @@ pub(super) fn with_missing_nodes(missing: &MissingNodes, mut response: Response)
     let names = missing.iter().map(String::as_str).collect::<Vec<_>>().join(",");
     // A label with a line break is not a valid header value. Lists also report it in their body.
     if !missing.is_empty()
-        && let Ok(names) = HeaderValue::from_str(&names)
+        && let Ok(names) = HeaderValue::from_bytes(names.as_bytes())
     {
         response.headers_mut().insert(MISSING_NODES, names);
     }

@@ -92,7 +92,7 @@ pub(super) fn interval_headers(interval: &Range<i64>, gaps: impl Iterator<Item =
 
 /// Adds a header that names the nodes whose recordings may be missing, as the API does.
 pub(super) fn name_missing(missing: &BTreeSet<String>, mut response: Response) -> Response {
-    let labels = HeaderValue::from_str(&Vec::from_iter(missing.clone()).join(","));
+    let labels = HeaderValue::from_bytes(Vec::from_iter(missing.clone()).join(",").as_bytes());
     if let Some(labels) = labels.ok().filter(|labels| !labels.is_empty()) {
         response.headers_mut().insert("weft-missing-nodes", labels);
     }

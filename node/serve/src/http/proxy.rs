@@ -181,7 +181,8 @@ mod tests {
         let header = header.map(|name| name.parse().unwrap());
         let trust = ProxyTrust { proxies: &proxies, header: header.as_ref(), admits_by_address };
         let lines = lines.iter().map(|line| line.split_once(": ").unwrap());
-        let headers = lines.map(|(name, value)| (name.parse().unwrap(), value.parse().unwrap())).collect();
+        let headers =
+            lines.map(|(name, value)| (name.parse().unwrap(), value.as_bytes().try_into().unwrap())).collect();
         let peer = SocketAddr::new(peer.parse().unwrap(), 1);
         [ProxyTrust::client, ProxyTrust::admin_client]
             .map(|find| find(&trust, peer, Version::HTTP_11, &headers).ip().to_string())

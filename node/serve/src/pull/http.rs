@@ -163,7 +163,7 @@ pub fn basic(url: &Url) -> Option<HeaderValue> {
 
 /// Builds a header value that is marked as sensitive.
 pub fn secret(text: &str) -> Option<HeaderValue> {
-    let mut value = HeaderValue::try_from(text).ok()?;
+    let mut value = HeaderValue::from_bytes(text.as_bytes()).ok()?;
     value.set_sensitive(true);
     Some(value)
 }
