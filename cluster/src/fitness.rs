@@ -42,7 +42,7 @@ pub enum Task {
 }
 
 /// Why a node is not fit for a task. The message continues "the node".
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, thiserror::Error)]
 pub enum Unfit {
     /// It is a witness.
     #[error("is a witness")]
@@ -81,8 +81,8 @@ pub(crate) struct RoleLimits {
 /// How well a node would run a source. Greater is better, and footage outranks viewers on other nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct SourceFitness {
-    records: bool,
-    relays: bool,
+    pub(crate) records: bool,
+    pub(crate) relays: bool,
 }
 
 /// One node's knowledge of the fitness of all. Clones share state.

@@ -260,7 +260,7 @@ fn cluster_modules_use_only_lower_layers() {
         "membership::config",
         "membership::edge membership::fleet membership::health membership::pool",
         "membership::paths",
-        "membership::leader",
+        "membership::leader membership::mover",
         "membership::apply_notifier membership::status",
         "membership::role membership::spare_voters",
         "membership::member",

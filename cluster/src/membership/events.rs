@@ -30,7 +30,7 @@ pub trait OwnershipEvents: Send + Sync + 'static {
         false
     }
 
-    /// The paths with always-on sources. The leader assigns each of them to a node.
+    /// The paths with always-on sources, sorted. The leader assigns each of them to a node.
     fn sources(&self) -> Arc<[PathName]> {
         Arc::default()
     }

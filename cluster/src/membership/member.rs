@@ -123,6 +123,12 @@ impl<T: Transport> Member<T> {
         &self.shared.consensus
     }
 
+    /// Creates this node's mover.
+    #[cfg(test)]
+    pub(crate) fn mover(&self) -> Arc<super::mover::Mover> {
+        super::mover::Mover::new(self.id(), self.consensus().state().clone(), self.shared.rules.clone())
+    }
+
     /// This node's id.
     pub fn id(&self) -> NodeId {
         self.shared.id

@@ -5,7 +5,7 @@
 //! | Modules | Job |
 //! |---|---|
 //! | `events`, `exit`, `transport`; `config` | Shared types |
-//! | `edge`, `fleet`, `health`, `pool`; `paths`; `leader`; `status`, `spare_voters` | State and decisions, by subject |
+//! | `edge`, `fleet`, `health`, `pool`; `paths`; `leader`, `mover`; `status`, `spare_voters` | State and decisions, by subject |
 //! | `apply_notifier`; `role`; `member`; `in_role` | [`Member`], which holds that state |
 //! | `tasks` | What a member does: its tick, its messages and its proposals |
 //! | `bootstrap` | Forming and joining a cluster; certificates |
@@ -23,6 +23,7 @@ mod health;
 mod in_role;
 mod leader;
 mod member;
+mod mover;
 mod paths;
 mod pool;
 mod role;
@@ -54,6 +55,9 @@ pub use health::loads::LOAD_INTERVAL;
 #[cfg(test)]
 pub(crate) use leader::voters::VoterPlanner;
 pub use member::Member;
+pub use mover::{
+    BalancePlan, Balancer, LocalSource, MOVE_TIMEOUT, MovableGroup, Move, MoveHost, MoveReason, Mover, SourceCondition,
+};
 pub use paths::history::{OwnerChangeReason, OwnershipHistory, PathHistory};
 pub use status::{Detour, MemberStatus, NodeStatus};
 pub use tasks::level::LevelError;

@@ -1,6 +1,7 @@
 //! The handle through which the rest of the node reaches the cluster thread.
 
 use std::future::Future;
+use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::{mpsc, oneshot};
@@ -11,6 +12,7 @@ use crate::identity::TlsIdentity;
 use crate::membership::bootstrap::rekey::{RekeyError, RekeySender};
 use crate::membership::health::loads::LoadBoard;
 use crate::membership::member::Member;
+use crate::membership::mover::Mover;
 use crate::membership::paths::source_rules::SourceRules;
 use crate::membership::status::MemberStatus;
 use crate::membership::tasks::level::LevelError;
@@ -106,6 +108,11 @@ impl Cluster {
     /// Returns where a path's source may run.
     pub fn source_rule(&self, path: &PathName) -> SourceRule {
         self.rules.of(path)
+    }
+
+    /// Creates this node's mover. There must be only one.
+    pub fn mover(&self) -> Arc<Mover> {
+        Mover::new(self.id, self.state.clone(), self.rules.clone())
     }
 
     /// The control connections to the other nodes.

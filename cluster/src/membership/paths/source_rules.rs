@@ -16,7 +16,7 @@ use crate::placement::{PlacementCandidate, Source, TranscoderNode, place_transco
 #[derive(Clone, Default)]
 pub(crate) struct SourceRules {
     events: Option<Arc<dyn OwnershipEvents>>,
-    loads: LoadBoard,
+    pub(crate) loads: LoadBoard,
     pub(crate) fitness: Fitness,
 }
 
@@ -29,14 +29,19 @@ impl SourceRules {
         self.events.as_ref().and_then(|events| events.source_rule(path)).unwrap_or_default()
     }
 
+    /// The paths that are pulled from the same device, sorted and including this one.
+    pub(crate) fn device_paths(&self, path: &PathName) -> Vec<PathName> {
+        self.events.as_ref().map(|events| events.device_paths(path)).unwrap_or_default()
+    }
+
     /// The other paths that are pulled from the same device.
     pub(crate) fn siblings(&self, path: &PathName) -> Vec<PathName> {
-        let mut paths = self.events.as_ref().map(|events| events.device_paths(path)).unwrap_or_default();
+        let mut paths = self.device_paths(path);
         paths.retain(|other| other != path);
         paths
     }
 
-    /// The paths with always-on sources.
+    /// The paths with always-on sources, sorted.
     pub(crate) fn always_on(&self) -> Arc<[PathName]> {
         self.events.as_ref().map(|events| events.sources()).unwrap_or_default()
     }
