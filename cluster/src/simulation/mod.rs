@@ -14,6 +14,7 @@
 //! `WEFT_SEEDS=10000 tests/run measure drawn_seeds` runs more seeds than the default.
 //! `WEFT_SEED=17` runs one seed and prints its events; add `RUST_LOG=openraft=debug` for Raft's logs.
 
+mod cameras;
 mod checker;
 mod clients;
 mod disk;
@@ -24,6 +25,7 @@ mod fleet;
 mod fleet_test;
 mod joining;
 mod links;
+mod moves_test;
 mod net;
 mod node;
 mod operator_test;

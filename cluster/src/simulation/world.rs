@@ -13,6 +13,7 @@ use tokio::task::{LocalSet, spawn_local};
 use tokio::time::{Instant, sleep};
 use weft_proto::id::PathName;
 
+use super::cameras::{Cameras, PulledCameras};
 use super::checker::{Checker, Coverage, paths, sources};
 use super::clients::{Readers, SimClients};
 use super::disk::{DiskCopy, SimDisk};
@@ -87,6 +88,8 @@ pub(super) struct World {
     pub(super) copy: Option<SimMachine>,
     /// An earlier state of the edge's disk.
     pub(super) image: Option<DiskCopy>,
+    /// If set, the nodes pull these cameras instead of the usual sources, and move them.
+    pub(super) cameras: Option<Arc<Cameras>>,
     readers: Readers,
     processes: u64,
     options: Options,
@@ -135,6 +138,7 @@ impl World {
             next_id: 1,
             copy: None,
             image: None,
+            cameras: None,
             readers: Readers::default(),
             processes: 0,
             options,
@@ -197,6 +201,7 @@ impl World {
         let registry = Arc::new(SimRegistry::of(id));
         self.readers.borrow_mut().insert(host, (process, registry.clone()));
         machine.registry = registry.clone();
+        let cameras = self.cameras.clone().map(|cameras| (cameras, Arc::<PulledCameras>::default()));
         let config = MemberConfig {
             id,
             facts: machine.facts.clone().unwrap_or_else(|| facts(id)),
@@ -206,7 +211,10 @@ impl World {
             disk: Arc::new(machine.disk.clone()),
             transport: SimTransport { node: host, net: self.net.clone() },
             clock: Clock::simulated(machine.wall_start),
-            events: registry.clone(),
+            events: match &cameras {
+                Some((_, pulled)) => pulled.clone(),
+                None => registry.clone(),
+            },
             observer: Some(self.checker.observer(id)),
         };
         let (disk, place, founds) = (machine.disk.clone(), machine.member.clone(), machine.founds.clone());
@@ -246,7 +254,9 @@ impl World {
                 });
             }
             *place.borrow_mut() = Some(member.clone());
-            if !idle {
+            if let Some((cameras, pulled)) = cameras {
+                cameras.connect(member.clone(), pulled, net);
+            } else if !idle {
                 let node = SimNode { member: member.clone(), registry, checker: checker.clone() };
                 SimClients { node, net, readers }.start(seed);
             }
