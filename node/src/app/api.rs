@@ -66,7 +66,7 @@ impl NodeApi {
         moves: Arc<SourceMoves>,
         collections: Vec<Collection>,
     ) -> Self {
-        let drain = Drain::new(services.fabric.clone(), cluster.clone());
+        let drain = Drain::new(services.fabric.clone(), cluster.clone(), moves.is_draining.clone());
         Self {
             fabric: services.fabric.clone(),
             services: services.clone(),
@@ -323,7 +323,7 @@ impl ApiSource for NodeApi {
     }
 
     fn take_source(&self, path: &PathName, is_pinned: bool) -> bool {
-        self.moves.take(path, is_pinned)
+        self.moves.start_taking(path, is_pinned)
     }
 
     fn collections(&self) -> &[Collection] {

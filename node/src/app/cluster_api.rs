@@ -23,7 +23,7 @@ use weft_proto::time::WallClock;
 
 use super::configuration::ConfigManager;
 use super::key_holders::is_last_holder;
-use super::offers::SourceOffers;
+use super::moves::SourceMoves;
 use super::problems::links;
 use super::problems::members::{self, Members};
 use super::sites;
@@ -35,7 +35,7 @@ pub(super) struct ClusterApi {
     node: String,
     /// `None` on a standalone node.
     relays: Option<Relays>,
-    offers: Arc<SourceOffers>,
+    moves: Arc<SourceMoves>,
     pub(super) config: Arc<ConfigManager>,
 }
 
@@ -60,10 +60,10 @@ impl ClusterApi {
         history: Arc<OwnershipHistory>,
         node: String,
         relays: Option<Relays>,
-        offers: Arc<SourceOffers>,
+        moves: Arc<SourceMoves>,
         config: Arc<ConfigManager>,
     ) -> Self {
-        Self { cluster, history, node, relays, offers, config }
+        Self { cluster, history, node, relays, moves, config }
     }
 
     /// Refers a change to the core nodes, unless this node is one.
@@ -285,7 +285,7 @@ impl ClusterSource for ClusterApi {
     fn why(&self, path: PathName) -> ClusterFuture<'_, WhyView> {
         async move {
             self.refresh().await;
-            let (attempts, rule) = (self.offers.attempts(&path).await, self.cluster.source_rule(&path));
+            let (attempts, rule) = (self.moves.failed_offers(&path).await, self.cluster.source_rule(&path));
             let state = self.cluster.state().read();
             let placement = sites::describe_rule(&state, &rule, &path);
             let nobody = || {

@@ -2,21 +2,18 @@
 //! leadership, hands over the paths that can move, asks clients to leave, and disconnects the rest at the deadline.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use tokio::sync::{Mutex, watch};
 use tokio::time::{sleep, sleep_until};
 use tracing::{info, warn};
-use weft_admin::api::{DrainCommand, DrainView, TakeSource};
-use weft_base::query;
-use weft_cluster::fitness::Task;
+use weft_admin::api::{DrainCommand, DrainView};
 use weft_cluster::membership::Cluster;
-use weft_cluster::ownership::{MemberState, OwnedBy, OwnershipClient as _};
+use weft_cluster::ownership::MemberState;
 use weft_cluster::task::spawn_local;
 use weft_cluster::trace::{SpanKey, Trace};
 use weft_cluster::{Fabric, Occupants};
-
-use super::moves::DrainQueue;
 
 /// Controls this node's drain. Cheap to clone.
 #[derive(Clone)]
@@ -30,6 +27,8 @@ struct DrainContext {
     cluster: Cluster,
     /// Held while a drain state is being committed.
     commit_lock: Arc<Mutex<()>>,
+    /// Tells the mover to give the sources away.
+    moves_sources: Arc<AtomicBool>,
 }
 
 /// The most recently requested state.
@@ -55,8 +54,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 impl Drain {
     /// Must be called on the control thread, where the drain task runs.
-    pub(super) fn new(fabric: Fabric, cluster: Cluster) -> Self {
-        let shared = Arc::new(DrainContext { fabric, cluster, commit_lock: Arc::default() });
+    pub(super) fn new(fabric: Fabric, cluster: Cluster, moves_sources: Arc<AtomicBool>) -> Self {
+        let shared = Arc::new(DrainContext { fabric, cluster, commit_lock: Arc::default(), moves_sources });
         let (wanted, requests) = watch::channel(DrainTarget::Nothing);
         spawn_local(shared.clone().run(requests));
         Self { shared, wanted: Arc::new(wanted) }
@@ -149,6 +148,7 @@ impl DrainContext {
             DrainTarget::Full(trace) => {
                 // The delay may have ended while the request was being handled.
                 self.fabric.undrain();
+                self.moves_sources.store(false, Ordering::Relaxed);
                 self.commit(false, trace).await;
             }
         }
@@ -183,7 +183,6 @@ impl DrainContext {
             span.fail("leadership not transferred yet");
             warn!("Raft leadership not transferred yet");
         }
-        let mut queue = DrainQueue::default();
         loop {
             match self.cluster.hand_to_standbys(COMMIT_TIMEOUT).await {
                 Ok(0) => {}
@@ -193,29 +192,18 @@ impl DrainContext {
                 }
                 Err(error) => warn!(%error, "standbys cannot be promoted yet"),
             }
-            self.move_sources(&mut queue, trace).await;
+            self.move_sources(trace);
             sleep(POLL_INTERVAL).await;
         }
     }
 
-    /// Asks other nodes to take over the next sources. They connect first and then take ownership.
-    async fn move_sources(&self, queue: &mut DrainQueue, trace: Trace<'_>) {
-        let (now, mut _span) = (Instant::now(), None);
-        if queue.needs_refill(now) {
-            let mut moves = self.cluster.sources_elsewhere();
-            moves.retain(|(path, _)| self.fabric.is_movable(path));
-            if !moves.is_empty() {
-                info!(sources = moves.len(), "moving sources to other nodes");
-                _span = Some(trace.span("move sources").set_number("weft.count", moves.len() as u64));
-            }
-            let fit = self.cluster.nodes_fit_for(Task::Own);
-            queue.refill(moves, |node| fit.contains(&node), now);
+    /// Lets the mover begin. Any earlier, its claims would time out during the election, or race with the standbys'.
+    fn move_sources(&self, trace: Trace<'_>) {
+        let sources = self.fabric.assignments().borrow().len();
+        if !self.moves_sources.swap(true, Ordering::Relaxed) && sources > 0 {
+            info!(sources, "moving sources to other nodes");
+            trace.span("move sources").set_number("weft.count", sources as u64);
         }
-        let wave = queue.next_wave(|path| self.cluster.standing(path).owner == OwnedBy::This, now);
-        let questions =
-            wave.iter().map(|(path, to)| (*to, TakeSource { path: path.to_string(), pinned: false })).collect();
-        // Moves that time out or are refused are retried in the next round.
-        query::ask_each(&self.cluster, questions, COMMIT_TIMEOUT).await;
     }
 
     /// Disconnects the remaining clients at the deadline.

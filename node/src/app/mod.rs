@@ -23,7 +23,6 @@ mod lone_node;
 mod memory;
 mod moves;
 mod node_plan;
-mod offers;
 mod peer_queries;
 mod pool;
 mod preflight;
@@ -39,6 +38,7 @@ mod standby_sources;
 mod start;
 mod startup_log;
 mod storage;
+mod transcoders;
 mod watch;
 
 use std::io;

@@ -68,8 +68,6 @@ pub(super) fn add_queries(backends: &ApiBackends, cluster: &Cluster, router: &mu
     let services = &backends.node.services;
     let source: Arc<dyn ApiSource> = backends.node.clone();
     api::add_queries(&source, &backends.auth, &services.audit, router);
-    backends.balance.moves.add_queries(router);
-    backends.balance.rebalancer.add_queries(router);
     backends.config.add_queries(router);
     backends.finder.add_queries(router);
     backends.problems.add_queries(router);

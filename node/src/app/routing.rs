@@ -10,21 +10,19 @@ use weft_config::section::viewer_urls;
 use weft_proto::id::PathName;
 use weft_serve::http::authority;
 
-use super::moves::{Rebalancer, SourceMoves};
+use super::moves::SourceMoves;
 use super::sites;
 
-/// Chooses nodes for viewers, and passes requests on to the rebalancer.
+/// Chooses nodes for viewers, and passes requests for rebalancing on.
 pub(super) struct BalanceApi {
     cluster: Cluster,
     policy: Arc<ConfigPolicy>,
-    pub(super) moves: Arc<SourceMoves>,
-    pub(super) rebalancer: Arc<Rebalancer>,
+    moves: Arc<SourceMoves>,
 }
 
 impl BalanceApi {
-    /// Also starts the rebalancer on this thread.
-    pub(super) fn new(cluster: Cluster, policy: Arc<ConfigPolicy>, moves: Arc<SourceMoves>) -> Self {
-        Self { cluster, policy, rebalancer: Rebalancer::start(moves.clone()), moves }
+    pub(super) const fn new(cluster: Cluster, policy: Arc<ConfigPolicy>, moves: Arc<SourceMoves>) -> Self {
+        Self { cluster, policy, moves }
     }
 
     /// Explains why no node was found.
@@ -62,7 +60,7 @@ impl BalanceSource for BalanceApi {
             if let Some(referral) = sites::referral(&self.cluster) {
                 return Err(ClusterError::Conflict(referral));
             }
-            self.rebalancer.clone().request(starts).await
+            self.moves.rebalance(starts).await
         }
         .boxed()
     }

@@ -2,11 +2,9 @@
 
 use std::time::Duration;
 
-use weft_proto::id::PathName;
-
 use super::cluster::Cluster;
 use crate::fitness::Task;
-use crate::ownership::{Entry, EntryResponse, NodeId, PublisherKind};
+use crate::ownership::{Entry, EntryResponse};
 use crate::raft::ProposeError;
 
 impl Cluster {
@@ -46,24 +44,5 @@ impl Cluster {
             self.propose(entry, within).await?;
         }
         Ok(count)
-    }
-
-    /// The sources that this node pulls, each with the node that should take it over.
-    pub fn sources_elsewhere(&self) -> Vec<(PathName, NodeId)> {
-        let state = self.state.read();
-        let others = self.rules.candidates(&state, Some(self.id));
-        let pulled = state
-            .paths()
-            .owned_by(self.id)
-            .filter(|(_, ownership)| ownership.owner.is_some_and(|owner| owner.kind == PublisherKind::Pulled));
-        let paths: Vec<&PathName> = pulled.map(|(path, _)| path).collect();
-        let nodes = self.rules.choose(&state, &paths, &others);
-        let standby = |path: &PathName| {
-            let fittest = self.rules.fittest(&state, path, &others);
-            state.paths().get(path)?.standby_among(|node| fittest.iter().any(|it| it.node == node))
-        };
-        let placed =
-            paths.into_iter().zip(nodes).filter_map(|(path, node)| Some((path.clone(), standby(path).or(node)?)));
-        placed.collect()
     }
 }

@@ -26,7 +26,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 impl SourceMoves {
     /// Starts the handover, if the source is exclusive. Returns whether it did.
     pub(super) fn take_exclusive(self: &Arc<Self>, path: &PathName) -> bool {
-        let (rule, owner) = (self.cluster.source_rule(path), self.offers.owner(path));
+        let (rule, owner) = (self.cluster.source_rule(path), self.owner(path));
         let state = self.cluster.state().read();
         let is_wanted = rule.is_exclusive && rule.permits_path(&state, self.cluster.id(), path);
         let Some(owner) = owner.filter(|owner| is_wanted && *owner != self.cluster.id()) else {
@@ -40,7 +40,7 @@ impl SourceMoves {
         if self.ask(owner, SuspendSource { path: path.to_string() }, SUSPEND_TIMEOUT).await != Some(true) {
             return;
         }
-        if let Err(error) = self.offers.take(&path, false).await {
+        if let Err(error) = self.take(&path, false).await {
             warn!(%path, "cannot take over the source: {error}");
             if timeout(SUSPEND_TIMEOUT, self.sources.disconnected(&path)).await.is_ok() {
                 self.ask(owner, ResumeSource { path: path.to_string() }, SUSPEND_TIMEOUT).await;

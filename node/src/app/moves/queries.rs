@@ -5,14 +5,16 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use weft_base::query::{self, Caller, Callers, PeerQuery, QueryRouter};
+use weft_cluster::membership::MovableGroup;
 use weft_cluster::ownership::{NodeId, State};
 use weft_proto::id::PathName;
 
-use super::{MOVE_TIMEOUT, MovableGroup, SourceMoves};
+use super::SourceMoves;
+use super::rebalance::Rebalance;
 
 /// A query that [`SourceMoves`] answers.
 pub(super) trait MoveQuery: PeerQuery {
-    fn answer(self, moves: &Arc<SourceMoves>, from: NodeId) -> impl Future<Output = Option<Self::Response>> + Send;
+    fn answer(self, moves: &Arc<SourceMoves>, from: NodeId) -> impl Future<Output = Option<Self::Response>>;
 }
 
 /// Lists the sources that may move.
@@ -22,21 +24,45 @@ pub(super) struct MovableSources;
 impl PeerQuery for MovableSources {
     const NAME: &str = "movableSources";
     const CALLERS: Callers = Callers::Core;
-    type Response = Vec<MovableGroup>;
+    type Response = Vec<ListedGroup>;
+}
+
+/// A [`MovableGroup`] on the wire.
+#[derive(Serialize, Deserialize)]
+pub(super) struct ListedGroup {
+    targets: Vec<u64>,
+    paths: Vec<String>,
+    devices: Vec<String>,
+}
+
+impl From<MovableGroup> for ListedGroup {
+    fn from(group: MovableGroup) -> Self {
+        let names = |paths: &[PathName]| paths.iter().map(PathName::to_string).collect();
+        let targets = group.targets.iter().map(|node| node.0).collect();
+        Self { targets, paths: names(&group.paths), devices: names(&group.devices) }
+    }
+}
+
+impl From<ListedGroup> for MovableGroup {
+    fn from(group: ListedGroup) -> Self {
+        let paths = |names: &[String]| names.iter().flat_map(|name| PathName::new(name)).collect();
+        let targets = group.targets.into_iter().map(NodeId).collect();
+        Self { targets, paths: paths(&group.paths), devices: paths(&group.devices) }
+    }
 }
 
 impl MoveQuery for MovableSources {
     async fn answer(self, moves: &Arc<SourceMoves>, _: NodeId) -> Option<Self::Response> {
-        Some(moves.movable())
+        Some(moves.mover.movable(&**moves).into_iter().map(Into::into).collect())
     }
 }
 
 /// Takes over a source unless its epoch has changed. The response is the error, if any. Without one, an exclusive
 /// source has only begun to move.
 #[derive(Serialize, Deserialize)]
-struct AdoptSource {
-    path: String,
-    epoch: u64,
+pub(super) struct AdoptSource {
+    pub(super) path: String,
+    pub(super) epoch: u64,
 }
 
 impl PeerQuery for AdoptSource {
@@ -45,7 +71,7 @@ impl PeerQuery for AdoptSource {
     type Response = Option<String>;
 
     fn permits(&self, caller: &Caller, state: &State) -> bool {
-        // A pool node hands over its own transcoded outputs, and an edge the sources that it cannot record.
+        // Pool nodes and edges hand over only their own sources.
         caller.is_among(Callers::Core) || caller.owns(state, &self.path)
     }
 }
@@ -101,21 +127,86 @@ impl MoveQuery for ResumeSource {
     }
 }
 
+/// Has the receiver try the sender's source. The response is the error, if any.
+#[derive(Serialize, Deserialize)]
+pub(super) struct OfferSource {
+    pub(super) path: String,
+    /// The errors of the nodes that have tried it.
+    pub(super) failures: Vec<(u64, String)>,
+}
+
+impl PeerQuery for OfferSource {
+    const NAME: &str = "offerSource";
+    const CALLERS: Callers = Callers::Any;
+    type Response = Option<String>;
+
+    fn permits(&self, caller: &Caller, state: &State) -> bool {
+        caller.scope.contains(&self.path) && caller.owns(state, &self.path)
+    }
+}
+
+impl MoveQuery for OfferSource {
+    async fn answer(self, moves: &Arc<SourceMoves>, _: NodeId) -> Option<Self::Response> {
+        let failures = self.failures.into_iter().map(|(node, error)| (NodeId(node), error)).collect();
+        Some(moves.accept_offer(PathName::new(&self.path).ok()?, failures).await.err())
+    }
+}
+
+/// Lists the errors of the nodes that the source was offered to.
+#[derive(Serialize, Deserialize)]
+pub(super) struct SourceAttempts {
+    pub(super) path: String,
+}
+
+impl PeerQuery for SourceAttempts {
+    const NAME: &str = "sourceAttempts";
+    const CALLERS: Callers = Callers::Any;
+    type Response = Vec<(u64, String)>;
+
+    fn permits(&self, caller: &Caller, _: &State) -> bool {
+        caller.scope.contains(&self.path)
+    }
+}
+
+impl MoveQuery for SourceAttempts {
+    async fn answer(self, moves: &Arc<SourceMoves>, _: NodeId) -> Option<Self::Response> {
+        let errors = moves.mover.failed_offers(&PathName::new(&self.path).ok()?);
+        Some(errors.into_iter().map(|(node, error)| (node.0, error)).collect())
+    }
+}
+
+/// Has the receiver listen for these sources for a while. The response lists those that have a sender.
+#[derive(Serialize, Deserialize)]
+pub(super) struct ListenForSources {
+    pub(super) paths: Vec<String>,
+}
+
+impl PeerQuery for ListenForSources {
+    const NAME: &str = "listenForSources";
+    const CALLERS: Callers = Callers::Any;
+    type Response = Vec<String>;
+
+    fn permits(&self, caller: &Caller, _: &State) -> bool {
+        self.paths.iter().all(|path| caller.scope.contains(path))
+    }
+}
+
+impl MoveQuery for ListenForSources {
+    async fn answer(self, moves: &Arc<SourceMoves>, from: NodeId) -> Option<Self::Response> {
+        Some(moves.listen(from, &self.paths).await)
+    }
+}
+
 impl SourceMoves {
     pub(in crate::app) fn add_queries(self: &Arc<Self>, router: &mut QueryRouter) {
         self.add::<MovableSources>(router);
         self.add::<AdoptSource>(router);
         self.add::<SuspendSource>(router);
         self.add::<ResumeSource>(router);
-    }
-
-    /// Asks a node to take over a source that still has this epoch.
-    pub(super) async fn move_to(self: &Arc<Self>, node: NodeId, path: &PathName, epoch: u64) -> Result<(), String> {
-        match self.ask(node, AdoptSource { path: path.to_string(), epoch }, MOVE_TIMEOUT).await {
-            Some(None) => Ok(()),
-            Some(Some(error)) => Err(error),
-            None => Err("the node did not answer".to_owned()),
-        }
+        self.add::<OfferSource>(router);
+        self.add::<SourceAttempts>(router);
+        self.add::<ListenForSources>(router);
+        self.add::<Rebalance>(router);
     }
 
     /// Sends a query to a node, which may be this one.

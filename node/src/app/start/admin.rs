@@ -19,11 +19,10 @@ use crate::app::cluster_api::ClusterApi;
 use crate::app::configuration::{ConfigManager, LocalEditRequest};
 use crate::app::control::{ApiBackends, ApiServer};
 use crate::app::faults::NodeFaults;
-use crate::app::moves::{self, SourceMoves};
 use crate::app::peer_queries::{self, MeshPeers};
 use crate::app::problems::{self, CheckedParts, SharedFindings};
 use crate::app::routing::BalanceApi;
-use crate::app::{access, cluster, console, hooks, key_holders, load, memory, standby_sources};
+use crate::app::{access, cluster, console, hooks, key_holders, load, memory, standby_sources, transcoders};
 
 /// The parts behind the API, and the servers for metrics and certificates.
 pub(super) struct AdminParts {
@@ -33,7 +32,6 @@ pub(super) struct AdminParts {
     pub(super) edit_requests: mpsc::Receiver<LocalEditRequest>,
     pub(super) reload_failure: SharedFindings,
     board: Arc<ProblemBoard>,
-    moves: Arc<SourceMoves>,
     node_api: Arc<NodeApi>,
 }
 
@@ -56,15 +54,8 @@ impl AdminParts {
         scrapes.add_queries(queries);
         let metrics = MetricsServer::start(config, scrapes, metrics_sockets);
 
-        let moves = SourceMoves::new(
-            cluster.clone(),
-            services.fabric.clone(),
-            media.source_registry.clone(),
-            shared.policy.clone(),
-            media.offers.clone(),
-        );
-        let node_api = node_api(shared, cluster, media, moves.clone());
-        moves::start_transcoders(services.transcoders.clone(), moves.clone());
+        let node_api = node_api(shared, cluster, media);
+        transcoders::start(services.transcoders.clone(), cluster.clone(), media.moves.mover.clone());
         load::start(services.clone(), cluster.clone(), node_api.clone(), pool);
         memory::start(pool);
         node_api.report_readiness(&services.probes);
@@ -78,7 +69,7 @@ impl AdminParts {
         );
 
         let reload_failure = SharedFindings::default();
-        let admin = Self { metrics, acme, configuration, edit_requests, reload_failure, board, moves, node_api };
+        let admin = Self { metrics, acme, configuration, edit_requests, reload_failure, board, node_api };
         admin.start_checks(shared, joined, media);
         admin
     }
@@ -103,7 +94,7 @@ impl AdminParts {
         media.servers.iter().for_each(|server| server.add_queries(&mut queries));
         console.add_queries(&mut queries);
         self.acme.state().add_queries(&mut queries);
-        media.offers.add_queries(&mut queries);
+        media.moves.add_queries(&mut queries);
         key_holders::add_queries(&config.data_dir, &mut queries);
         peer_queries::add_queries(&backends, cluster, &mut queries);
         queries.serve(cluster);
@@ -144,13 +135,13 @@ impl AdminParts {
             joined.history.clone(),
             cluster::name(&shared.effective.config),
             shared.relays.clone(),
-            media.offers.clone(),
+            media.moves.clone(),
             self.configuration.clone(),
         );
         ApiBackends {
             node: self.node_api.clone(),
             cluster: Arc::new(cluster_api),
-            balance: Arc::new(BalanceApi::new(cluster.clone(), shared.policy.clone(), self.moves.clone())),
+            balance: Arc::new(BalanceApi::new(cluster.clone(), shared.policy.clone(), media.moves.clone())),
             config: self.configuration.clone(),
             others: Arc::new(MeshPeers::new(cluster.clone())),
             faults: node_faults(shared, joined, media),
@@ -181,7 +172,7 @@ fn scrape_handler(
     ScrapeHandler::new(sources.with(media.forward_registry.by_id()))
 }
 
-fn node_api(shared: &SharedParts, cluster: &Cluster, media: &MediaParts, moves: Arc<SourceMoves>) -> Arc<NodeApi> {
+fn node_api(shared: &SharedParts, cluster: &Cluster, media: &MediaParts) -> Arc<NodeApi> {
     let mut collections: Vec<_> = media.servers.iter().flat_map(RunningServer::collections).collect();
     collections.push(weft_web::stream_sessions(&shared.services));
     collections.extend(hooks::collections(&shared.services.hooks));
@@ -193,7 +184,7 @@ fn node_api(shared: &SharedParts, cluster: &Cluster, media: &MediaParts, moves: 
         media.source_registry.clone(),
         media.forward_registry.clone(),
         shared.policy.clone(),
-        moves,
+        media.moves.clone(),
         collections,
     ))
 }

@@ -15,7 +15,7 @@ use weft_serve::session::token_key;
 use super::join::JoinedNode;
 use super::shared::SharedParts;
 use crate::app::cameras::{self, CameraFinder};
-use crate::app::offers::SourceOffers;
+use crate::app::moves::SourceMoves;
 use crate::app::servers::PROTOCOLS;
 use crate::app::sources::SourceManager;
 use crate::app::{StartError, camera_news};
@@ -30,7 +30,7 @@ pub(super) struct MediaParts {
     pub(super) servers: Vec<RunningServer>,
     pub(super) source_registry: SourceRegistry,
     pub(super) sources: SourceManager,
-    pub(super) offers: Arc<SourceOffers>,
+    pub(super) moves: Arc<SourceMoves>,
     pub(super) finder: Arc<CameraFinder>,
     pub(super) forward_registry: ForwardRegistry,
     pub(super) forwarder: Forwarder,
@@ -65,7 +65,8 @@ impl MediaParts {
         let clients = || servers.iter().filter_map(RunningServer::client).collect();
         let source_registry = SourceRegistry::default();
         let sources = SourceManager::start(config, services, pool, clients(), source_registry.clone());
-        let offers = SourceOffers::start(cluster.clone(), fabric.clone(), source_registry.clone(), clients());
+        let policy = shared.policy.clone();
+        let moves = SourceMoves::start(cluster.clone(), fabric.clone(), source_registry.clone(), policy, clients());
         let finder = Arc::new(CameraFinder::new(cluster.clone(), clients()));
         let forward_registry = ForwardRegistry::new(fabric.node());
         let forward_clients = servers.iter().flat_map(RunningServer::forward_clients).collect();
@@ -78,7 +79,7 @@ impl MediaParts {
             servers,
             source_registry,
             sources,
-            offers,
+            moves,
             finder,
             forward_registry,
             forwarder,

@@ -11,12 +11,16 @@ use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 use tokio::time::{sleep, timeout};
 use weft_base::query;
+use weft_cluster::membership::{MOVE_TIMEOUT, MoveReason};
 use weft_cluster::ownership::NodeId;
 use weft_cluster::task::spawn_local;
 use weft_proto::id::PathName;
 
+use super::SourceMoves;
 use super::queries::ListenForSources;
-use super::{OFFER_TIMEOUT, SCAN_INTERVAL, SourceOffers};
+
+/// How often the sources are checked.
+const SCAN_INTERVAL: Duration = Duration::from_millis(250);
 
 /// How long a source is silent before other nodes listen for it.
 const SILENCE: Duration = Duration::from_secs(1);
@@ -45,9 +49,17 @@ pub(super) struct SenderSearch {
     turn: usize,
 }
 
-impl SourceOffers {
+impl SourceMoves {
+    /// Runs for as long as the node does.
+    pub(super) async fn search_senders(self: Arc<Self>) {
+        loop {
+            sleep(SCAN_INTERVAL).await;
+            self.ask_free_nodes();
+        }
+    }
+
     /// Asks the nodes that are not listening yet to listen for this node's silent sources.
-    pub(super) fn search_senders(self: &Arc<Self>) {
+    fn ask_free_nodes(self: &Arc<Self>) {
         let paths: Vec<PathName> = self.fabric.assignments().borrow().iter().map(|it| it.path.clone()).collect();
         let (mut search, now) = (self.search.lock(), Instant::now());
         let since = |path: PathName| (search.silent_since.get(&path).copied().unwrap_or(now), path);
@@ -99,7 +111,7 @@ impl SourceOffers {
 
     async fn ask_to_listen(self: Arc<Self>, node: NodeId, paths: Vec<String>) {
         let begun = Instant::now();
-        let heard = query::ask_slowly(&self.cluster, node, &ListenForSources { paths }, OFFER_TIMEOUT).await;
+        let heard = query::ask_slowly(&self.cluster, node, &ListenForSources { paths }, MOVE_TIMEOUT).await;
         let heard: Vec<PathName> = heard.iter().flatten().filter_map(|path| PathName::new(path).ok()).collect();
         if heard.is_empty() {
             // A node that cannot open the ports responds at once.
@@ -115,8 +127,7 @@ impl SourceOffers {
     }
 
     async fn offer_to_receiver(self: Arc<Self>, path: PathName, node: NodeId) {
-        let failures = vec![(self.cluster.id().0, "it receives nothing".to_owned())];
-        let has_failed = !self.offer(&path, &[node], failures).await.is_empty();
+        let has_failed = self.mover.request(&path, None, node, MoveReason::Unreachable).await.is_err();
         let mut search = self.search.lock();
         search.offered.remove(&path);
         if has_failed {
@@ -125,9 +136,13 @@ impl SourceOffers {
     }
 
     fn is_silent(&self, path: &PathName) -> bool {
-        !self.fabric.is_online_here(path)
-            && !self.sources.has_sender(path)
-            && self.owner(path) == Some(self.cluster.id())
+        !self.fabric.is_online_here(path) && !self.sources.has_sender(path) && self.owns(path)
+    }
+
+    /// The other nodes that may pull a source.
+    fn candidates(&self, path: &PathName) -> Vec<NodeId> {
+        let (rule, state) = (self.cluster.source_rule(path), self.cluster.state().read());
+        rule.candidates_for(&state, path).filter(|node| *node != self.cluster.id()).collect()
     }
 
     fn is_assigned(&self, path: &PathName) -> bool {
