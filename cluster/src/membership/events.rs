@@ -60,7 +60,7 @@ pub trait OwnershipEvents: Send + Sync + 'static {
     /// other nodes. Unlike a lack of quorum, an election does not cause this. Called on every tick.
     fn isolated(&self, _is_isolated: bool) {}
 
-    /// Reports the nodes that have gone silent or lost their lifeline. Called on every tick and when a lifeline breaks.
+    /// Reports the nodes that have gone silent or deaf, or lost their lifeline. Called on every tick and when a lifeline breaks.
     fn unseen(&self, _nodes: BTreeSet<NodeId>) {}
 
     /// Returns a path's progress on this node, for its new owner.

@@ -3,7 +3,8 @@
 //! Each track of each group arrives on its own stream, so one may be delayed while another is not. A unit is released
 //! once each predecessor that it names has been released or belongs to a dropped stream. A unit that has waited too
 //! long is released anyway. Predecessors that arrive after that are discarded, which readers see as a gap, and the unit
-//! after the gap is flagged as `missed`.
+//! after the gap is flagged as `missed`. Nothing is skipped while the parent is failing, because its successor has the
+//! missing units.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
@@ -119,9 +120,9 @@ impl ReorderBuffer {
     }
 
     /// Takes the units that can be released now, in order.
-    pub(super) fn take(&mut self, now: Now, out: &mut Vec<RelayedUnit>) {
+    pub(super) fn take(&mut self, now: Now, is_parent_failing: impl Fn() -> bool, out: &mut Vec<RelayedUnit>) {
         while self.waiting > 0 {
-            let Some(key) = self.next(now) else { return };
+            let Some(key) = self.next(now, &is_parent_failing) else { return };
             let Some(queue) = self.queues.get_mut(&key) else { return };
             let Some((_, relayed)) = queue.waiting.pop_front() else { return };
             self.waiting -= 1;
@@ -177,13 +178,17 @@ impl ReorderBuffer {
     }
 
     /// Returns the stream that holds the next unit to release.
-    fn next(&self, now: Now) -> Option<GroupStreamKey> {
+    fn next(&self, now: Now, is_parent_failing: impl Fn() -> bool) -> Option<GroupStreamKey> {
         let lowest = self.fronts().min_by_key(|(key, _, unit)| (key.epoch, unit.seq))?;
         let (key, came, unit) = lowest;
-        if self.is_ready(key, unit) && !self.waits_for_older(key, came, now) {
+        if self.waiting_bytes > RELAY_WAITING_BYTES_MAX {
             return Some(key);
         }
-        if self.waiting_bytes > RELAY_WAITING_BYTES_MAX {
+        let would_skip = unit.after.iter().any(|(_, seq)| self.last < Some(Position { epoch: key.epoch, seq: *seq }));
+        if would_skip && is_parent_failing() {
+            return None;
+        }
+        if self.is_ready(key, unit) && !self.waits_for_older(key, came, now) {
             return Some(key);
         }
         // If any unit has waited too long, release the lowest one even if its predecessors are missing.

@@ -34,7 +34,7 @@ fn relayed(track: u8, seq: u64, after: &[(u8, u64)]) -> ReceivedUnit {
 
 fn taken(reorder: &mut ReorderBuffer, now: u64) -> Vec<u64> {
     let mut out = Vec::new();
-    reorder.take(ms(now), &mut out);
+    reorder.take(ms(now), || false, &mut out);
     out.into_iter().map(|merged| merged.position.seq).collect()
 }
 
@@ -60,6 +60,18 @@ fn unit_waits_for_other_track() {
     reorder.arrived(queue(0, 0), relayed(0, 2, &[(1, 1)]), ms(3));
     assert_eq!(taken(&mut reorder, 3), [2, 3]);
     assert_eq!(reorder.wake_at(), None);
+}
+
+#[test]
+fn nothing_is_skipped_while_the_parent_is_failing() {
+    let mut reorder = reorder();
+    reorder.arrived(queue(0, 0), relayed(0, 0, &[]), ms(0));
+    reorder.arrived(queue(0, 1), relayed(1, 2, &[(0, 1)]), ms(1));
+    reorder.dropped(queue(0, 0));
+    let mut out = Vec::new();
+    reorder.take(ms(5_000), || true, &mut out);
+    assert_eq!(Vec::from_iter(out.iter().map(|unit| unit.position.seq)), [0]);
+    assert_eq!(taken(&mut reorder, 5_000), [2], "the parent has recovered");
 }
 
 #[test]
@@ -142,7 +154,7 @@ fn streams_are_pruned_and_bounded() {
 /// Takes the released units, each with its `missed` flag.
 fn missed(reorder: &mut ReorderBuffer, now: u64) -> Vec<(u64, bool)> {
     let mut out = Vec::new();
-    reorder.take(ms(now), &mut out);
+    reorder.take(ms(now), || false, &mut out);
     out.into_iter().map(|merged| (merged.position.seq, merged.missed)).collect()
 }
 

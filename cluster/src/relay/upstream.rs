@@ -67,8 +67,13 @@ pub(super) struct Upstream {
     is_fetching: Cell<bool>,
 }
 
+/// How often units that are held for a failing parent are looked at again.
+const OVERDUE_POLL_INTERVAL: Duration = Duration::from_millis(20);
+
 struct State {
     reorder: Option<ReorderBuffer>,
+    /// Knows which nodes are failing.
+    relays: Option<Relays>,
     /// Ordered units that are buffered until readers are admitted.
     units: Vec<RelayedUnit>,
     feed: Option<RelayPublication>,
@@ -105,7 +110,7 @@ impl Upstream {
     }
 
     fn with(path: Arc<PathShared>, feed: Option<RelayPublication>, tracks: Option<Tracks>) -> Rc<Self> {
-        let state = State { reorder: None, units: Vec::new(), feed, newest: None, tracks, timer: false };
+        let state = State { reorder: None, relays: None, units: Vec::new(), feed, newest: None, tracks, timer: false };
         Rc::new(Self {
             videos: Cell::new(path.video_demand.videos().unwrap_or(VideoSet::ALL)),
             lacks_payloads: Cell::new(true),
@@ -321,6 +326,7 @@ impl Upstream {
         let last = self.path.stream.newest();
         // Units from the previous parent that were not released yet are requested again.
         state.reorder = Some(ReorderBuffer::new(last, wait_max));
+        state.relays = Some(relays.clone());
         state.units.clear();
         state.newest = newest;
         state.tracks = decode_tracks(&tracks).or(state.tracks.take());
@@ -488,10 +494,10 @@ impl Upstream {
     pub(super) fn flush(self: &Rc<Self>, clock: Clock) {
         let now = clock.now();
         let mut state = self.state.borrow_mut();
-        let State { reorder, units, .. } = &mut *state;
-        let Some(reorder) = reorder else { return };
+        let State { reorder: Some(reorder), relays: Some(relays), units, .. } = &mut *state else { return };
         let before = units.len();
-        reorder.take(now, units);
+        let is_parent_failing = || self.parent.get().is_some_and(|node| relays.0.unseen.lock().0.contains(&node));
+        reorder.take(now, is_parent_failing, units);
         if let Some(unit) = units[before..].iter().find(|unit| unit.missed) {
             debug!(path = %self.name(), position = ?unit.position, after = ?unit.relayed.after, told = unit.relayed.missed, "relay lost units");
         }
@@ -501,7 +507,7 @@ impl Upstream {
         if let Some(at) = wake_at.filter(|_| !core::mem::replace(&mut state.timer, true)) {
             let this = self.clone();
             spawn_local(async move {
-                sleep(at.since(now).max(Duration::from_millis(1))).await;
+                sleep(if at > now { at.since(now) } else { OVERDUE_POLL_INTERVAL }).await;
                 this.state.borrow_mut().timer = false;
                 this.flush(clock);
             });

@@ -24,6 +24,8 @@ pub(crate) struct Heartbeats {
     number: u64,
     /// Each node's last heartbeat, to be echoed: sequence number, sender's wall clock and arrival time.
     heard: BTreeMap<NodeId, (u64, i64, Now)>,
+    /// The nodes whose last heartbeat showed that they no longer get ours.
+    deaf: BTreeSet<NodeId>,
     links: BTreeMap<NodeId, LinkClock>,
     round_trips: BTreeMap<NodeId, RttWindow>,
     /// When each node's two newest incarnations were last heard from.
@@ -75,6 +77,7 @@ impl Heartbeats {
             timings,
             number: 0,
             heard: BTreeMap::new(),
+            deaf: BTreeSet::new(),
             links: BTreeMap::new(),
             round_trips: BTreeMap::new(),
             processes: BTreeMap::new(),
@@ -234,7 +237,15 @@ impl Heartbeats {
             let is_continued = hears_us && self.window.incarnation(from) == Some(beat.incarnation);
             pace.streak = if is_continued { pace.streak.saturating_add(1) } else { 0 };
         }
-        self.window.on_heartbeat(from, beat.incarnation, now);
+        // A node that can only send is of no use: its relays stall, and it learns of no commit.
+        let held_max = micros(self.window.timings_of(from).suspect_after);
+        let is_known = self.window.incarnation(from) == Some(beat.incarnation);
+        if is_known && beat.echo.is_some_and(|echo| echo.held_micros > held_max) {
+            self.deaf.insert(from);
+        } else {
+            self.deaf.remove(&from);
+            self.window.on_heartbeat(from, beat.incarnation, now);
+        }
         self.heard.insert(from, (beat.number, beat.wall_micros, now));
         self.votes.retract(from);
         for sighting in &beat.reports {
@@ -336,9 +347,9 @@ impl Heartbeats {
             .collect()
     }
 
-    /// The members that this node considers suspect or down.
+    /// The members that this node considers suspect or down, or that do not hear it.
     pub(crate) fn unseen(&self, members: &Members, now: Now) -> BTreeSet<NodeId> {
-        self.reports(members, now).into_iter().map(|sighting| sighting.node).collect()
+        self.reports(members, now).into_iter().map(|sighting| sighting.node).chain(self.deaf.iter().copied()).collect()
     }
 
     /// Whether any incarnation of the node has sent a heartbeat since this process started.
@@ -351,6 +362,7 @@ impl Heartbeats {
         self.window.forget(node);
         self.votes.forget(node);
         self.heard.remove(&node);
+        self.deaf.remove(&node);
         self.links.remove(&node);
         self.round_trips.remove(&node);
         self.processes.remove(&node);
@@ -422,6 +434,20 @@ mod tests {
         // A duplicate process would keep sending heartbeats.
         heartbeats.on_heartbeat(OTHER, &beat(1, None), at(1050), 0);
         assert!(heartbeats.is_older_incarnation_alive(OTHER, 2, at(1060)));
+    }
+
+    #[test]
+    fn node_that_only_sends_is_suspected_until_it_hears_again() {
+        let mut heartbeats = Heartbeats::new(ME, LivenessTimings::default(), at(0));
+        let mut health_after = |millis: u64, last_heard: u64| {
+            let echo = Echo { number: 1, wall_micros: 0, held_micros: (millis - last_heard) * 1000 };
+            heartbeats.window.tick(at(millis));
+            heartbeats.on_heartbeat(OTHER, &beat(1, Some(echo)), at(millis), 0);
+            heartbeats.health(OTHER, 1, at(millis))
+        };
+        let suspected = (0..2_000).step_by(50).find(|millis| health_after(*millis, 0) != PeerHealth::Alive);
+        assert!(suspected.is_some_and(|millis| (600..=650).contains(&millis)), "{suspected:?}");
+        assert_eq!(health_after(700, 690), PeerHealth::Alive);
     }
 
     #[test]
