@@ -37,6 +37,11 @@ impl Fabric {
         self.inner.directory.is_elsewhere(path)
     }
 
+    /// Whether this node is part of a cluster.
+    pub fn is_clustered(&self) -> bool {
+        self.inner.directory.is_clustered()
+    }
+
     /// Returns the number of nodes that this node relays a path to.
     #[cfg(test)]
     pub(crate) fn relays_of(&self, path: &PathName) -> usize {

@@ -79,7 +79,7 @@ async fn run(
         ForwardWriter::new(Player::new(subscription, &forward.worker, egress, outputs.collect(), client.stream_id));
     let mut sender = RtmpSender { forward, client, writer, url, parts, is_enhanced, is_moving: false };
     let Err(end) = sender.send().await;
-    if matches!(end, ForwardEnd::Stopped | ForwardEnd::Fabric(_)) {
+    if forward.is_final(&end) {
         unpublish(forward, &mut sender.client).await;
     }
     Err(end)

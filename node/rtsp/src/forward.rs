@@ -68,7 +68,7 @@ async fn run(
     let reading = Reading::for_rtp(subscription, &forward.worker);
     let mut player = Player::new(reading, reader, MediaTransport::Interleaved, Rc::default());
     let Err(end) = send(forward, &mut client, &mut player).await;
-    if matches!(end, ForwardEnd::Stopped | ForwardEnd::Fabric(_)) {
+    if forward.is_final(&end) {
         let teardown = client.machine.teardown();
         client.send(&teardown);
         let (writer, queue) = client.link.output();

@@ -26,6 +26,7 @@ use super::{ForwardClient, ForwardEnd, LinkReport};
 use crate::io::worker::Worker;
 use crate::io::worker::tcp::WriteQueue;
 use crate::pull::Dialer;
+use crate::session::Services;
 use crate::session::reading::Reading;
 
 /// The video in one batch. A slow destination skips frames only between batches.
@@ -47,6 +48,7 @@ pub struct ForwardContext {
     pub clock: Clock,
     /// The worker that the subscription wakes.
     pub worker: Rc<Worker>,
+    pub(super) services: Arc<Services>,
     pub(super) stop: CancellationToken,
     pub(super) status: Arc<ForwardStatus>,
     pub(super) client: Arc<dyn ForwardClient>,
@@ -109,6 +111,24 @@ impl ForwardContext {
             if let Poll::Ready(result) = drained.map_err(|_| ForwardEnd::TimedOut("the server stopped reading"))? {
                 return Ok(result?);
             }
+        }
+    }
+
+    /// Whether the destination should be told that the stream is over. Platforms end a broadcast when they are told so,
+    /// but wait for an encoder whose connection has only dropped.
+    pub fn is_final(&self, end: &ForwardEnd) -> bool {
+        let fabric = &self.services.fabric;
+        let config = self.services.config.load();
+        let destinations = config.path(&self.path).map_or(&[][..], |(_, path)| &path.forward.destinations);
+        let is_wanted = destinations.contains(&self.destination);
+        match end {
+            ForwardEnd::Stopped | ForwardEnd::Fabric(_) if !is_wanted => true,
+            // The path has moved, or this node is stopping or cut off. In a cluster, another one goes on.
+            ForwardEnd::Stopped | ForwardEnd::Fabric(EndReason::Shutdown | EndReason::Drained) => {
+                !fabric.is_clustered()
+            }
+            ForwardEnd::Fabric(EndReason::PublisherGone) => !fabric.is_owned_elsewhere(&self.path),
+            _ => false,
         }
     }
 

@@ -29,7 +29,7 @@ use crate::view::with_transcode_hint;
 /// How long a stopped client may take to say goodbye. It sends no media meanwhile.
 pub(super) const TEARDOWN_TIMEOUT: Duration = Duration::from_millis(400);
 
-/// Lets the destination notice that the old connection has ended, before one with other tracks arrives.
+/// Lets the destination notice that the old connection has ended, which may have been another node's.
 const RECONNECT_PAUSE: Duration = Duration::from_millis(250);
 
 /// The rate of the first group, which must fit into the buffers of a destination on UDP.
@@ -53,7 +53,7 @@ pub(super) struct ForwardTask {
 impl ForwardTask {
     /// Forwards until it is stopped, or the path has no publisher on this node any more.
     pub(super) async fn run(self, worker: Rc<Worker>) {
-        let (status, mut backoff) = (&self.status, ReconnectBackoff::default());
+        let (status, mut backoff) = (&self.status, ReconnectBackoff::starting_at(RECONNECT_PAUSE));
         let refused_audio = Rc::default();
         while self.services.fabric.is_published_here(&status.path) {
             let begun = Instant::now();
@@ -132,6 +132,7 @@ impl ForwardTask {
             config,
             clock: self.services.fabric.clock(),
             worker: worker.clone(),
+            services: self.services.clone(),
             stop: self.stop.clone(),
             status: self.status.clone(),
             client: self.client.clone(),

@@ -19,11 +19,15 @@ const BACKOFF_RESET: Duration = Duration::from_secs(10);
 
 impl Default for ReconnectBackoff {
     fn default() -> Self {
-        Self(Backoff::new(BACKOFF_MIN, BACKOFF_MAX))
+        Self::starting_at(BACKOFF_MIN)
     }
 }
 
 impl ReconnectBackoff {
+    pub(crate) const fn starting_at(first: Duration) -> Self {
+        Self(Backoff::new(first, BACKOFF_MAX))
+    }
+
     /// Returns the delay after an attempt of the given duration.
     pub(crate) fn next(&mut self, lasted: Duration) -> Duration {
         if lasted >= BACKOFF_RESET {

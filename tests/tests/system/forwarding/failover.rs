@@ -7,7 +7,7 @@ use weft_tests::assert_timing;
 use weft_tests::cluster::{Cluster, Setup};
 use weft_tests::deadline::Deadline;
 
-use super::sink::RtmpSink;
+use super::sink::{RtmpSink, SinkConnection};
 use super::{forward_key, start_nginx};
 
 #[test]
@@ -52,6 +52,9 @@ fn owner_moves_is_cut_off_and_is_killed() {
     cluster.wait_standby("cam", 1);
     cluster.nodes[2].kill();
     assert_eq!(wait_forwarded(&cluster, "b", 0), ids);
+
+    let says_goodbye = |it: &SinkConnection| it.commands.iter().any(|words| words[0].as_str() == Some("FCUnpublish"));
+    assert!(!sink.connections().iter().any(says_goodbye), "a platform would end the broadcast");
 
     let spans: Vec<_> =
         sink.connections().iter().filter_map(|it| Some((it.of(kind::VIDEO).next()?.at, it.media.last()?.at))).collect();
