@@ -228,11 +228,11 @@ impl Stream {
         self.lineage.as_ref().is_some_and(is_behind)
     }
 
-    /// Whether the log holds this position, and a publisher on this node wrote it.
-    pub fn has_published(&self, position: Position) -> bool {
+    /// Whether the log holds this position, and a publisher on this node wrote it or a later one.
+    pub fn has_published_from(&self, position: Position) -> bool {
         let log = self.log.read();
-        let entry = log.after(position).and_then(|after| log.get(after - 1));
-        entry.is_some_and(|entry| entry.position == position && !entry.is_relayed)
+        let mut rest = log.from(log.after(position).map_or_else(|| log.head(), |after| after.saturating_sub(1)));
+        rest.any(|entry| entry.position >= position && !entry.is_relayed)
     }
 
     /// Returns the entries that replace the source's from `first` to `last`, or `None` if nothing has been derived.
@@ -302,7 +302,7 @@ mod tests {
         let seqs = derived.entries.iter().map(|(source, entry)| (source.seq, entry.position.seq, entry.group_start));
         assert_eq!(seqs.collect::<Vec<_>>(), [(0, 0, true), (1, 256, false), (1, 257, false)]);
         assert_eq!(derived.complete_from, position(0));
-        assert!(source.has_published(position(1)) && !source.has_published(position(2)));
+        assert!(source.has_published_from(position(1)) && !source.has_published_from(position(2)));
         output.want_keyframe();
         assert!(source.take_keyframe_wanted());
     }

@@ -1,14 +1,15 @@
 //! The rendition with converted audio.
 //!
 //! Encoders keep state, so two nodes would produce different bytes. Only the node that published a unit converts it. A
-//! muxer holds its units back until their part is complete, and then gets that part's audio from there.
+//! muxer holds its units back until their part is complete, and then gets that part's audio from there. If
+//! that node has failed, the one that has taken over converts the rest of its units.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use tokio::time::{Instant, sleep};
 use weft_cluster::Fabric;
-use weft_cluster::ownership::NodeId;
 use weft_cluster::stream::{Entry, Stream};
 use weft_config::audio::{AudioChoice, AudioTarget};
 use weft_media::convert::{Conversion, TrackMapper, choose_target};
@@ -22,6 +23,12 @@ use super::task::input_of;
 
 /// How long the owner may take to respond. It may first have to convert its backlog.
 const AUDIO_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// How long the parts wait for a takeover when the owner supplies no audio. After that, their segment is lost.
+const TAKEOVER_WAIT: Duration = Duration::from_millis(1500);
+
+/// How often a request checks whether a takeover has made it pointless.
+const TAKEOVER_POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The largest response: about four minutes of audio.
 const AUDIO_BYTES_MAX: usize = 4 << 20;
@@ -79,14 +86,14 @@ pub(super) async fn owner_converts(fabric: &Fabric, path: &PathName) -> bool {
     fabric.ask(owner, HlsRequest::CanConvert(()).encode(), AUDIO_TIMEOUT, 0).await.is_some()
 }
 
-/// Converts a range of units that were published on this node. The conversion is returned to keep it running.
+/// Converts a range of units that this node has published or continued. The conversion is returned to keep it running.
 pub(super) async fn convert(
     services: &Services,
     stream: &Arc<Stream>,
     request: &AudioRequest,
 ) -> Option<(ConvertedAudio, Arc<Conversion>)> {
     let [first, last] = [request.first, request.last].map(|seq| Position { epoch: Epoch(request.epoch), seq });
-    if !stream.has_published(last) {
+    if !stream.has_published_from(last) {
         return None;
     }
     let conversion = services.conversions.start(stream, AudioTarget::Aac)?;
@@ -106,10 +113,12 @@ pub(super) struct AudioMerger {
     services: Arc<Services>,
     stream: Arc<Stream>,
     tracks: TrackMapper,
-    /// The entries after the last mark.
+    /// The entries after the last mark, and those that wait for a takeover.
     held: Vec<Arc<Entry>>,
-    /// The node that supplied the last audio. It is still the one to ask just after the path has moved.
-    supplier: Option<(Epoch, NodeId)>,
+    /// The epoch of the last audio.
+    supplied: Option<Epoch>,
+    /// Since when the owner has supplied none.
+    failing_since: Option<Instant>,
     /// Set while the path is published here.
     conversion: Option<Arc<Conversion>>,
     pub(super) uses_capture_time: bool,
@@ -118,7 +127,16 @@ pub(super) struct AudioMerger {
 impl AudioMerger {
     pub(super) fn new(services: Arc<Services>, stream: Arc<Stream>) -> Self {
         let tracks = TrackMapper::new(AudioTarget::Aac.into());
-        Self { services, stream, tracks, held: Vec::new(), supplier: None, conversion: None, uses_capture_time: false }
+        Self {
+            services,
+            stream,
+            tracks,
+            held: Vec::new(),
+            supplied: None,
+            failing_since: None,
+            conversion: None,
+            uses_capture_time: false,
+        }
     }
 
     /// Adds entries, and passes on those up to the last mark.
@@ -128,14 +146,10 @@ impl AudioMerger {
         segmenter: &mut Segmenter,
         cuts: &mut Vec<SegmenterEvent>,
     ) {
+        let known = self.held.len();
         self.held.extend(entries);
-        let ready: Vec<_> = self.held.drain(..marked_len(&self.held)).collect();
-        for of_epoch in ready.chunk_by(|a, b| a.position.epoch == b.position.epoch) {
-            let (parts, tail) = of_epoch.split_at(marked_len(of_epoch));
-            let audio = self.fetch(parts).await;
-            self.merge(parts, audio, segmenter, cuts);
-            // An epoch's last part has no audio on any node, because its owner may have died.
-            self.merge(tail, Some(ConvertedAudio::default()), segmenter, cuts);
+        if marked_len(&self.held) > known {
+            self.pass_on(segmenter, cuts).await;
         }
         if self.held.len() > HELD_UNITS_MAX {
             self.discard();
@@ -148,31 +162,63 @@ impl AudioMerger {
         self.held.clear();
     }
 
-    /// Passes on the stream's last part, which has no audio either.
+    /// Passes on the stream's last part, which has no audio on any node.
     pub(super) fn finish(&mut self, segmenter: &mut Segmenter, cuts: &mut Vec<SegmenterEvent>) {
         let tail = std::mem::take(&mut self.held);
         self.merge(&tail, Some(ConvertedAudio::default()), segmenter, cuts);
     }
 
-    /// Gets the converted audio for entries of one epoch.
+    /// Passes on the held entries epoch by epoch, up to the last mark.
+    async fn pass_on(&mut self, segmenter: &mut Segmenter, cuts: &mut Vec<SegmenterEvent>) {
+        let ready: Vec<_> = self.held.drain(..marked_len(&self.held)).collect();
+        for entries in ready.chunk_by(|a, b| a.position.epoch == b.position.epoch) {
+            let epoch = entries[0].position.epoch;
+            let has_ended = ready.last().is_some_and(|last| last.position.epoch != epoch);
+            let mut audio = self.fetch(entries).await;
+            if has_ended && self.supplied == Some(epoch) {
+                // Viewers are playing this epoch. They would rather miss a moment of audio than the whole segment.
+                audio = Some(ConvertedAudio { complete_from: 0, ..audio.unwrap_or_default() });
+            }
+            if audio.is_some() {
+                self.supplied = Some(epoch);
+                self.failing_since = None;
+            } else if !has_ended && self.awaits_takeover(epoch) {
+                self.held.splice(..0, entries.iter().cloned());
+                return;
+            }
+            self.merge(entries, audio, segmenter, cuts);
+        }
+    }
+
+    /// Whether the owner has only just stopped supplying audio.
+    fn awaits_takeover(&mut self, epoch: Epoch) -> bool {
+        self.supplied == Some(epoch) && self.failing_since.get_or_insert_with(Instant::now).elapsed() < TAKEOVER_WAIT
+    }
+
+    /// Gets the converted audio for entries of one epoch from the path's present owner.
     async fn fetch(&mut self, entries: &[Arc<Entry>]) -> Option<ConvertedAudio> {
         let mut audio = entries.iter().filter(|entry| self.tracks.map(&entry.tracks).1 == Some(entry.unit.track));
-        let (first, last) = (audio.next()?, entries.last()?);
+        let Some((first, last)) = audio.next().zip(entries.last()) else { return Some(ConvertedAudio::default()) };
         let (path, epoch) = (self.stream.path().clone(), last.position.epoch);
         let request = AudioRequest { path, epoch: epoch.0, first: first.position.seq, last: last.position.seq };
-        if !last.is_relayed {
+        if self.stream.has_published_from(last.position) {
             let (audio, conversion) = convert(&self.services, &self.stream, &request).await?;
             self.conversion = Some(conversion);
             return Some(audio);
         }
         self.conversion = None;
-        let fabric = &self.services.fabric;
-        let known = self.supplier.take().filter(|(of, _)| *of == epoch).map(|(_, node)| node);
-        let node =
-            known.or_else(|| fabric.owner(&request.path).filter(|_| !fabric.is_published_here(&request.path)))?;
-        let response = fabric.ask(node, HlsRequest::Audio(request).encode(), AUDIO_TIMEOUT, AUDIO_BYTES_MAX).await?;
-        self.supplier = Some((epoch, node));
-        ConvertedAudio::from_bytes(&response)
+        let (fabric, path) = (&self.services.fabric, self.stream.path());
+        let owner = fabric.owner(path).filter(|_| fabric.is_owned_elsewhere(path))?;
+        let replaced = async {
+            while fabric.owner(path) == Some(owner) {
+                sleep(TAKEOVER_POLL_INTERVAL).await;
+            }
+        };
+        let question = HlsRequest::Audio(request).encode();
+        tokio::select! {
+            response = fabric.ask(owner, question, AUDIO_TIMEOUT, AUDIO_BYTES_MAX) => ConvertedAudio::from_bytes(&response?),
+            () = replaced => None,
+        }
     }
 
     /// A segment whose audio is unavailable counts as lost, and is fetched from a node that has it.
