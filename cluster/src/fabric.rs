@@ -202,7 +202,7 @@ impl Fabric {
             generation: target.generation,
             is_filler: slot.is_filler,
             tag,
-            continues_from: target.continues_from,
+            continues_from: target.takeover.and_then(Result::ok),
         })
     }
 

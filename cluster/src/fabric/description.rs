@@ -10,7 +10,7 @@ use weft_proto::time::WallClock;
 use super::Fabric;
 use crate::ownership::NodeId;
 use crate::path::{InputFault, InputHealth, PathShared, PublisherSlot, SessionInfo};
-use crate::stream::Stream;
+use crate::stream::{NoSeam, Stream, TimeOrigin};
 
 /// Identifies a publisher or reader.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -81,11 +81,17 @@ impl Fabric {
         directory.find(path).is_some_and(|shared| directory.is_available(&shared))
     }
 
-    /// What is wrong with the media of the active publishers on this node.
+    /// What is wrong with the media of the publishers and standbys on this node.
     pub fn input_faults(&self) -> Vec<(PathName, InputFault)> {
         let now = self.clock().now();
         let mut faults = Vec::new();
         for (path, shared) in self.inner.directory.paths.read().iter().filter(|(path, _)| !path.is_companion()) {
+            // If the camera itself has stopped, that is not the standby's fault.
+            if shared.publisher.lock().as_ref().is_some_and(|slot| !slot.stall_detector.has_failed(now)) {
+                let standbys = shared.standbys.lock().clone();
+                let fault = standbys.iter().find_map(|slot| slot.standby_fault(now));
+                faults.extend(fault.map(|fault| (path.clone(), InputFault::Standby(fault))));
+            }
             let Some(slot) = shared.active() else { continue };
             let health = *slot.health.lock();
             let has_stalled = slot.video_detector.has_failed(now) && !slot.stall_detector.has_failed(now);
@@ -99,6 +105,13 @@ impl Fabric {
     pub fn input_health(&self, path: &PathName, kind: &str) -> Option<InputHealth> {
         let slot = self.inner.directory.find(path)?.publisher_with(|slot| !slot.relayed && slot.info.kind == kind)?;
         Some(*slot.health.lock())
+    }
+
+    /// A stream that nothing ever publishes to, for what outlasts a path. `None` if the path is not configured.
+    pub fn empty_stream(&self, path: &PathName) -> Option<Arc<Stream>> {
+        let (directory, clock) = (&self.inner.directory, self.clock());
+        let (settings, origin) = (directory.policy.path(path)?.stream, TimeOrigin::new(clock.now(), clock.wall()));
+        Some(Stream::new(path.clone(), Epoch::default(), origin, &settings, &directory.budget))
     }
 
     /// The stream of a live path, without becoming its reader.
@@ -149,11 +162,11 @@ impl Fabric {
         Some(SessionDescription { kind: source.kind, id: String::new() })
     }
 
-    /// If the path's publisher on this node has taken over as a standby: whether it continued with the next frame.
-    pub fn was_takeover_seamless(&self, path: &PathName) -> Option<bool> {
+    /// If the path's publisher on this node has taken over as a standby: why it did not continue with the next frame.
+    pub fn last_takeover(&self, path: &PathName) -> Option<Result<(), NoSeam>> {
         let publisher = self.inner.directory.find(path)?.active()?;
-        let target = publisher.target.lock();
-        target.has_taken_over.then_some(target.continues_from.is_some())
+        let takeover = publisher.target.lock().takeover?;
+        Some(takeover.map(drop))
     }
 
     fn owner_name(&self, path: &PathName) -> String {

@@ -15,7 +15,7 @@ impl Fabric {
     pub fn set_relays(&self, relays: &Relays) {
         relays.set_registry(&self.inner.registry);
         relays.add_answers(Arc::new(PayloadResponder(Arc::downgrade(&self.inner.registry))));
-        relays.add_answers(Arc::new(TailResponder(Arc::downgrade(&self.inner.registry))));
+        relays.add_answers(Arc::new(TailResponder::new(relays, Arc::downgrade(&self.inner.registry))));
         // Only set once, at startup.
         let _ = self.inner.relays.set(relays.clone());
         let _ = self.inner.directory.relays.set(Box::new(relays.clone()));

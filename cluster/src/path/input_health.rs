@@ -37,6 +37,19 @@ pub enum InputFault {
     WrongClock(Kind, f64),
     /// Audio arrives with this undeclared RTP payload type, and is dropped.
     AudioDropped(u8),
+    /// A standby is connected, but could not take over.
+    Standby(StandbyFault),
+}
+
+/// Why a standby could not take over.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum StandbyFault {
+    /// Its media or its video has stopped.
+    Stalled,
+    /// It has sent no keyframe that Weft recognises.
+    NoKeyframe,
+    /// Its last keyframe is older than a log keeps.
+    LongGroups,
 }
 
 /// The state of one publisher's media.

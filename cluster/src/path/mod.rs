@@ -29,7 +29,7 @@ pub use self::core::{Command, Core, Event, Identity, OnDemand, PathSettings, Rea
 pub(crate) use self::video_demand::{VideoDemands, VideoNeed};
 pub use assignments::Assignment;
 pub use directory::{PathPolicy, Policy, PublisherObserver, PulledSource};
-pub use input_health::{InputFault, InputHealth, VIDEO_PATIENCE, VideoFault};
+pub use input_health::{InputFault, InputHealth, StandbyFault, VIDEO_PATIENCE, VideoFault};
 pub use refusal::{OutputFailure, PublishError, SubscribeError};
 pub use registry::STANDBY_RANK;
 pub use shared::{EndReason, LocalFeed, PublisherEvent, SessionInfo};

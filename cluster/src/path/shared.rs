@@ -16,7 +16,7 @@ use super::directory::PathPolicy;
 use super::stall_detector::StallDetector;
 use super::video_demand::{VideoDemand, VideoNeed};
 use crate::ownership::NodeId;
-use crate::stream::{HistoryHold, Stream};
+use crate::stream::{HistoryHold, Log, NoSeam, Stream};
 
 /// How a protocol server describes one of its sessions. The fabric only passes it on.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -124,17 +124,17 @@ pub(crate) struct PublishTarget {
     pub(crate) stream: Arc<Stream>,
     /// The generation that each push must carry.
     pub(crate) generation: u32,
-    /// See [`LocalFeed::continues_from`].
-    pub(crate) continues_from: Option<i64>,
-    /// Whether the publisher has taken over as a standby.
-    pub(crate) has_taken_over: bool,
+    /// If the publisher has taken over as a standby: its [`LocalFeed::continues_from`], or why it began at a keyframe.
+    pub(crate) takeover: Option<Result<i64, NoSeam>>,
     /// Keeps the path's own frames for a standby that is compared with them.
     pub(super) comparison: Option<(HistoryHold, VideoNeed)>,
+    /// Keeps them after its takeover, because other nodes may yet ask for their converted audio.
+    pub(super) history: Option<HistoryHold>,
 }
 
 impl PublishTarget {
     pub(super) const fn new(stream: Arc<Stream>, generation: u32) -> Self {
-        Self { stream, generation, continues_from: None, has_taken_over: false, comparison: None }
+        Self { stream, generation, takeover: None, comparison: None, history: None }
     }
 }
 
@@ -293,7 +293,8 @@ impl PathShared {
 
     /// Whether the relayed publisher has left its owner, and nothing has come since.
     pub(crate) fn has_left_elsewhere(&self) -> bool {
-        self.left_at.borrow().is_some_and(|end| self.stream.newest() <= Some(end.newest))
+        // A new relay hears of the last departure, however old, before it has any of the units that followed.
+        self.left_at.borrow().is_some_and(|end| self.stream.read_log(Log::newest_known) <= Some(end.newest))
     }
 
     /// Notifies publishers and readers that the node is draining, or cancels the pending notices to readers.

@@ -12,10 +12,11 @@ use weft_proto::time::Now;
 
 use super::actor::PathActor;
 use super::core::{Event, SessionId};
+use super::input_health::StandbyFault;
 use super::registry_core::RETURN_AFTER;
 use super::shared::{PathShared, PublishTarget, PublisherSlot};
 use crate::metrics::METRICS;
-use crate::stream::{StandbyMatch, Stream};
+use crate::stream::{NoSeam, StandbyMatch, Stream};
 use crate::trace::{Trace, failover};
 
 /// Triggers a check of the active publisher and the standbys.
@@ -46,6 +47,18 @@ impl PublisherSlot {
         let has_stalled = self.stall_detector.has_stalled(now) || self.video_detector.has_stalled(now);
         let can_start = self.is_due.load(Ordering::Acquire) || !has_stalled && self.target.lock().stream.has_group();
         self.ended.get().is_none() && can_start
+    }
+
+    /// Why this standby could not take over now, if it could not.
+    pub(crate) fn standby_fault(&self, now: Now) -> Option<StandbyFault> {
+        let stream = self.target.lock().stream.clone();
+        if self.stall_detector.has_failed(now) || self.video_detector.has_failed(now) {
+            Some(StandbyFault::Stalled)
+        } else if stream.is_overgrown() {
+            Some(StandbyFault::LongGroups)
+        } else {
+            (!stream.has_group()).then_some(StandbyFault::NoKeyframe)
+        }
     }
 
     /// Compares this standby with its path.
@@ -114,23 +127,28 @@ impl PathActor {
         let (stream, now) = (&self.shared.stream, self.clock.now());
         let mut target = slot.target.lock();
         let Some(tracks) = target.stream.tracks() else { return };
-        let seam = target.comparison.as_ref().and_then(|_| stream.join(&target.stream, now));
-        let (generation, continues_from) = match seam {
-            Some((generation, keyframe_micros)) => (generation, Some(keyframe_micros)),
-            None => (stream.splice(tracks, target.stream.group(), now), None),
+        let seam =
+            if target.comparison.is_some() { stream.join(&target.stream, now) } else { Err(NoSeam::NotCompared) };
+        let generation = match seam {
+            Ok((generation, _)) => generation,
+            Err(_) => stream.splice(tracks, target.stream.group(), now),
         };
-        let waiting = std::mem::replace(&mut *target, PublishTarget::new(stream.clone(), generation));
-        target.continues_from = continues_from;
-        target.has_taken_over = true;
+        let mut waiting = std::mem::replace(&mut *target, PublishTarget::new(stream.clone(), generation));
+        target.takeover = Some(seam.map(|(_, keyframe_micros)| keyframe_micros));
+        target.history = waiting.comparison.take().map(|(history, _)| history);
         drop((target, waiting));
         slot.is_due.store(false, Ordering::Release);
         let path = stream.path();
-        let seamless = seam.is_some();
+        let seamless = seam.is_ok();
+        let reason = seam.err().map(|reason| reason.to_string());
         let epoch = stream.epoch().0;
-        info!(%path, epoch, kind = slot.info.kind, session = slot.info.id, seamless, "a standby has taken over");
+        info!(%path, epoch, kind = slot.info.kind, session = slot.info.id, seamless, reason, "a standby has taken over");
         METRICS.takeovers.inc();
         let span = Trace::Path(path).span("takeover").session(slot.info.kind, &slot.info.id).epoch(stream.epoch());
-        drop(span.set("weft.result", if seamless { "seamless" } else { "spliced" }));
+        drop(match reason {
+            None => span.set("weft.result", "seamless"),
+            Some(reason) => span.set("weft.result", "spliced").set("weft.reason", reason),
+        });
         failover::path_resumed(path, stream.since_relayed(now));
         // In this order, another thread always finds the publisher in at least one of the two places.
         *self.shared.publisher.lock() = Some(slot);

@@ -99,13 +99,14 @@ async fn subscription(
         framing::write(&mut send, message).await.ok()?;
     }
     let stream = handle.stream().clone();
+    // This comes first, because it tells the child whether a publisher has followed the one that left.
+    if let Some(live) = stream.live(shard.relays.0.clock.now()) {
+        framing::write(&mut send, ToChild::Live(live).encode()).await.ok()?;
+    }
     let mut departures = handle.departures();
     let left_at = *departures.borrow_and_update();
     if let Some(end) = left_at {
         framing::write(&mut send, ToChild::Left(end).encode()).await.ok()?;
-    }
-    if let Some(live) = stream.live(shard.relays.0.clock.now()) {
-        framing::write(&mut send, ToChild::Live(live).encode()).await.ok()?;
     }
     let (to_child, mut waiting) = mpsc::channel(CONTROL_QUEUE_MAX);
     let from = stream.find(request.from);

@@ -6,13 +6,16 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::FutureExt as _;
 use futures_util::future::{LocalBoxFuture, join_all};
+use tokio::time::timeout;
 use weft_proto::id::{Epoch, Position};
 use weft_proto::wire::WireFrame;
 use weft_proto::wire::relay::{GroupHead, LogTail, ReceivedUnit, TailRequest, TailWriter, decode_tail};
 
-use super::{Relays, RequestHandler};
+use super::{CallingEdge, Relays, RequestHandler};
 use crate::limits::RELAY_MESSAGE_BYTES_MAX;
+use crate::ownership::NodeId;
 use crate::path::RegistryHandle;
+use crate::raft::SharedState;
 use crate::stream::{RelayedUnit, Stream};
 
 /// Readers wait for this long if a node is silent, but not suspected yet.
@@ -46,14 +49,37 @@ fn relayed_unit((head, relayed): (GroupHead, ReceivedUnit)) -> RelayedUnit {
     RelayedUnit { position, publication: head.publication, group: head.group, missed: relayed.missed, relayed }
 }
 
-/// Serves the tails of this node's logs. Edges get none, because a request stops the path's publisher.
-pub(crate) struct TailResponder(pub(crate) Weak<RegistryHandle>);
+/// Serves the tails of this node's logs.
+#[derive(Clone)]
+pub(crate) struct TailResponder {
+    registry: Weak<RegistryHandle>,
+    state: SharedState,
+}
+
+fn decode(question: Bytes) -> Option<LogTail> {
+    let frame = WireFrame::read(question, RELAY_MESSAGE_BYTES_MAX).ok()?;
+    let TailRequest::Tail(request) = TailRequest::decode(&frame).ok()??;
+    Some(request)
+}
 
 impl TailResponder {
-    fn respond(&self, question: Bytes) -> Option<Vec<Bytes>> {
-        let frame = WireFrame::read(question, RELAY_MESSAGE_BYTES_MAX).ok()?;
-        let TailRequest::Tail(LogTail { path, epoch, after }) = TailRequest::decode(&frame).ok()??;
-        let registry = self.0.upgrade()?;
+    pub(crate) fn new(relays: &Relays, registry: Weak<RegistryHandle>) -> Self {
+        Self { registry, state: relays.0.state.clone() }
+    }
+
+    /// Resolves once this node knows whether `node` was granted the request's epoch. The request may overtake the commit.
+    async fn is_owner(&self, node: NodeId, request: &LogTail) -> bool {
+        loop {
+            let seen = self.state.applied();
+            if let Some(record) = self.state.read().paths().get(&request.path).filter(|it| it.epoch >= request.epoch) {
+                return record.epoch == request.epoch && record.owner_node() == Some(node);
+            }
+            self.state.wait_for_change(seen).await;
+        }
+    }
+
+    fn respond(&self, LogTail { path, epoch, after }: LogTail) -> Option<Vec<Bytes>> {
+        let registry = self.registry.upgrade()?;
         let stream = registry.stream(&path)?;
         stream.hand_over(epoch, registry.now());
         let mut tail = TailWriter::default();
@@ -73,6 +99,16 @@ impl TailResponder {
 
 impl RequestHandler for TailResponder {
     fn answer(&self, question: Bytes) -> LocalBoxFuture<'static, Option<Vec<Bytes>>> {
-        std::future::ready(self.respond(question)).boxed_local()
+        std::future::ready(decode(question).and_then(|request| self.respond(request))).boxed_local()
+    }
+
+    /// A request stops the path's publisher, so an edge must prove that the path is now its own.
+    fn answer_edge(&self, edge: &CallingEdge, question: Bytes) -> LocalBoxFuture<'static, Option<Vec<Bytes>>> {
+        let (this, node) = (self.clone(), edge.node);
+        Box::pin(async move {
+            let request = decode(question)?;
+            let is_owner = timeout(TAIL_TIMEOUT, this.is_owner(node, &request)).await.ok()?;
+            if is_owner { this.respond(request) } else { None }
+        })
     }
 }

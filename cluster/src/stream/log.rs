@@ -288,6 +288,11 @@ impl Log {
         })
     }
 
+    /// The newest position that this node has, or has heard of from a parent.
+    pub(crate) fn newest_known(&self) -> Option<Position> {
+        self.last_position().max(self.expected.map(|expected| expected.newest))
+    }
+
     /// The decode time of the live edge in microseconds of path time, or `None` before the first entry.
     pub fn live_micros(&self, now: Now) -> Option<i64> {
         let expected = self.expected(now).map(|expected| {

@@ -64,6 +64,7 @@ pub(crate) use arrival::ArrivalEstimator;
 pub(crate) use history::{BacklogHold, Bookmark};
 pub(crate) use history_budget::share_history_budget;
 pub(crate) use relayed::RelayedUnit;
+pub use splice::NoSeam;
 pub(crate) use splice::StandbyMatch;
 pub(crate) use wake::StreamWakers;
 
@@ -303,6 +304,11 @@ impl Stream {
     /// Declares that the publisher's fast clock is being held back, so that its dates must follow its delay.
     pub(crate) fn follow_delay(&self) {
         self.writer.lock().dating.follow_delay();
+    }
+
+    /// Gives the next segment at least this number, because an earlier owner used the lower ones while it was cut off.
+    pub fn skip_segments_to(&self, number: u64) {
+        self.writer.lock().skip_to(number);
     }
 
     /// Sets how often the cluster has restarted. Call it before the first unit.

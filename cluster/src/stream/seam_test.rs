@@ -9,7 +9,7 @@ use weft_proto::time::{Now, WallClock};
 use weft_proto::wire::relay::PathProgress;
 
 use super::super::testing::{at, tracks, unit};
-use super::super::{Budget, LogLimits, PriorProgress, Stream, StreamSettings, TimeOrigin};
+use super::super::{Budget, LogLimits, NoSeam, PriorProgress, Stream, StreamSettings, TimeOrigin};
 use super::*;
 
 const GROUP_FRAMES: u64 = 50;
@@ -100,7 +100,7 @@ proptest! {
 
     #[test]
     fn readers_get_the_same_as_without_a_takeover(
-        path_frames in 60..140_u64,
+        path_frames in 20..140_u64,
         lead in -9..20_i64,
         is_still: bool,
         has_b_frames: bool,
@@ -124,9 +124,31 @@ proptest! {
 }
 
 #[test]
+fn seam_in_the_first_segment_does_not_shorten_the_target_duration() {
+    let camera = Connection::default();
+    let stream = path(camera, 15);
+    let (generation, _) = stream.join(&standby(camera, 15), at(15)).unwrap();
+    camera.send(&stream, generation, 15..FRAMES);
+    let numbers = stream.reached().unwrap().numbers;
+    assert_eq!((numbers.settled, numbers.target_seconds), (true, 2));
+}
+
+#[test]
+fn segment_may_be_longer_than_the_log() {
+    let camera = Connection::default();
+    let log = LogLimits { keep: std::time::Duration::from_secs(4), ..LogLimits::default() };
+    let cadence = Cadence { segment: std::time::Duration::from_secs(10), ..Cadence::default() };
+    let (origin, settings) = (TimeOrigin::new(at(0), WallClock::default()), StreamSettings { log, cadence });
+    let stream = Stream::new(PathName::new("cam").unwrap(), Epoch(1), origin, &settings, &Budget::new(64 << 20));
+    camera.send(&stream, stream.begin(tracks()), 0..490);
+    assert!(stream.log.read().from(0).all(|entry| entry.marks.is_none_or(|marks| marks.segment.is_none())));
+    assert!(stream.join(&standby(camera, 490), at(490)).is_ok());
+}
+
+#[test]
 fn another_encoder_is_not_joined() {
     let other = Connection { encoder: 1, ..Connection::default() };
-    assert_eq!(path(Connection::default(), 70).join(&standby(other, 75), at(75)), None);
+    assert_eq!(path(Connection::default(), 70).join(&standby(other, 75), at(75)), Err(NoSeam::OtherFrames));
 }
 
 #[test]
@@ -135,14 +157,14 @@ fn frames_that_are_equal_only_since_the_keyframe_are_not_joined() {
     let waiting = standby(same, GROUP_FRAMES);
     Connection { encoder: 1, ..same }.send(&waiting, waiting.generation(), GROUP_FRAMES..GROUP_FRAMES + 1);
     same.send(&waiting, waiting.generation(), GROUP_FRAMES + 1..75);
-    assert_eq!(path(same, 70).join(&waiting, at(75)), None);
+    assert_eq!(path(same, 70).join(&waiting, at(75)), Err(NoSeam::OtherFrames));
 }
 
 #[test]
 fn standby_that_lags_by_more_than_two_seconds_is_not_joined() {
     let same = Connection::default();
-    assert!(path(same, 120).join(&standby(same, 75), at(120)).is_some());
-    assert_eq!(path(same, 130).join(&standby(same, 75), at(130)), None);
+    assert!(path(same, 120).join(&standby(same, 75), at(120)).is_ok());
+    assert_eq!(path(same, 130).join(&standby(same, 75), at(130)), Err(NoSeam::OtherFrames));
 }
 
 #[test]
@@ -150,7 +172,7 @@ fn still_image_is_not_joined_to_a_log_that_ended_long_ago() {
     let still = Connection { is_still: true, ..Connection::default() };
     let waiting = standby(still, 0);
     still.send(&waiting, waiting.generation(), 300..330);
-    assert_eq!(path(still, 70).join(&waiting, at(330)), None);
+    assert_eq!(path(still, 70).join(&waiting, at(330)), Err(NoSeam::OtherFrames));
 }
 
 #[test]
@@ -160,7 +182,7 @@ fn log_that_another_owner_has_replaced_is_not_continued() {
         let stream = path(camera, 70);
         let behind = PathProgress { epoch, path_micros: 0, ..stream.reached().unwrap() };
         stream.resume_after(&PriorProgress::Reached(behind), at(80));
-        assert_eq!(stream.join(&standby(camera, 80), at(80)).is_some(), is_continued, "{epoch:?}");
+        assert_eq!(stream.join(&standby(camera, 80), at(80)).is_ok(), is_continued, "{epoch:?}");
     }
 }
 

@@ -29,6 +29,32 @@ pub(crate) enum StandbyMatch {
     Continues,
 }
 
+/// Why a standby cannot continue a path with its next frame. The message continues "because".
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum NoSeam {
+    /// Standbys of this kind of path are not compared with it.
+    #[error("the path is transcoded, exclusive or on demand, or has a command or a filler")]
+    NotCompared,
+    /// The standby's node has none of the path's frames.
+    #[error("the previous publisher's frames had not reached the node")]
+    NoFrames,
+    /// The tracks are described differently.
+    #[error("the standby's tracks differ from the path's")]
+    OtherTracks,
+    /// The standby has no keyframe yet.
+    #[error("the standby had no keyframe yet")]
+    NoKeyframe,
+    /// The content differs.
+    #[error("the standby's frames differ from the path's, or are over 2 s behind")]
+    OtherFrames,
+    /// Readers on another node have had later frames.
+    #[error("another node had frames that the standby's node could not fetch")]
+    LogIsBehind,
+    /// The node has not seen the start of the open segment.
+    #[error("the node had not yet seen the start of a segment")]
+    NumbersUnknown,
+}
+
 impl Stream {
     /// Creates a standby's private stream, which has the original timestamps. Unless it `is_compared` with the path, it
     /// keeps only its newest group.
@@ -80,31 +106,29 @@ impl Stream {
         let own = self.entries();
         match Seam::find(&own, &standby.entries()) {
             None => StandbyMatch::Differs,
-            Some(_) if can_continue(&own, &self.writer.lock()) => StandbyMatch::Continues,
+            Some(_) if check_numbers(&own, &self.writer.lock()).is_ok() => StandbyMatch::Continues,
             Some(_) => StandbyMatch::LacksNumbers,
         }
     }
 
     /// Makes a standby with the same frames the publisher, from the path's next frame on. Returns the generation that its
     /// pushes must carry, and the path time of the last keyframe before the seam.
-    pub(crate) fn join(&self, standby: &Self, now: Now) -> Option<(u32, i64)> {
+    pub(crate) fn join(&self, standby: &Self, now: Now) -> Result<(u32, i64), NoSeam> {
         let mut stored = standby.entries();
-        let tracks = stored.last()?.tracks.clone();
-        if standby.tracks()? != tracks {
-            return None;
-        }
+        let tracks = stored.last().filter(|_| standby.has_group()).ok_or(NoSeam::NoKeyframe)?.tracks.clone();
         let mut writer = self.writer.lock();
         let own = self.entries();
-        if !can_continue(&own, &writer) {
-            return None;
+        let keyframe = own.iter().rfind(|entry| entry.group_start).ok_or(NoSeam::NoFrames)?;
+        if standby.tracks().as_ref() != Some(&tracks) || own.last().is_some_and(|last| last.tracks != tracks) {
+            return Err(NoSeam::OtherTracks);
         }
-        let seam = Seam::find(&own, &stored)?;
-        let keyframe = own.iter().rfind(|entry| entry.group_start)?;
+        let seam = Seam::find(&own, &stored).ok_or(NoSeam::OtherFrames)?;
+        check_numbers(&own, &writer)?;
         stored.retain(|entry| seam.is_new(entry) && entry.tracks == tracks);
         let generation = writer.begin_at_seam(tracks.clone(), seam);
         let units = stored.iter().map(|entry| (entry.unit.clone(), entry.arrived)).collect();
         self.append_stored(writer, tracks, units, now);
-        Some((generation, keyframe.dts_micros))
+        Ok((generation, keyframe.dts_micros))
     }
 
     /// Starts a publisher with the group that it sent as a standby. Path time continues as if that group had been
@@ -146,14 +170,19 @@ impl Stream {
     }
 }
 
-/// Whether the log reaches as far as that of any node, in time and in epochs, and a segment mark in it has told the writer
-/// how to go on. After a partition, an earlier owner's log can be the longer one.
-fn can_continue(log: &[Arc<Entry>], writer: &Writer) -> bool {
-    let Some(progress) = writer.reached() else { return false };
+/// Checks that the log reaches as far as that of any node, in time and in epochs, and that the writer knows how to number
+/// the next segment. After a partition, an earlier owner's log can be the longer one.
+fn check_numbers(log: &[Arc<Entry>], writer: &Writer) -> Result<(), NoSeam> {
+    let progress = writer.reached().ok_or(NoSeam::NoFrames)?;
     let is_furthest = log.iter().any(|entry| entry.dts_micros >= progress.path_micros)
         && log.last().is_some_and(|last| last.position.epoch >= writer.epoch_elsewhere);
-    let has_mark = log.iter().any(|entry| entry.marks.is_some_and(|marks| marks.segment.is_some()));
-    is_furthest && has_mark && progress.numbers.settled
+    if !is_furthest {
+        return Err(NoSeam::LogIsBehind);
+    }
+    if !writer.knows_numbers() {
+        return Err(NoSeam::NumbersUnknown);
+    }
+    Ok(())
 }
 
 #[cfg(test)]

@@ -124,6 +124,7 @@ codes! {
     SourceNotStarted = "sourceNotStarted", Error, Local, 3, "Source not started";
     SourceUnassigned = "sourceUnassigned", Error, Shared, 7, "Source without a node";
     StandbyMissing = "standbyMissing", Warning, Local, 20, "Source without a standby";
+    StandbyNotReady = "standbyNotReady", Warning, Local, 15, "A standby cannot take over";
     PublisherMissing = "publisherMissing", Warning, Local, 15, "No publisher to record";
     VideoStalled = "videoStalled", Warning, Local, 2, "Video has stalled";
     TrackRescaled = "trackRescaled", Warning, Local, 0, "A camera's clock is wrong";

@@ -149,6 +149,7 @@ impl NodeApi {
             rank: standby.rank,
             ready: standby.ready,
         };
+        let takeover = self.fabric.last_takeover(&path.name);
         PathInfo {
             name: path.name.to_string(),
             conf_name: path.conf_name.clone(),
@@ -169,7 +170,8 @@ impl NodeApi {
             renditions: self.renditions_of(&path.name),
             forward_count: self.forward_count(&path.name),
             takeovers: path.takeovers,
-            seamless_takeover: self.fabric.was_takeover_seamless(&path.name),
+            seamless_takeover: takeover.map(|takeover| takeover.is_ok()),
+            takeover_reason: takeover.and_then(Result::err).map(|reason| reason.to_string()),
             inbound_bytes: path.inbound_bytes,
             outbound_bytes: path.outbound_bytes,
             inbound_frames_in_error: path.inbound_units_in_error,
@@ -216,6 +218,7 @@ impl NodeApi {
             forward_count: self.forward_count(name),
             takeovers: 0,
             seamless_takeover: None,
+            takeover_reason: None,
             inbound_bytes: 0,
             outbound_bytes: 0,
             inbound_frames_in_error: 0,

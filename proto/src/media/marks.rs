@@ -196,6 +196,8 @@ pub struct Numbers {
 pub struct Stamper {
     cadence: Cadence,
     next: Numbers,
+    /// It has made or followed each mark since the start of a segment, so the counters are those of the path.
+    is_in_step: bool,
     /// The next segment begins with a discontinuity.
     broken: bool,
     /// The next random access point starts a segment, regardless of the current one's duration.
@@ -211,6 +213,8 @@ pub struct Stamper {
 #[derive(Clone, Copy, Debug)]
 struct SegmentProgress {
     segment_start: i64,
+    /// It began at a random access point, so its length tells how far those are apart.
+    is_independent: bool,
     part_start: i64,
     /// Leading units since the segment began.
     segment_units: u32,
@@ -239,6 +243,7 @@ impl Stamper {
         Self {
             cadence,
             next,
+            is_in_step: false,
             broken: discontinuity,
             due: false,
             divided: false,
@@ -253,8 +258,15 @@ impl Stamper {
         self.next
     }
 
+    /// Whether [`Self::numbers`] continues the marks that this stamper has seen last.
+    pub const fn is_in_step(&self) -> bool {
+        self.is_in_step
+    }
+
     /// Advances the counters past marks from another stamper.
     pub fn follow(&mut self, marks: Marks) {
+        let is_next_part = marks.part.is_none_or(|part| part.number == self.next.part);
+        self.is_in_step = marks.segment.is_some() || self.is_in_step && is_next_part;
         if let Some(segment) = marks.segment {
             self.next.segment = segment.number + 1;
             self.next.discontinuities = segment.discontinuities;
@@ -276,6 +288,14 @@ impl Stamper {
         if self.open.is_some() {
             self.broken = true;
             self.due = true;
+        }
+    }
+
+    /// Continues at this segment number, after a discontinuity, unless the numbers have passed it.
+    pub const fn skip_to(&mut self, segment: u64) {
+        if segment > self.next.segment {
+            self.next.segment = segment;
+            self.parameters_changed();
         }
     }
 
@@ -333,7 +353,7 @@ impl Stamper {
         let last =
             elapsed + (step / 2).min(JITTER_MICROS_MAX) + if is_part { part.max(step) } else { step } > self.longest();
         if lead.random_access && (self.due || long_enough) || last || self.divided {
-            if long_enough && !self.next.settled {
+            if long_enough && open.is_independent && !self.next.settled {
                 let wanted = seconds(micros(self.cadence.segment) + 499_999);
                 self.next.target_seconds = self.next.target_seconds.max(wanted);
                 self.next.settled = true;
@@ -379,6 +399,7 @@ impl Stamper {
 
     fn begin_segment(&mut self, lead: Lead, after_pause: bool) -> Marks {
         self.divided = false;
+        self.is_in_step = true;
         // Keep a dependent segment short.
         self.due = !lead.random_access;
         // A pending discontinuity waits for a random access point; a mid-group cut does not consume it.
@@ -396,6 +417,7 @@ impl Stamper {
         self.next.segment += 1;
         self.open = Some(SegmentProgress {
             segment_start: lead.dts_micros,
+            is_independent: lead.random_access,
             part_start: lead.dts_micros,
             segment_units: 0,
             part_units: 0,

@@ -56,6 +56,18 @@ impl Writer {
         Numbers { segment: highest, part: highest, discontinuities, ..FIRST_NUMBERS }
     }
 
+    /// See [`Stamper::skip_to`]. Only a publisher on this node numbers segments, and no honest number has 53 bits.
+    pub(crate) const fn skip_to(&mut self, segment: u64) {
+        if self.session.is_some() && segment < 1 << 53 {
+            self.stamper.skip_to(segment);
+        }
+    }
+
+    /// Whether the next segment would get the number that follows the log's last one.
+    pub(crate) const fn knows_numbers(&self) -> bool {
+        self.stamper.is_in_step()
+    }
+
     /// The progress from which another node can continue, or `None` before the first unit.
     pub fn reached(&self) -> Option<PathProgress> {
         let path_micros = self.latest_micros?;

@@ -333,11 +333,7 @@ async fn why(
         if let Some(error) = path["sourceError"].as_str() {
             view.why += &format!(" Its source is failing: {error}.");
         }
-        view.why += match path["seamlessTakeover"].as_bool() {
-            Some(true) => " The takeover was seamless: it continued with the next frame.",
-            Some(false) => " The takeover was not seamless: it began at a keyframe.",
-            None => "",
-        };
+        view.why += &describe_takeover(&path);
         view.why += &describe_next_standby(&path, view.path.node.as_deref(), &view.path.standbys);
         view.relays = path["relays"].as_array_mut().map(std::mem::take).unwrap_or_default();
         view.why += &tree(&view.relays);
@@ -347,6 +343,15 @@ async fn why(
         }
     }
     Ok(Json(view))
+}
+
+fn describe_takeover(path: &Value) -> String {
+    let because = path["takeoverReason"].as_str().map(|reason| format!(", because {reason}")).unwrap_or_default();
+    match path["seamlessTakeover"].as_bool() {
+        Some(true) => " The takeover was seamless: it continued with the next frame.".to_owned(),
+        Some(false) => format!(" The takeover was not seamless: it began at a keyframe{because}."),
+        None => String::new(),
+    }
 }
 
 /// Describes which standby would take over. The owner's standbys come first, then other nodes in committed order.

@@ -172,6 +172,8 @@ pub struct PathInfo {
     pub takeovers: u64,
     /// If its publisher has taken over as a standby: whether it continued with the next frame.
     pub seamless_takeover: Option<bool>,
+    /// If it did not, why.
+    pub takeover_reason: Option<String>,
     /// Bytes received.
     pub inbound_bytes: u64,
     /// Bytes sent to readers by this node.
@@ -229,6 +231,9 @@ pub(super) struct PathBody<'a> {
     /// If the publisher has taken over as a standby: whether it continued with the next frame.
     #[serde(skip_serializing_if = "Option::is_none")]
     seamless_takeover: Option<bool>,
+    /// Why the takeover was not seamless.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    takeover_reason: Option<&'a str>,
     #[serde(skip_serializing_if = "Option::is_none")]
     source_error: Option<&'a str>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -275,6 +280,7 @@ impl Serialize for PathInfo {
             renditions: &self.renditions,
             takeovers: self.takeovers,
             seamless_takeover: self.seamless_takeover,
+            takeover_reason: self.takeover_reason.as_deref(),
             source_error: self.trouble.as_ref().map(|(reason, _)| reason.as_str()),
             source_error_time: self.trouble.as_ref().map(|(_, since)| *since),
             record_state: self.record_state.as_ref(),

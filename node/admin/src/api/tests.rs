@@ -58,6 +58,7 @@ fn a_path() -> PathInfo {
         forward_count: 0,
         takeovers: 0,
         seamless_takeover: None,
+        takeover_reason: None,
         inbound_bytes: 10,
         outbound_bytes: 20,
         inbound_frames_in_error: 3,

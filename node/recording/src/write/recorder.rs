@@ -271,8 +271,8 @@ impl Recorder {
                 continue;
             }
             if entry.missed && !self.awaits_group {
-                // The log of a local publisher is complete, so only a derived stream can lack units.
-                if !self.publisher.is_copy() {
+                // The log of a local publisher is complete, so only a derived stream can lack its units.
+                if !self.publisher.is_copy() && !entry.is_relayed {
                     self.report_slow_conversion();
                 }
                 self.interrupt(subscription, GapCause::ConversionSlow).await;

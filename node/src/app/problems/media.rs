@@ -1,7 +1,9 @@
 //! Reports what is wrong with the media that publishers and sources send to this node.
 
+use std::time::Duration;
+
 use weft_admin::problems::{ProblemCode, ProblemFinding, SubjectKind};
-use weft_cluster::path::{InputFault, VideoFault};
+use weft_cluster::path::{InputFault, StandbyFault, VideoFault};
 use weft_proto::media::Kind;
 use weft_serve::session::Services;
 
@@ -9,7 +11,10 @@ pub(super) fn check(services: &Services) -> Vec<ProblemFinding> {
     let config = services.config.load();
     let findings = services.fabric.input_faults().into_iter().map(|(path, fault)| {
         let (code, cause, remedy) = describe(fault, config.record(&path).enabled);
-        ProblemFinding::new(code, SubjectKind::Path, path.as_str(), cause, remedy)
+        let finding = ProblemFinding::new(code, SubjectKind::Path, path.as_str(), cause, remedy);
+        // This one ends with each keyframe, and so may never last for the usual delay.
+        let is_recurring = fault == InputFault::Standby(StandbyFault::LongGroups);
+        if is_recurring { ProblemFinding { delay: Duration::ZERO, ..finding } } else { finding }
     });
     findings.collect()
 }
@@ -33,6 +38,17 @@ fn describe(fault: InputFault, is_recorded: bool) -> (ProblemCode, String, &'sta
             let cause =
                 format!("its {track} clock runs {:.1} % {direction}, so Weft rescales it", (speed - 1.0).abs() * 100.0);
             (ProblemCode::TrackRescaled, cause, "set a frame rate that the camera can deliver, or update its firmware")
+        }
+        InputFault::Standby(fault) => {
+            let keyframes = "set a keyframe interval of a few seconds on the camera or encoder";
+            let (cause, remedy) = match fault {
+                StandbyFault::Stalled => ("its media has stopped", "check the standby's encoder and its network"),
+                StandbyFault::NoKeyframe => ("it has sent no keyframe that Weft recognises", keyframes),
+                StandbyFault::LongGroups => {
+                    ("its keyframes are further apart than `groupMaxAge` or `groupMaxBytes` allow", keyframes)
+                }
+            };
+            (ProblemCode::StandbyNotReady, format!("its standby cannot take over, because {cause}"), remedy)
         }
         InputFault::AudioDropped(payload_type) => {
             let cause = format!("its audio arrives with RTP payload type {payload_type}, which it has not declared");

@@ -7,10 +7,11 @@ use weft_tests::cluster::{Cluster, Setup};
 use weft_tests::deadline::Deadline;
 use weft_tests::experiment::{Protocol, Reader};
 use weft_tests::hls::Contents;
-use weft_tests::numbered::{NumberedPublisher, numbers_in_file};
+use weft_tests::numbered::{NumberedPublisher, StrictReader, numbers_in_file};
 use weft_tests::server::Server;
-use weft_tests::{http, wait};
+use weft_tests::{ffmpeg, http, problems, wait};
 
+use crate::cluster::edges::join_edge;
 use crate::recording::{playback_address, wait_spans};
 
 pub(super) const PATH: &str = "cam";
@@ -161,4 +162,51 @@ fn stalling_camera_stays_with_its_owner() {
         scene.cluster.wait("more frames", |_| scene.publisher.next() > resumed + 100);
     }
     assert_eq!(scene.cluster.owner(owner, PATH), before);
+}
+
+#[test]
+fn moves_to_and_from_an_edge_are_seamless() {
+    let _limit = Deadline::seconds(120);
+    let camera = Server::start();
+    let _publisher = NumberedPublisher::start(camera.rtsp_address(), PATH, 1).unwrap();
+    let keys = format!("source: '{}?start=live', sourceNodes: [a, shop]", camera.rtsp(PATH));
+    let mut cluster = Cluster::with(&["a", "b"].map(|name| Setup::new(name).with_path(PATH, &keys)));
+    cluster.wait_readable(PATH);
+    let edge = join_edge(&mut cluster, "shop");
+    // The old owner gets some frames further while the claim is on its way.
+    cluster.nodes[0].delay(100);
+    let mut reader = StrictReader::start(cluster.nodes[1].rtsp_address(), PATH);
+    for node in [edge, 0] {
+        reader.read_from(1, 30).unwrap();
+        let request = serde_json::json!({"path": PATH, "node": cluster.nodes[node].name});
+        assert_eq!(cluster.nodes[0].send("POST", "/cluster/paths/move", &request).status, 200);
+        assert!(was_seamless(&cluster, node), "{}", cluster.nodes[node].log());
+    }
+    reader.read_from(1, 60).unwrap();
+}
+
+#[test]
+fn takeover_at_a_keyframe_says_why() {
+    let _limit = Deadline::seconds(60);
+    let cluster = Cluster::with(&["a", "b"].map(Setup::new));
+    let first = cluster.publish_numbered(0, PATH, 1);
+    let _second = cluster.publish_numbered(1, &format!("{PATH}?standby=1"), 2);
+    cluster.wait_standby(PATH, 1);
+    StrictReader::start(cluster.nodes[1].rtsp_address(), PATH).read_from(1, 10).unwrap();
+    drop(first);
+    assert!(!was_seamless(&cluster, 1));
+    let why = cluster.nodes[0].get(&format!("/cluster/why/{PATH}")).unwrap().to_string();
+    assert!(why.contains("at a keyframe, because the standby's frames differ"), "{why}");
+}
+
+#[test]
+fn standby_with_rare_keyframes_is_a_problem() {
+    let _limit = Deadline::seconds(90);
+    let server = Server::with("groupMaxAge: 2s");
+    let _first = ffmpeg::publish_tiny(&server.rtsp(PATH), 10);
+    server.wait_ready(PATH);
+    let second = ffmpeg::publish_tiny(&server.rtsp(&format!("{PATH}?standby=1")), 250);
+    problems::wait_start(server.api_address(), "standbyNotReady", &[PATH, "keyframes are further apart"]);
+    drop(second);
+    problems::wait_end(server.api_address(), "standbyNotReady");
 }

@@ -195,6 +195,7 @@ fn add(path: &mut PathSummary, mut part: PathSummary) {
     path.relays.extend(part.relays);
     path.standbys.extend(part.standbys);
     path.seamless = path.seamless.or(part.seamless);
+    path.takeover_reason = path.takeover_reason.take().or(part.takeover_reason);
     part.converted.into_iter().for_each(|(codec, readers)| *path.converted.entry(codec).or_default() += readers);
     part.renditions.into_iter().for_each(|(name, readers)| *path.renditions.entry(name).or_default() += readers);
     path.transcoders.extend(part.transcoders);

@@ -113,6 +113,8 @@ pub(super) struct PathSummary {
     pub(super) standbys: Vec<String>,
     /// If its publisher has taken over as a standby: whether it continued with the next frame.
     pub(super) seamless: Option<bool>,
+    /// If it did not, why.
+    pub(super) takeover_reason: Option<String>,
     /// Reader counts of converted audio, by the codec that they get.
     pub(super) converted: BTreeMap<String, usize>,
     /// Reader counts by rendition.
@@ -265,6 +267,7 @@ impl PathSummary {
             relays: path.relays.into_iter().map(|relay| [relay.from, relay.to]).collect(),
             standbys: path.standbys.into_iter().take(1).map(|standby| standby.node).collect(),
             seamless: path.seamless_takeover,
+            takeover_reason: path.takeover_reason,
             converted: path.conversions.iter().map(|it| (it.to.to_owned(), it.readers)).collect(),
             renditions: path.renditions.iter().map(|it| (it.name.clone(), it.readers.len())).collect(),
             transcoders: path

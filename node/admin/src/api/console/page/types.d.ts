@@ -15,7 +15,7 @@ export interface Link { from: string; to: string; roundTripMs: number | null; lo
 export interface Path {
   name: string; node: string; state: string; source: string; pulled: boolean; since: string | null; error: string | null;
   tracks: string[]; load: Load; readers: Record<string, number>; relays: [string, string][]; standbys: string[];
-  seamless: boolean | null;
+  seamless: boolean | null; takeoverReason: string | null;
   converted: Record<string, number>; renditions: Record<string, number>; transcoders: Record<string, string>; record: string;
 }
 

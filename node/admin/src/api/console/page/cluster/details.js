@@ -99,6 +99,7 @@ function pathFacts(path, frame) {
     ...Object.fromEntries(Object.entries(path.transcoders).map(([name, state]) => [`Transcoder ${name}`, state])),
     ...(isCluster() && { 'Relayed to': path.relays.map(([, to]) => to).sort().join(', '), 'Standby on': path.standbys.join(', ') }),
     ...(typeof path.seamless === 'boolean' && { 'Last takeover': path.seamless ? 'Seamless' : 'At a keyframe' }),
+    ...(path.takeoverReason && { 'Not seamless because': path.takeoverReason }),
   });
 }
 
