@@ -335,9 +335,11 @@ const PUBLISHER: HeaderName = HeaderName::from_static("weft-publisher");
 async fn open(local_server: &Rc<LocalServer>, key: &MuxerKey) -> Result<Arc<Muxer>, HttpError> {
     let muxer = match local_server.server.muxers.find(key) {
         Some(muxer) => muxer,
-        None => match (Box::pin(start(local_server, key)).await, local_server.server.muxers.rest(key)) {
-            (Err(HttpError::NotFound(..)), Some(rest)) => rest,
-            (started, _) => started?,
+        None => match Box::pin(start(local_server, key)).await {
+            Err(error @ HttpError::NotFound(..)) => {
+                Box::pin(local_server.server.muxers.rest_of_any_node(key)).await.ok_or(error)?
+            }
+            started => started?,
         },
     };
     muxer.touch();

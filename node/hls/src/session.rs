@@ -51,7 +51,7 @@ pub(super) struct Session {
     pub(super) record: Arc<SessionRecord<Details>>,
     /// Set if the viewer was admitted with a JWT.
     pub(super) jwt: Option<Mutex<SessionJwt>>,
-    attending: Attending,
+    presence: Presence,
     seen_micros: AtomicU64,
     /// One past the number of the last part requested from this node, or 0 if none.
     next_part: AtomicU64,
@@ -61,6 +61,13 @@ pub(super) struct Session {
     conversion: Mutex<Option<ConversionReader>>,
     /// Its last playlist with video, and its listing if that is a rendition.
     rendition: Mutex<(Option<Rendition>, Option<RenditionReader>)>,
+}
+
+#[derive(Debug)]
+enum Presence {
+    Reading(Attending),
+    /// The path has no stream, and the viewer asks for what it had last. Such a session lasts for one request.
+    AfterTheEnd(Arc<Stream>),
 }
 
 /// One slot of an address's quota of viewers that have not fetched media yet.
@@ -83,6 +90,31 @@ impl Drop for PendingViewerSlot {
 }
 
 impl Session {
+    fn new(record: Arc<SessionRecord<Details>>, presence: Presence) -> Self {
+        Self {
+            record,
+            jwt: None,
+            presence,
+            seen_micros: AtomicU64::new(0),
+            next_part: AtomicU64::new(0),
+            new_viewer: Mutex::default(),
+            conversion: Mutex::default(),
+            rendition: Mutex::default(),
+        }
+    }
+
+    /// Creates the session for one request of a known viewer, whose path has only this empty stream.
+    pub(super) fn after_the_end(record: Arc<SessionRecord<Details>>, stream: Arc<Stream>) -> Arc<Self> {
+        Arc::new(Self::new(record, Presence::AfterTheEnd(stream)))
+    }
+
+    fn ended(&self) -> Option<SessionEnd> {
+        match &self.presence {
+            Presence::Reading(attending) => attending.ended(),
+            Presence::AfterTheEnd(_) => Some(SessionEnd::Fabric(EndReason::PublisherGone)),
+        }
+    }
+
     /// Records that the viewer has fetched media, which frees its pending slot.
     pub(super) fn watches(&self) {
         drop(self.new_viewer.lock().take());
@@ -90,12 +122,15 @@ impl Session {
 
     /// The stream of the path that it reads.
     pub(super) fn stream(&self) -> &Stream {
-        self.attending.stream()
+        match &self.presence {
+            Presence::Reading(attending) => attending.stream(),
+            Presence::AfterTheEnd(stream) => stream,
+        }
     }
 
     /// The path that it reads.
     pub(super) fn path(&self) -> &PathName {
-        self.attending.stream().path()
+        self.stream().path()
     }
 
     /// Records which video and which audio the viewer plays, according to the playlist that it requests.
@@ -151,7 +186,9 @@ impl Session {
 
     /// Leaves the viewer out of its path's readers, or takes it back in.
     pub(super) fn set_counted_elsewhere(&self, is_elsewhere: bool) {
-        self.attending.set_counted_elsewhere(is_elsewhere);
+        if let Presence::Reading(attending) = &self.presence {
+            attending.set_counted_elsewhere(is_elsewhere);
+        }
     }
 
     /// Counts bytes sent.
@@ -227,7 +264,7 @@ impl Sessions {
             return SessionLookup::Kicked;
         }
         let Some(session) = inner.by_id.get(id).cloned() else { return SessionLookup::No };
-        match session.attending.ended() {
+        match session.ended() {
             Some(SessionEnd::Stopped(_)) if session.is_banned() => {
                 inner.kick(*id);
                 SessionLookup::Kicked
@@ -268,18 +305,12 @@ impl Sessions {
     pub(super) fn add(&self, record: Arc<SessionRecord<Details>>, attending: Attending, grant: &Grant) -> Arc<Session> {
         let (id, peer) = (record.id, record.peer);
         info!(path = %attending.stream().path(), session = %id, %peer, protocol = KIND.protocol, user = record.user(), "reader joined");
-        let new_viewer = Mutex::new((!record.details.is_cdn).then(|| self.place(peer.ip())));
-        let seen_micros = AtomicU64::new(self.clock.now().micros());
-        let session = Arc::new(Session {
-            record,
-            jwt: SessionJwt::of(grant).map(Mutex::new),
-            attending,
-            next_part: AtomicU64::new(0),
-            conversion: Mutex::default(),
-            rendition: Mutex::default(),
-            seen_micros,
-            new_viewer,
-        });
+        let new_viewer = (!record.details.is_cdn).then(|| self.place(peer.ip()));
+        let mut session = Session::new(record, Presence::Reading(attending));
+        session.jwt = SessionJwt::of(grant).map(Mutex::new);
+        session.new_viewer = Mutex::new(new_viewer);
+        session.seen_micros = AtomicU64::new(self.clock.now().micros());
+        let session = Arc::new(session);
         let mut inner = self.inner.lock();
         if session.record.details.is_cdn {
             inner.networks.insert(session.path().clone(), id);
@@ -306,7 +337,7 @@ impl Sessions {
         let mut gone = Vec::new();
         let mut inner = self.inner.lock();
         for session in inner.by_id.values() {
-            let ended = session.attending.ended();
+            let ended = session.ended();
             // A viewer that keeps polling after the publisher left resumes when the publisher returns.
             if !matches!(ended, None | Some(SessionEnd::Fabric(EndReason::PublisherGone))) || session.is_idle(now) {
                 gone.push((session.clone(), session.is_banned()));
@@ -326,7 +357,8 @@ impl Sessions {
 
 impl Drop for Session {
     fn drop(&mut self) {
-        match self.attending.ended() {
+        let Presence::Reading(attending) = &self.presence else { return };
+        match attending.ended() {
             Some(end) => self.record.log_end(end),
             None => self.record.log_end("inactive for too long"),
         }

@@ -145,13 +145,11 @@ impl RequestHead {
             // The permission may be limited to certain networks, or the session may have begun without a login.
             SessionLookup::Here(session) => self.resume(server, path, &subject).map(|_| session)?,
             SessionLookup::Kicked => return Err(SESSION_OVER),
-            SessionLookup::Left(session) => {
-                let back = self.attend_again(server, subject.id, self.resume(server, path, &subject)?).await;
-                self.or_rest(server, target.path(), session, back)?
-            }
             SessionLookup::No if is_expired => return Err(SESSION_OVER),
             // The viewer was here earlier, or comes from a node with the same key.
-            SessionLookup::No => self.attend_again(server, subject.id, self.resume(server, path, &subject)?).await?,
+            SessionLookup::Left(_) | SessionLookup::No => {
+                self.attend_again(server, subject.id, self.resume(server, path, &subject)?).await?
+            }
         };
         let renews = (needs_renewal || is_extended) && (by_cookie || renews_uris);
         let token = if renews { server.services.signer.token(&subject, path.as_str(), now) } else { token.to_owned() };
@@ -165,29 +163,12 @@ impl RequestHead {
         let known = server.sessions.network(target.path()).map(|id| server.sessions.find(&id));
         let session = match known {
             Some(SessionLookup::Here(session)) => session,
-            Some(SessionLookup::Left(session)) => {
-                let back = self.attend_again(server, session.record.id, permit()).await;
-                self.or_rest(server, target.path(), session, back)?
-            }
+            Some(SessionLookup::Left(session)) => self.attend_again(server, session.record.id, permit()).await?,
             Some(SessionLookup::Kicked) | Some(SessionLookup::No) | None => {
                 self.attend_again(server, Uuid::new_v4(), permit()).await?
             }
         };
         Ok(HlsViewer { is_cdn: true, ..HlsViewer::new(self, session, target) })
-    }
-
-    /// Keeps the old session while there is no publisher and the ended muxer is still served.
-    fn or_rest(
-        &self,
-        server: &HlsServer,
-        path: &PathName,
-        left: Arc<Session>,
-        back: Result<Arc<Session>, HttpError>,
-    ) -> Result<Arc<Session>, HttpError> {
-        match back {
-            Err(HttpError::NotFound(..)) if server.muxers.has_rest(path) => Ok(left),
-            back => back,
-        }
     }
 
     /// Restores the permit for a token, if the permission is still valid.
@@ -209,14 +190,26 @@ impl RequestHead {
             .map_err(HttpError::Auth)
     }
 
-    /// [`Self::attend`] for a client authenticated by a token or the CDN secret. Boxed because few requests need it.
+    /// [`Self::attend`] for a client authenticated by a token or the CDN secret, which may go on without a publisher for
+    /// as long as any node serves the last playlist. Boxed because few requests need it.
     fn attend_again<'a>(
         &'a self,
         server: &'a HlsServer,
         id: Uuid,
         permit: Permit,
     ) -> LocalBoxFuture<'a, Result<Arc<Session>, HttpError>> {
-        Box::pin(self.attend(server, id, permit, !self.is_cdn(server)))
+        Box::pin(async move {
+            let (target, is_cdn) = (self.target(server, &permit.path)?, self.is_cdn(server));
+            match self.attend(server, id, permit, !is_cdn).await {
+                Err(error @ HttpError::NotFound(..)) => {
+                    let stream = server.services.fabric.empty_stream(target.path()).ok_or(error)?;
+                    let mut record = SessionRecord::new(&KIND, self.peer, Details { is_cdn, is_resumed: !is_cdn });
+                    record.id = id;
+                    Ok(Session::after_the_end(Arc::new(record), stream))
+                }
+                attended => attended,
+            }
+        })
     }
 
     /// Registers the viewer as a reader of the path.

@@ -227,6 +227,22 @@ proptest! {
     }
 }
 
+#[test]
+fn sequence_waits_for_the_owner_to_skip_ahead() {
+    let (_, second, _) = takeover(50, 0, [25, 25]);
+    let mut node = TestNode::new(LIMITS, 1);
+    // Alone, it has made far more segments than the others.
+    let own = owned(1, 0, 1_000, 25, (Numbers::default(), false));
+    node.take(own.epoch, &own.entries, None);
+    node.take(second.epoch, &second.entries[..100], None);
+    assert_eq!(node.window.awaited_number(), Some(own.numbers.segment));
+
+    let skipped =
+        owned(2, 1_010 * FRAME_MICROS, 100, 25, (Numbers { segment: own.numbers.segment, ..second.numbers }, true));
+    node.take(skipped.epoch, &skipped.entries, None);
+    assert_eq!((node.window.awaited_number(), node.window.live_edge().segment), (None, own.numbers.segment + 3));
+}
+
 /// The standby's owner corrects its clock while the isolated one does not, so their dates drift apart.
 #[test]
 fn dates_are_continuous_after_partition() {

@@ -39,6 +39,11 @@ messages! {
         9 => Alignment(AlignmentRequest),
         /// Tells a path's owner that its group has viewers. The response is empty.
         10 => Watched(PathName),
+        /// Gets the window of a muxer whose publisher has left, with the name of a group member or none. The response is
+        /// the time since then in milliseconds, as four big-endian bytes, and then that of `Window`.
+        11 => EndedWindow((WindowRequest, String)),
+        /// Asks a path's owner to give its next segment at least this number. The response is empty.
+        12 => SkipTo((PathName, u64)),
     }
 }
 

@@ -144,14 +144,31 @@ impl Muxers {
         rests.get(key).map(|(muxer, _)| muxer.clone())
     }
 
-    /// Whether an ended muxer no longer waits for its publisher.
-    pub(crate) fn has_expired(&self, key: &MuxerKey) -> bool {
-        self.rests.lock().get(key).is_some_and(|(_, since)| since.elapsed() >= PUBLISHER_WAIT)
+    /// Like [`Self::rest`], but also takes over the window of another node, because a viewer may ask any. Its files are
+    /// fetched when they are requested.
+    pub(crate) async fn rest_of_any_node(&self, key: &MuxerKey) -> Option<Arc<Muxer>> {
+        if let Some(muxer) = self.rest(key) {
+            return Some(muxer);
+        }
+        let (fabric, config) = (&self.services.fabric, self.config.load_full());
+        let peers = PeerClient::new(fabric.clone(), key, config.variant, config.segment_bytes_max);
+        let (PeerWindow { renditions, snapshot }, age) = peers.ended_window().await?;
+        let window = (renditions, self.reported(key), Some(snapshot));
+        let muxer = Muxer::new(fabric.empty_stream(&key.path)?, &config, window, peers, fabric.clock());
+        muxer.settle();
+        muxer.end();
+        let ended_at = Instant::now().checked_sub(age)?;
+        Some(self.rests.lock().entry(key.clone()).or_insert((muxer, ended_at)).0.clone())
     }
 
-    /// Whether any of a path's ended muxers is still served.
-    pub(crate) fn has_rest(&self, path: &PathName) -> bool {
-        self.rests.lock().iter().any(|(key, (_, since))| key.path == *path && since.elapsed() < ENDED_RETENTION)
+    /// How long ago a muxer ended, if it is still served.
+    fn ended_for(&self, key: &MuxerKey) -> Option<Duration> {
+        self.rests.lock().get(key).map(|(_, since)| since.elapsed())
+    }
+
+    /// Whether an ended muxer no longer waits for its publisher.
+    pub(crate) fn has_expired(&self, key: &MuxerKey) -> bool {
+        self.ended_for(key).is_some_and(|age| age >= PUBLISHER_WAIT)
     }
 
     /// Returns a file that a member listed before it went idle.

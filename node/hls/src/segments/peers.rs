@@ -84,6 +84,32 @@ impl PeerClient {
         best.map(|(renditions, snapshot)| PeerWindow { renditions, snapshot })
     }
 
+    /// Returns the window that another node still serves after the publisher has left, and how long ago that ended.
+    pub(super) async fn ended_window(&self) -> Option<(PeerWindow, Duration)> {
+        let request = WindowRequest { path: self.key.path.clone(), variant: self.variant, begin: false };
+        let request = HlsRequest::EndedWindow((request, self.key.peer_name().unwrap_or_default())).encode();
+        let ask = |node| self.fabric.ask(node, request.clone(), WINDOW_TIMEOUT, WINDOW_BYTES_MAX);
+        let responses = join_all(self.others().into_iter().map(ask)).await;
+        let decode = |response: Bytes| {
+            let (age, window) = response.split_first_chunk()?;
+            let (renditions, snapshot) = decode_window(window)?;
+            let is_own = renditions.iter().all(|rendition| MuxerKey::of(&self.key.path, *rendition) == self.key);
+            let age = Duration::from_millis(u32::from_be_bytes(*age).into());
+            is_own.then_some((PeerWindow { renditions, snapshot }, age))
+        };
+        responses.into_iter().flatten().filter_map(decode).min_by_key(|(_, age)| *age)
+    }
+
+    /// Asks the path's owner to give its next segment at least this number.
+    pub(super) async fn skip_to(&self, number: u64) {
+        let path = &self.key.path;
+        if let Some(owner) = self.fabric.owner(path).filter(|_| !self.fabric.is_published_here(path)) {
+            self.fabric.ask(owner, HlsRequest::SkipTo((path.clone(), number)).encode(), WINDOW_TIMEOUT, 0).await;
+        } else if let Some(stream) = self.fabric.stream(path) {
+            stream.skip_segments_to(number);
+        }
+    }
+
     /// Fetches a complete segment from the first node that has it.
     pub(super) async fn segment(
         &self,

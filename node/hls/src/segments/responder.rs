@@ -46,8 +46,10 @@ impl WindowResponder {
             | HlsRequest::Segment(SegmentRequest { path, .. })
             | HlsRequest::Audio(AudioRequest { path, .. })
             | HlsRequest::Group(path)
+            | HlsRequest::SkipTo((path, _))
             | HlsRequest::Watched(path) => (path, None),
             HlsRequest::MemberWindow((WindowRequest { path, .. }, name))
+            | HlsRequest::EndedWindow((WindowRequest { path, .. }, name))
             | HlsRequest::MemberSegment((SegmentRequest { path, .. }, name)) => (path, name.parse().ok()),
             HlsRequest::File(FileRequest { path, name }) => (path, MediaFile::parse(name).map(|file| file.rendition)),
             HlsRequest::Alignment(AlignmentRequest { path, other, .. }) => {
@@ -97,6 +99,11 @@ impl RequestHandler for WindowResponder {
                     muxers.groups.keep_history_here(&path);
                     Some(Vec::new())
                 }
+                HlsRequest::EndedWindow((request, name)) => ended_window(&muxers, &request, &name),
+                HlsRequest::SkipTo((path, number)) => {
+                    muxers.services.fabric.stream(&path)?.skip_segments_to(number);
+                    Some(Vec::new())
+                }
                 HlsRequest::File(request) => file(&muxers, &request),
                 HlsRequest::Audio(request) => audio(&muxers, &request).await,
                 HlsRequest::CanConvert(()) => convert::IS_BUILT_IN.then(Vec::new),
@@ -129,6 +136,15 @@ async fn window(muxers: &Arc<Muxers>, key: &MuxerKey, request: &WindowRequest) -
     let _ = timeout(SEGMENT_WAIT, muxer.settled()).await;
     let snapshot = muxer.snapshot().filter(|_| muxer.peers.has_variant(request.variant))?;
     Some(vec![encode_window(muxer.renditions(), &snapshot).into()])
+}
+
+fn ended_window(muxers: &Muxers, request: &WindowRequest, name: &str) -> Option<Vec<Bytes>> {
+    let key =
+        name.parse().map_or_else(|_| key_of(&request.path, request.variant), |it| MuxerKey::of(&request.path, it));
+    let muxer = muxers.rest(&key).filter(|muxer| muxer.peers.has_variant(request.variant))?;
+    let age = u32::try_from(muxers.ended_for(&key)?.as_millis()).ok()?;
+    let window = encode_window(muxer.renditions(), &muxer.snapshot()?);
+    Some(vec![Bytes::copy_from_slice(&age.to_be_bytes()), window.into()])
 }
 
 async fn segment(muxers: &Arc<Muxers>, key: &MuxerKey, request: &SegmentRequest) -> Option<Vec<Bytes>> {

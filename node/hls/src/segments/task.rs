@@ -71,7 +71,7 @@ pub(super) async fn run(
     }
     let waker = ReaderWaker::new();
     let _waker_registration = worker.listen(subscription.key(), &waker);
-    let (agreeing, fetching) = (Rc::new(Cell::new(false)), Rc::new(Cell::new(false)));
+    let [agreeing, fetching, skipping] = [(); 3].map(|()| Rc::new(Cell::new(false)));
     let begun = clock.now();
     let (why, rests) = loop {
         let uses_capture_time = muxers.uses_capture_time(muxer.path());
@@ -84,6 +84,13 @@ pub(super) async fn run(
         }
         if muxer.wants_any() {
             once(&fetching, &muxer, |muxer| async move { muxer.fetch_missing().await });
+        }
+        if let Some(number) = muxer.read_state(|state| state.window.awaited_number()) {
+            once(&skipping, &muxer, |muxer| async move {
+                muxer.peers.skip_to(number).await;
+                // The owner skips at its next keyframe.
+                tokio::time::sleep(CHECK_INTERVAL).await;
+            });
         }
         if let Some(reason) = subscription.ended() {
             if pipeline.dates.is_waiting() {

@@ -76,6 +76,8 @@ pub struct Window {
     part_target_micros: i64,
     /// Whether the segment being cut is already in the window, so that its events are ignored.
     repeats: bool,
+    /// The number of the segment being cut, if it is ignored because another epoch's segments are listed in its place.
+    conflicting: Option<u64>,
     /// The discontinuity count at the time the window was last reset.
     before: Option<u64>,
     /// The captions seen in the video so far.
@@ -110,6 +112,7 @@ impl Window {
             settled: false,
             part_target_micros: 0,
             repeats: false,
+            conflicting: None,
             before: None,
             captions: Captions::default(),
             first_listed: 0,
@@ -170,8 +173,10 @@ impl Window {
         match cut {
             SegmenterEvent::Begin { epoch, mark, start_micros, tracks, inits } => {
                 // A snapshot from another node may extend past the start of the local log.
-                self.repeats = self.segments.iter().any(|known| known.is_same_or_later(epoch, mark))
-                    || self.conflicts_with_listed(epoch, mark, start_micros);
+                let is_known = self.segments.iter().any(|known| known.is_same_or_later(epoch, mark));
+                let conflicts = !is_known && self.conflicts_with_listed(epoch, mark, start_micros);
+                self.conflicting = conflicts.then_some(mark.number);
+                self.repeats = is_known || conflicts;
                 if self.repeats {
                     return;
                 }

@@ -36,10 +36,16 @@ impl Window {
             return false;
         }
         match last.mark.number.checked_sub(mark.number) {
-            // If the majority is further behind, waiting for it would take too long.
-            Some(ahead) => ahead < self.limits.listed as u64,
+            Some(_) => true,
             None => start_micros + allowed_overlap(last.mark, mark) < last.end_micros(),
         }
+    }
+
+    /// The number that the owner should skip to, if the majority's segments are so far behind the listed ones that waiting
+    /// for them would take too long.
+    pub fn awaited_number(&self) -> Option<u64> {
+        let last = self.segments.back()?.mark.number;
+        (last.checked_sub(self.conflicting?)? >= self.limits.listed as u64).then_some(last + 1)
     }
 
     /// Prepares for the segment with this mark by adding placeholders for skipped numbers, or resets the window if too

@@ -116,6 +116,59 @@ fn show_ends_on_all_nodes_after_one_hold() {
 }
 
 #[test]
+fn node_without_viewers_serves_the_last_playlist_too() {
+    let _limit = Deadline::seconds(90);
+    let settings = format!("{CDN_SECRET}\npathDefaults: {{readerHold: 1s}}");
+    let setups = ["a", "b"].map(|name| Setup::new(name).with_all_protocols().with(&settings));
+    let cluster = Cluster::timed(Timers::Patient, &setups);
+    let publisher = publish_tiny(&cluster.nodes[0].rtsp("cam"), 10);
+    let request = |node: usize, uri: &str| {
+        let secret = "Authorization: Bearer change-me\r\n";
+        fetch(cluster.nodes[node].hls_address(), "GET", &format!("/cam/{uri}"), secret, 20).expect("a response")
+    };
+    wait::until("the playlist", 30, || (request(0, "main_stream.m3u8").status == 200).then_some(()));
+    drop(publisher);
+    let has_ended = |response: &BinaryAnswer| response.header("weft-publisher") == Some("gone");
+    let on_owner = wait::until("the end", 30, || Some(request(0, "main_stream.m3u8")).filter(has_ended));
+
+    let on_other = request(1, "main_stream.m3u8");
+    assert!(has_ended(&on_other), "{}", on_other.text());
+    assert_eq!(on_other.text(), on_owner.text());
+    let last = Playlist::parse(&on_owner.text()).segments.pop().expect("a segment");
+    let [here, there] = [0, 1].map(|node| request(node, &last.uri));
+    assert_eq!((there.status, there.body), (200, here.body));
+    assert_eq!(request(1, "index.m3u8").status, 404, "new viewers are refused");
+}
+
+#[test]
+fn sequence_never_goes_back_after_a_long_partition() {
+    let _limit = Deadline::seconds(120);
+    let settings = format!("{CDN_SECRET}\nhlsVariant: fmp4\nhlsSegmentCount: 3\npathDefaults: {{readerHold: 60s}}");
+    let setups = ["a", "b", "c"].map(|name| Setup::new(name).with_all_protocols().with(&settings));
+    let cluster = Cluster::with_real_timers(&setups);
+    let playlist = |node: usize| {
+        let secret = "Authorization: Bearer change-me\r\n";
+        let response = fetch(cluster.nodes[node].hls_address(), "GET", "/cam/main_stream.m3u8", secret, 20).ok()?;
+        (response.status == 200).then(|| Playlist::parse(&response.text()))
+    };
+    let sequence = |node| Some(playlist(node)?.sequence);
+    let _first = publish_tiny(&cluster.nodes[0].rtsp("cam"), 10);
+    let common = wait::until("both playlists", 30, || sequence(0).and(sequence(1)));
+    cluster.nodes[0].cut_off("*");
+    // The others have no publisher meanwhile, so their numbers fall behind.
+    let mut highest =
+        wait::until("many segments", 40, || sequence(1).and(sequence(0)).filter(|own| *own >= common + 10));
+    let _second = publish_tiny(&cluster.nodes[1].rtsp("cam"), 10);
+    wait::until("the others to go on", 30, || sequence(1).filter(|other| *other > common + 1));
+    cluster.nodes[0].heal();
+    wait::until("both nodes to list the same segment", 40, || {
+        let [own, other] = [playlist(0)?, playlist(1)?];
+        assert!(std::mem::replace(&mut highest, own.sequence) <= own.sequence, "back to {}", own.sequence);
+        (own.segments.last()?.uri == other.segments.last()?.uri).then_some(())
+    });
+}
+
+#[test]
 fn captions_are_not_ruled_out() {
     let _limit = Deadline::seconds(60);
     let server = Server::start();
