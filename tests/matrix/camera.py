@@ -46,8 +46,9 @@ class Camera:
     def __init__(self, feed, clock):
         self.feed = feed
         self.clock = clock
-        self.description = rtp.describe(feed.encoding, feed.quirks)
+        self.description = rtp.describe(feed.encoding, feed.quirks, feed.audio)
         self.sessions = 0
+        self.connections = []
 
     def publish(self, node, path):
         if self.feed.uses_rtmp:
@@ -67,7 +68,14 @@ class Camera:
             connection, _ = listener.accept()
             spawn(rtsp.serve, connection, self.description, partial(self._play, connection))
 
+    def disconnect(self):
+        """Closes the connections of those that pull it."""
+        while self.connections:
+            with contextlib.suppress(OSError):
+                self.connections.pop().shutdown(socket.SHUT_RDWR)
+
     def _play(self, connection):
+        self.connections.append(connection)
         self.sessions += 1
         spawn(self._send, connection, self.clock.now())
 
@@ -75,7 +83,7 @@ class Camera:
         """Sends from the first keyframe at or after `start`, until the connection ends."""
         tracks = {
             "video": rtp.Track(0, self.feed.encoding.codec, 90_000 * self.feed.video_speed, self.feed.quirks),
-            "audio": rtp.Track(1, "aac", clips.AUDIO_RATE),
+            "audio": rtp.Track(1, self.feed.audio, clips.G711_RATE if self.feed.audio == "g711" else clips.AUDIO_RATE),
         }
         reported = {}
         with contextlib.suppress(OSError):

@@ -6,6 +6,7 @@ from typing import NamedTuple
 import av
 import numpy as np
 
+import clips
 import timecode
 
 MICROSECOND = Fraction(1, 1_000_000)
@@ -47,6 +48,8 @@ class Session:
         # Includes silence, which keeps a browser playing.
         self.audio_timestamps = []
         self.announces_audio = False
+        # Of an HLS playlist, including those that have left it.
+        self.discontinuities = 0
         self.violations = []
         self.notice = ""
         self.end = None
@@ -68,6 +71,9 @@ class Session:
         decoder = av.CodecContext.create(codec, "r")
         decoder.thread_count = 1
         decoder.extradata = extradata
+        if codec.startswith("pcm_"):
+            decoder.sample_rate = clips.G711_RATE
+            decoder.layout = "mono"
         self._decoders[decoder.type] = decoder
 
     def decode(self, kind, pts, packet):
@@ -83,7 +89,9 @@ class Session:
             if kind == "video":
                 self.add_picture(frame.pts / 1e6, timecode.frame_time(frame), frame.height)
             else:
-                self.add_audio(pts, np.frombuffer(frame.planes[0], np.float32, frame.samples), frame.sample_rate)
+                kind_of_sample, scale = (np.int16, 2**15) if frame.format.name == "s16" else (np.float32, 1)
+                samples = np.frombuffer(frame.planes[0], kind_of_sample, frame.samples) / scale
+                self.add_audio(pts, samples, frame.sample_rate)
                 pts += frame.samples / frame.sample_rate
 
     def add_picture(self, pts, source, height):

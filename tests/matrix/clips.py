@@ -12,6 +12,8 @@ import timecode
 SECONDS = 85
 AUDIO_RATE = 16_000
 AAC_SAMPLES = 1024
+G711_RATE = 8_000
+G711_SAMPLES = 320
 AAC_CONFIG = bytes.fromhex("1408")
 
 
@@ -76,6 +78,19 @@ def audio():
     frame.sample_rate = AUDIO_RATE
     frame.pts = 0
     return _frames("audio", [packet for packet in encoder.encode(frame) if packet.pts >= 0], AUDIO_RATE)
+
+
+@cache
+def g711():
+    encoder = av.CodecContext.create("pcm_mulaw", "w")
+    encoder.sample_rate = G711_RATE
+    encoder.layout = "mono"
+    encoder.format = "s16"
+    frame = av.AudioFrame.from_ndarray(timecode.tone(SECONDS, G711_RATE)[None], format="fltp", layout="mono")
+    frame.sample_rate = G711_RATE
+    data = b"".join(map(bytes, encoder.encode(frame)))
+    starts = range(0, len(data), G711_SAMPLES)
+    return [Frame("audio", at / G711_RATE, at / G711_RATE, True, data[at : at + G711_SAMPLES]) for at in starts]
 
 
 def _frames(kind, packets, rate):

@@ -23,6 +23,8 @@ SUB_STREAM = Encoding(height=72, keyframe_seconds=1.5)
 @dataclass(frozen=True)
 class Feed:
     encoding: Encoding = Encoding()
+    # "aac", "g711", or None if it announces no audio.
+    audio: str | None = "aac"
     video_gap: tuple = NEVER
     audio_gap: tuple = NEVER
     audio_frames_per_packet: int = 1
@@ -93,7 +95,8 @@ def schedule(feed):
     for frame in _video(feed):
         error = chance.uniform(0, feed.jitter)
         events.append((frame.dts + 8 * error, [frame._replace(pts=frame.pts + error)]))
-    audio = [frame for frame in clips.audio() if feed.has_audio(frame.pts)]
+    clip = {"aac": clips.audio, "g711": clips.g711, None: list}[feed.audio]()
+    audio = [frame for frame in clip if feed.has_audio(frame.pts)]
     for index in range(0, len(audio), feed.audio_frames_per_packet):
         bundle = audio[index : index + feed.audio_frames_per_packet]
         events.append((feed.audio_due(bundle[-1].pts), bundle))

@@ -88,6 +88,8 @@ class Follower:
         if not self.playlist:
             self.next_segment = playlist.sequence + len(playlist.complete) - (3 if is_native else 1)
         self.playlist = playlist
+        earlier = int(playlist.tags.get("DISCONTINUITY-SEQUENCE", [0])[0])
+        self.loader.session.discontinuities = earlier + len(playlist.tags.get("DISCONTINUITY", []))
         for segment in playlist.segments:
             if segment.number >= self.next_segment and (is_native or self.demuxer.session):
                 self._play(segment)

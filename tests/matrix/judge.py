@@ -72,11 +72,11 @@ def _stretch(cell, feed, session, start, end):
     pictures = [picture for picture in session.pictures if start <= picture.source <= end]
     tones = [tone.source for tone in session.tones if start <= tone.source <= end]
     # On a busy machine, a player drops some frames.
-    if _longest_gap([picture.source for picture in pictures], start, end) > (2 if cell.player else _interval(feed)):
+    if longest_gap([picture.source for picture in pictures], start, end) > (2 if cell.player else _interval(feed)):
         yield "frames are missing"
     # A connection that began without audio may be unable to add it.
     can_have_audio = feed.has_audio(session.joined) or session.announces_audio or cell.output == "recorder"
-    if feed.has_audio(start) and can_have_audio and _longest_gap(tones, start, end) > (2 if cell.player else 0.6):
+    if feed.has_audio(start) and can_have_audio and longest_gap(tones, start, end) > (2 if cell.player else 0.6):
         yield "audio has gaps" if tones else "no audio"
     if cell.player or not pictures:
         return
@@ -117,14 +117,14 @@ def _continuity(cell, feed, sessions):
         return
     for session in sessions:
         times = [picture.source for picture in session.pictures]
-        if times and (gap := _longest_gap(times, min(times), max(times))) > STALL_SECONDS:
+        if times and (gap := longest_gap(times, min(times), max(times))) > STALL_SECONDS:
             yield f"the video freezes [{gap:.1f} s]"
 
 
 def _audio_alone(session):
     if session.pictures and session.tones:
         times = [picture.source for picture in session.pictures]
-        if (gap := _longest_gap(times, session.tones[0].source, max(times))) > PLAYER_FREEZE_SECONDS:
+        if (gap := longest_gap(times, session.tones[0].source, max(times))) > PLAYER_FREEZE_SECONDS:
             yield f"audio plays without video [{gap:.1f} s]"
 
 
@@ -152,7 +152,7 @@ def _dates(feed, session):
 def _as_sent(cell, feed, session):
     if cell.output in AS_SENT_OUTPUTS and feed.audio_gap == NEVER:
         times = [tone.source for tone in session.tones if tone.source >= session.joined + START_SECONDS]
-        if times and (gap := _longest_gap(times, min(times), max(times))) > 1:
+        if times and (gap := longest_gap(times, min(times), max(times))) > 1:
             yield f"audio is lost [{gap:.1f} s]"
 
 
@@ -195,6 +195,6 @@ def _interval(feed):
     return (3.5 if feed.encoding.drops_frames else 1.5) / feed.encoding.frame_rate
 
 
-def _longest_gap(times, start, end):
+def longest_gap(times, start, end):
     times = sorted(times)
     return max(later - earlier for earlier, later in zip([start, *times], [*times, end], strict=True))

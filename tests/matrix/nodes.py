@@ -23,17 +23,30 @@ COMMON_SETTINGS = {
 
 def start_cluster(processes, program):
     """Returns the nodes by their names."""
+    nodes = start_nodes(processes, program, {place: settings(place) for place in PLACES})
+    wait("the trial of ffmpeg", lambda: "this node can transcode" in nodes["owner"].log())
+    return nodes
+
+
+def start_nodes(processes, program, settings_by_name, listeners=LISTENERS):
+    """Forms a cluster, and returns its nodes by their names."""
     secret = processes.folder / "cluster.key"
     secret.touch(0o600)
     secret.write_text(secrets.token_hex(32))
-    peers = {place: processes.free_mesh_address() for place in PLACES}
+    peers = {name: processes.free_mesh_address() for name in settings_by_name}
+    bootstrap = {"expect": len(peers), "peers": list(peers.values()), "secretFile": "../cluster.key"}
+    users = [
+        {"user": "any", "permissions": [{"action": action} for action in ("publish", "read", "playback")]},
+        {"user": "admin", "pass": PASSWORD, "permissions": [{"action": "api"}]},
+    ]
     nodes = {}
-    for place in PLACES:
-        nodes[place] = Node.on_free_ports(processes, [program], LISTENERS, **settings(place, peers)).start()
-        nodes[place].login = f"admin:{PASSWORD}"
+    for name, own in settings_by_name.items():
+        cluster = own.get("cluster", {}) | {"node": name, "address": peers[name], "bootstrap": bootstrap}
+        keys = COMMON_SETTINGS | own | {"authInternalUsers": users, "cluster": cluster}
+        nodes[name] = Node.on_free_ports(processes, [program], listeners, **keys).start()
+        nodes[name].login = f"admin:{PASSWORD}"
     for node in nodes.values():
         node.wait_ready()
-    wait("the trial of ffmpeg", lambda: "this node can transcode" in nodes["owner"].log())
     return nodes
 
 
@@ -58,26 +71,19 @@ def start_mediamtx(processes, program):
     return dict.fromkeys(PLACES, node)
 
 
-def settings(place, peers):
-    return COMMON_SETTINGS | {
+def settings(place):
+    return {
         "transcodeEncoder": "software" if place == "owner" else "none",
         "ffmpegPath": str(Path(__file__).resolve().with_name("ffmpeg")),
         "transcodeSlots": 64,
-        "authInternalUsers": [
-            {"user": "any", "permissions": [{"action": "publish"}, {"action": "read"}]},
-            {"user": "admin", "pass": PASSWORD, "permissions": [{"action": "api"}]},
-        ],
         # This path starts the trial of ffmpeg.
         "paths": {"unused": {"transcode": ["h264"]}},
         "cluster": {
-            "node": place,
-            "address": peers[place],
             # A stall of the machine must cause no failover, and no loss on the relay.
             "heartbeat": "250ms",
             "electionTimeout": "1500ms",
             "suspectAfter": "20s",
             "downAfter": "40s",
             "relayLatencyMax": "5s",
-            "bootstrap": {"expect": len(peers), "peers": list(peers.values()), "secretFile": "../cluster.key"},
         },
     }

@@ -9,10 +9,12 @@ import clips
 PAYLOAD_BYTES_MAX = 1400
 NTP_EPOCH_OFFSET = 2_208_988_800
 PRIVATE_TYPE = 107
+# Zero words, which may follow a slice (H.264 section 7.4.2.10).
+KEYFRAME_PADDING = b"\0\0\3" * 20_000
 OMITTED_NAL_TYPES = {"no-keyframes": (5,), "no-parameter-sets": (7, 8)}
 
 
-def describe(encoding, quirks=()):
+def describe(encoding, quirks=(), audio="aac"):
     units = _nal_units(clips.video(encoding)[0].data)
     sets = [base64.b64encode(unit).decode() for unit in units]
     if "no-parameter-sets" in quirks:
@@ -22,7 +24,6 @@ def describe(encoding, quirks=()):
     else:
         parameters = f"sprop-vps={sets[0]};sprop-sps={sets[1]};sprop-pps={sets[2]}"
     codec = "H265" if "declares-h265" in quirks else encoding.codec.upper()
-    audio_rate = "" if "no-audio-rate" in quirks else f"/{clips.AUDIO_RATE}/1"
     return f"""v=0
 o=- 0 0 IN IP4 127.0.0.1
 s=Camera
@@ -32,11 +33,18 @@ m=video 0 RTP/AVP 96
 a=rtpmap:96 {codec}/90000
 a=fmtp:96 {parameters}
 a=control:track0
-m=audio 0 RTP/AVP 97
-a=rtpmap:97 MPEG4-GENERIC{audio_rate}
+{_describe_audio(audio, quirks)}""".replace("\n", "\r\n")
+
+
+def _describe_audio(audio, quirks):
+    if audio != "aac":
+        return "m=audio 0 RTP/AVP 97\na=rtpmap:97 PCMU/8000\na=control:track1\n" if audio else ""
+    rate = "" if "no-audio-rate" in quirks else f"/{clips.AUDIO_RATE}/1"
+    return f"""m=audio 0 RTP/AVP 97
+a=rtpmap:97 MPEG4-GENERIC{rate}
 a=fmtp:97 streamtype=5;mode=AAC-hbr;sizelength=13;indexlength=3;indexdeltalength=3;config={clips.AAC_CONFIG.hex()}
 a=control:track1
-""".replace("\n", "\r\n")
+"""
 
 
 class Track:
@@ -54,6 +62,8 @@ class Track:
             # RFC 3640 section 3.2.
             headers = struct.pack(f">{len(frames) + 1}H", 16 * len(frames), *(len(frame.data) << 3 for frame in frames))
             payloads = [headers + b"".join(frame.data for frame in frames)]
+        elif self.codec == "g711":
+            payloads = [frame.data for frame in frames]
         else:
             payloads = [payload for unit in self._video_units(frames[0]) for payload in self._fragment(unit)]
         data = b""
@@ -70,7 +80,10 @@ class Track:
 
     def _video_units(self, frame):
         omitted = [kind for quirk in self.quirks for kind in OMITTED_NAL_TYPES.get(quirk, ())]
-        return [unit for unit in _nal_units(frame.data) if unit[0] & 31 not in omitted]
+        units = [unit for unit in _nal_units(frame.data) if unit[0] & 31 not in omitted]
+        if frame.is_key and "large-keyframes" in self.quirks:
+            units[-1] += KEYFRAME_PADDING
+        return units
 
     def sender_report(self, epoch, seconds):
         date = int((epoch + seconds + NTP_EPOCH_OFFSET) * 2**32) % 2**64

@@ -21,12 +21,22 @@ fn gate_sample() {
 
 #[test]
 fn every_output_has_the_same_date() {
-    run_script("dates.py");
+    run_script("dates.py", &[]);
 }
 
 #[test]
 fn long_health_of_cameras() {
-    run_script("health.py");
+    run_script("health.py", &[]);
+}
+
+#[test]
+fn long_planned_takeovers() {
+    run_script("takeovers.py", &["drain/*", "move/*"]);
+}
+
+#[test]
+fn long_takeovers_after_failures() {
+    run_script("takeovers.py", &["kill/*", "silence/*", "deafness/*"]);
 }
 
 #[test]
@@ -55,14 +65,12 @@ fn long_vlc_and_mpv() {
 }
 
 fn run_plan(plan: &str, arguments: &[&str]) {
-    let mut command = python(&["main.py"]);
-    command.arg(std::path::absolute(tools::weft()).unwrap()).arg(plan).args(arguments);
-    run(command);
+    run_script("main.py", &[&[plan], arguments].concat());
 }
 
-fn run_script(name: &str) {
+fn run_script(name: &str, arguments: &[&str]) {
     let mut command = python(&[name]);
-    command.arg(std::path::absolute(tools::weft()).unwrap());
+    command.arg(std::path::absolute(tools::weft()).unwrap()).args(arguments);
     run(command);
 }
 
