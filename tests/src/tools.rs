@@ -30,7 +30,8 @@ pub fn target() -> PathBuf {
 /// The folder of the profile that the running test was built with.
 fn profile() -> PathBuf {
     let test = std::env::current_exe().expect("a test knows its own file");
-    test.parent().and_then(Path::parent).expect("tests are in target/<profile>/deps").to_owned()
+    let build = test.ancestors().find(|folder| folder.ends_with("build"));
+    build.and_then(Path::parent).expect("tests are below target/<profile>/build").to_owned()
 }
 
 /// Debian's ffmpeg: `WEFT_FFMPEG`, else the one in `PATH`.
