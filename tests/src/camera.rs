@@ -279,7 +279,8 @@ impl CameraSession {
         };
         let packet = header.interleaved(&vec![0xff; samples]);
         self.sent += 1;
-        self.send_at = Instant::now() + PACKET_INTERVAL;
+        // Counted from the last deadline. Late wake-ups would otherwise add up to a slow clock.
+        self.send_at += PACKET_INTERVAL;
         if self.udp.peer_addr().is_ok() {
             return self.udp.send(&packet[4..]).map(drop);
         }

@@ -96,9 +96,9 @@ fn hls_requests_match_golden_bytes() {
     let requests = [
         HlsRequest::Window(WindowRequest { path: path.clone(), variant, begin: true }),
         HlsRequest::Segment(SegmentRequest { path: path.clone(), variant, number: 9 }),
+        file_request(path.clone(), &file),
         HlsRequest::EndedWindow((WindowRequest { path: path.clone(), variant, begin: false }, "main".to_owned())),
-        HlsRequest::SkipTo((path.clone(), 9)),
-        file_request(path, &file),
+        HlsRequest::SkipTo((path, 9)),
     ];
     for (n, request) in requests.into_iter().enumerate() {
         assert_golden(&format!("window-ask-{}-{n}.bin", request.kind()), &request.encode());

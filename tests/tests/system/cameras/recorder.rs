@@ -88,7 +88,12 @@ fn channels_move_together() {
 fn all_channels_are_added_in_browser() {
     let _limit = Deadline::seconds(180);
     let recorder = OnvifCamera::start(&["recorder", "mute"]);
-    let server = Server::start();
+    // Without an administrator, the console first asks for one.
+    let server = Server::with(
+        "authInternalUsers:
+  - {user: any, ips: [127.0.0.1], permissions: [{action: api}, {action: read}]}
+  - {user: boss, pass: secret, permissions: [{action: api}]}",
+    );
     let mut command = script("recorder.mjs");
     command.arg(format!("http://{}/console/", server.api_address())).arg(tools::target().join("screenshots"));
     tools::run(command.arg(recorder.address.to_string()));

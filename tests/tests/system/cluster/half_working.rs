@@ -91,7 +91,8 @@ fn long_fault_of_all_nodes_moves_nothing() {
     let settled = cluster.owner(owner, "door");
     // The problem takes longer to start than a move would.
     cluster.nodes[owner].send_as_owner("PATCH", "/v3/config/paths/patch/door", &json!({"recordMinFree": "auto"}));
-    wait_codes(api, &[]);
+    // The lost footage stays a problem for an hour.
+    wait_codes(api, &["footageGap"]);
     cluster.nodes[owner].send_as_owner("PATCH", "/v3/config/paths/patch/door", &json!({"recordMinFree": "999T"}));
     wait_start(api, "cannotRecord", &["recordMinFree"]);
     assert_eq!(cluster.owner(owner, "door"), settled);

@@ -136,6 +136,9 @@ fn footage_of_1970_gets_its_true_time() {
     assert_eq!(segments["items"][0]["protected"], true);
     let start = weft_proto::time::parse_iso8601(segments["items"][0]["start"].as_str().unwrap()).unwrap();
     assert!(start.unix_micros() / 1_000_000 >= begun - 2, "{segments}");
-    let spans = super::support::call(playback, "GET", "/list?path=cam", &serde_json::Value::Null).json();
-    assert_eq!(spans.as_array().unwrap().len(), 1, "{spans}");
+    // The catalogue learns of a new name just after the folder shows it.
+    cluster.wait("one span", |_| {
+        let spans = super::support::call(playback, "GET", "/list?path=cam", &serde_json::Value::Null).json();
+        spans.as_array().unwrap().len() == 1
+    });
 }
