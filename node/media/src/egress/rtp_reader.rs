@@ -12,6 +12,9 @@ use weft_proto::time::{ClockRate, NtpTime, WallClock};
 
 use super::rtp::{FRAME_BYTES, PackedUnit, RtpEgress, RtpStream};
 
+/// How far the dates in steady sender reports may be off before they are corrected.
+const STEADY_ERROR_MICROS_MAX: u64 = 500_000;
+
 /// A track that the reader has set up.
 #[derive(Clone, Debug)]
 pub struct ReaderTrack {
@@ -188,6 +191,10 @@ impl RtpReader {
         self.slewed_until = Some(slewed_until.max(dts_micros));
         match &mut self.zero {
             Some(known) if self.needs_steady_reports => {
+                // Even a slow correction makes frame durations uneven, which a small error is not worth.
+                if known.unix_micros().abs_diff(zero.unix_micros()) <= STEADY_ERROR_MICROS_MAX {
+                    return;
+                }
                 *known = slew(*known, zero, dts_micros.saturating_sub(slewed_until));
             }
             known => self.is_report_due |= known.replace(zero) != Some(zero),

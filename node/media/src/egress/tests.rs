@@ -109,12 +109,12 @@ async fn old_units_do_not_displace_new_ones() {
 async fn steady_reports_spread_a_corrected_date() {
     const ZERO: i64 = 1_800_000_000_000_000;
     let (subscription, mut all) = delivered(&[160; 51]).await;
-    // After the first of a second's units, the dates move by half a second.
-    for (index, delivery) in all.iter_mut().enumerate() {
-        let zero = WallClock::from_unix_micros(if index == 0 { ZERO } else { ZERO + 500_000 });
-        Arc::make_mut(&mut delivery.entry).date = UnitDate { zero, state: DateState::Firm };
-    }
-    for (is_steady, expected_millis) in [(false, 500), (true, 1)] {
+    for (is_steady, error_millis, expected_millis) in [(false, 800, 800), (true, 800, 1), (true, 300, 0)] {
+        // The dates move after the first of a second's units.
+        for (index, delivery) in all.iter_mut().enumerate() {
+            let zero = WallClock::from_unix_micros(if index == 0 { ZERO } else { ZERO + error_millis * 1_000 });
+            Arc::make_mut(&mut delivery.entry).date = UnitDate { zero, state: DateState::Firm };
+        }
         let egress = Arc::new(RtpEgress::new(subscription.tracks(), 1200, PacketRetention::SHARING));
         let mut reader = RtpReader::with_setup(egress, subscription.tracks(), None, |_, _| Some((0, 0)));
         if is_steady {
