@@ -25,6 +25,9 @@ const DRIFT_MICROS_MIN: f64 = 150_000.0;
 /// A track that is faster than this, relative to real time, comes from a file.
 const SPEED_MAX: f64 = 1.5;
 
+/// A track is not blamed while another drifts this many times as fast in the same direction.
+const PULL_RATIO: f64 = 4.0;
+
 /// A larger change of the lag between two units is a pause or a jump, not drift.
 const JUMP_MICROS: u64 = 2_000_000;
 
@@ -109,9 +112,10 @@ impl ClockRepair {
         }
     }
 
-    /// A track that is being rescaled, and the speed of its clock relative to real time.
+    /// The track that is being rescaled most, and the speed of its clock relative to real time.
     pub fn wrong_clock(&self) -> Option<(Kind, f64)> {
-        self.tracks.iter().find_map(|track| Some((track.kind, 1.0 / track.correction.as_ref()?.factor)))
+        let speeds = self.tracks.iter().filter_map(|track| Some((track.kind, 1.0 / track.correction.as_ref()?.factor)));
+        speeds.max_by(|(_, one), (_, other)| (one - 1.0).abs().total_cmp(&(other - 1.0).abs()))
     }
 
     /// Whether a video clock is being slowed down.
@@ -132,6 +136,10 @@ impl ClockRepair {
         let Some(window) = track.measure(unit, now.micros().cast_signed()) else { return };
         if track.correction.is_none() {
             let correction = self.find_drift(index, window, unit.captured.is_none());
+            if correction.is_some() {
+                // What the other tracks have shown so far may be due to this one.
+                self.tracks.iter_mut().for_each(|track| track.closed.clear());
+            }
             self.tracks[index].correction = correction;
         }
         let track = &mut self.tracks[index];
@@ -160,7 +168,9 @@ impl ClockRepair {
         // Another track closes its window a moment later, and cannot be compared before that.
         let is_early =
             self.tracks.iter().any(|other| other.closed.len() + 1 == track.closed.len() && other.drift(part).is_none());
-        if is_shared || is_file || !is_confirmed || is_early {
+        // Sender reports pull a right track a little towards a wrong one, which must be corrected first.
+        let is_pulled = self.tracks.iter().filter_map(|other| other.drift(part)).any(|its| its / drift > PULL_RATIO);
+        if is_shared || is_file || !is_confirmed || is_early || is_pulled {
             return None;
         }
         // The drift may have begun before the span that has shown it.

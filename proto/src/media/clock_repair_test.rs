@@ -60,6 +60,13 @@ fn wrong_clock_is_rescaled() {
 }
 
 #[test]
+fn track_that_is_pulled_along_is_not_blamed() {
+    let (errors, reported) = errors(&[&|time| time * 1.008, &|time| time * 1.2], true);
+    assert!(reported.is_some_and(|(kind, speed)| kind == Kind::Audio && speed > 1.15), "{reported:?}");
+    assert!(errors.iter().all(|errors| worst(&errors[30_000..]) < 0.5));
+}
+
+#[test]
 fn clock_that_is_wrong_only_at_night_is_followed() {
     let (errors, reported) = errors(&[&|time| time - (time.clamp(100.0, 1_000.0) - 100.0) / 2.0, &|time| time], true);
     assert!(worst(&errors[0][10_000..25_000]) < 0.5 && worst(&errors[0][35_000..]) < 0.5);
