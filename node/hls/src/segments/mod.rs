@@ -98,11 +98,21 @@ pub(crate) struct Muxers {
     /// Describes and aligns the renditions of paths.
     pub groups: Groups,
     running: Mutex<HashMap<MuxerKey, Arc<Muxer>>>,
-    /// Muxers whose publisher has left, with the time they ended.
-    rests: Mutex<HashMap<MuxerKey, (Arc<Muxer>, Instant)>>,
+    rests: Mutex<HashMap<MuxerKey, EndedMuxer>>,
     /// Members that stopped for lack of requests, with the time they did. Only their files are still served.
     idle_members: Mutex<Vec<(Arc<Muxer>, Instant)>>,
 }
+
+/// A muxer whose publisher has left.
+struct EndedMuxer {
+    muxer: Arc<Muxer>,
+    ended_at: Instant,
+    /// When this node last knew that no other had a later window.
+    compared_at: Instant,
+}
+
+/// The nodes' muxers for one publisher end within this time of each other, and a later publisher's do not.
+const END_SPREAD_MAX: Duration = Duration::from_secs(1);
 
 /// How long an ended muxer waits for its publisher. Listed segments must stay available (RFC 8216bis section 6.2.1), and
 /// players resume on their own when the publisher returns, whereas many never retry after an error.
@@ -140,30 +150,45 @@ impl Muxers {
     /// Returns the ended muxer of a path whose publisher left recently.
     pub(crate) fn rest(&self, key: &MuxerKey) -> Option<Arc<Muxer>> {
         let mut rests = self.rests.lock();
-        rests.retain(|_, (_, since)| since.elapsed() < ENDED_RETENTION);
-        rests.get(key).map(|(muxer, _)| muxer.clone())
+        rests.retain(|_, rest| rest.ended_at.elapsed() < ENDED_RETENTION);
+        rests.get(key).map(|rest| rest.muxer.clone())
     }
 
     /// Like [`Self::rest`], but also takes over the window of another node, because a viewer may ask any. Its files are
     /// fetched when they are requested.
     pub(crate) async fn rest_of_any_node(&self, key: &MuxerKey) -> Option<Arc<Muxer>> {
-        if let Some(muxer) = self.rest(key) {
-            return Some(muxer);
+        // A publisher may have come and gone while this node had no viewer, so its own window is not always the last.
+        let is_current = self.rests.lock().get(key).is_some_and(|rest| rest.compared_at.elapsed() < END_SPREAD_MAX);
+        if !is_current {
+            let later = self.later_rest_of_peers(key).await;
+            let mut rests = self.rests.lock();
+            if let Some(later) = later {
+                rests.insert(key.clone(), later);
+            } else if let Some(own) = rests.get_mut(key) {
+                own.compared_at = Instant::now();
+            }
         }
+        self.rest(key)
+    }
+
+    async fn later_rest_of_peers(&self, key: &MuxerKey) -> Option<EndedMuxer> {
         let (fabric, config) = (&self.services.fabric, self.config.load_full());
         let peers = PeerClient::new(fabric.clone(), key, config.variant, config.segment_bytes_max);
         let (PeerWindow { renditions, snapshot }, age) = peers.ended_window().await?;
+        if self.ended_for(key).is_some_and(|own| own < age + END_SPREAD_MAX) {
+            return None;
+        }
         let window = (renditions, self.reported(key), Some(snapshot));
         let muxer = Muxer::new(fabric.empty_stream(&key.path)?, &config, window, peers, fabric.clock());
         muxer.settle();
         muxer.end();
-        let ended_at = Instant::now().checked_sub(age)?;
-        Some(self.rests.lock().entry(key.clone()).or_insert((muxer, ended_at)).0.clone())
+        let now = Instant::now();
+        Some(EndedMuxer { muxer, ended_at: now.checked_sub(age)?, compared_at: now })
     }
 
     /// How long ago a muxer ended, if it is still served.
     fn ended_for(&self, key: &MuxerKey) -> Option<Duration> {
-        self.rests.lock().get(key).map(|(_, since)| since.elapsed())
+        self.rests.lock().get(key).map(|rest| rest.ended_at.elapsed())
     }
 
     /// Whether an ended muxer no longer waits for its publisher.
@@ -179,7 +204,7 @@ impl Muxers {
 
     /// Frees the ended muxers that are no longer served.
     pub(crate) fn sweep(&self) {
-        self.rests.lock().retain(|_, (_, since)| since.elapsed() < ENDED_RETENTION);
+        self.rests.lock().retain(|_, rest| rest.ended_at.elapsed() < ENDED_RETENTION);
         self.idle_members.lock().retain(|(_, since)| since.elapsed() < IDLE_MEMBER_RETENTION);
         self.groups.sweep();
     }
@@ -339,7 +364,8 @@ impl Muxers {
     /// Removes an ended muxer unless it has been replaced. If `rests` is set, its publisher left and it stays servable.
     fn forget(&self, muxer: &Arc<Muxer>, rests: bool) {
         if rests && muxer.has_playlists() {
-            self.rests.lock().insert(muxer.key(), (muxer.clone(), Instant::now()));
+            let now = Instant::now();
+            self.rests.lock().insert(muxer.key(), EndedMuxer { muxer: muxer.clone(), ended_at: now, compared_at: now });
         } else if muxer.key().member().is_some() {
             self.idle_members.lock().push((muxer.clone(), Instant::now()));
         }

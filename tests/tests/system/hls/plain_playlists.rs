@@ -121,22 +121,28 @@ fn node_without_viewers_serves_the_last_playlist_too() {
     let settings = format!("{CDN_SECRET}\npathDefaults: {{readerHold: 1s}}");
     let setups = ["a", "b"].map(|name| Setup::new(name).with_all_protocols().with(&settings));
     let cluster = Cluster::timed(Timers::Patient, &setups);
-    let publisher = publish_tiny(&cluster.nodes[0].rtsp("cam"), 10);
     let request = |node: usize, uri: &str| {
         let secret = "Authorization: Bearer change-me\r\n";
         fetch(cluster.nodes[node].hls_address(), "GET", &format!("/cam/{uri}"), secret, 20).expect("a response")
     };
-    wait::until("the playlist", 30, || (request(0, "main_stream.m3u8").status == 200).then_some(()));
-    drop(publisher);
     let has_ended = |response: &BinaryAnswer| response.header("weft-publisher") == Some("gone");
-    let on_owner = wait::until("the end", 30, || Some(request(0, "main_stream.m3u8")).filter(has_ended));
+    // In the second round, the other node still has the playlist of the first.
+    for _ in 0..2 {
+        let publisher = publish_tiny(&cluster.nodes[0].rtsp("cam"), 10);
+        let last_segment = |response: &BinaryAnswer| Playlist::parse(&response.text()).segments.pop().map(|it| it.uri);
+        let live = || Some(request(0, "main_stream.m3u8")).filter(|it| it.status == 200 && !has_ended(it));
+        let first = last_segment(&wait::until("the playlist", 30, live));
+        wait::until("another segment", 30, || live().filter(|response| last_segment(response) != first));
+        drop(publisher);
+        let on_owner = wait::until("the end", 30, || Some(request(0, "main_stream.m3u8")).filter(has_ended));
 
-    let on_other = request(1, "main_stream.m3u8");
-    assert!(has_ended(&on_other), "{}", on_other.text());
-    assert_eq!(on_other.text(), on_owner.text());
-    let last = Playlist::parse(&on_owner.text()).segments.pop().expect("a segment");
-    let [here, there] = [0, 1].map(|node| request(node, &last.uri));
-    assert_eq!((there.status, there.body), (200, here.body));
+        let on_other = request(1, "main_stream.m3u8");
+        assert!(has_ended(&on_other), "{}", on_other.text());
+        assert_eq!(on_other.text(), on_owner.text());
+        let last = last_segment(&on_owner).expect("a segment");
+        let [here, there] = [0, 1].map(|node| request(node, &last));
+        assert_eq!((there.status, there.body), (200, here.body));
+    }
     assert_eq!(request(1, "index.m3u8").status, 404, "new viewers are refused");
 }
 
