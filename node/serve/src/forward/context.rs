@@ -5,6 +5,7 @@ use std::future::poll_fn;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::task::Poll;
+use std::time::Duration;
 
 use tokio::io::AsyncWrite;
 use tokio_util::sync::CancellationToken;
@@ -31,6 +32,9 @@ use crate::session::reading::Reading;
 
 /// The video in one batch. A slow destination skips frames only between batches.
 const BATCH_VIDEO_BYTES: usize = 128 << 10;
+
+/// A destination may close a connection that stays silent for longer, so it then gets frames that it cannot decode.
+const KEYFRAME_WAIT_MAX: Duration = Duration::from_secs(5);
 
 /// The context for one connection to a destination.
 pub struct ForwardContext {
@@ -59,6 +63,7 @@ pub struct ForwardContext {
     /// The audio codec that the destination has refused. It persists across attempts.
     pub(super) refused_audio: Rc<Cell<Option<&'static str>>>,
     pub(super) begun: Now,
+    pub(super) has_begun_video: Cell<bool>,
     /// The last publisher and track list that were found compatible; `None` before the first unit.
     pub(super) checked: RefCell<Option<(u32, Tracks)>>,
 }
@@ -85,7 +90,10 @@ impl ForwardContext {
                 () = self.stop.cancelled() => return Err(ForwardEnd::Stopped),
                 () = self.readable(reading) => {}
             }
-            let batch = reading.read_within(Some(BATCH_VIDEO_BYTES));
+            let mut batch = reading.read_within(Some(BATCH_VIDEO_BYTES));
+            if !self.has_begun_video.get() {
+                batch.retain(|delivery| self.can_begin_with(&delivery.entry));
+            }
             if let Some(reason) = reading.subscription.ended() {
                 return Err(ForwardEnd::Fabric(reason));
             }
@@ -155,6 +163,16 @@ impl ForwardContext {
     /// Counts bytes that were sent other than by [`Self::flush`].
     pub fn count_sent(&self, bytes: usize) {
         self.status.count_sent(bytes);
+    }
+
+    /// Leaves out the video before the first keyframe, which a stream that has just moved here may have.
+    fn can_begin_with(&self, entry: &Entry) -> bool {
+        if !entry.is_dependent() {
+            return true;
+        }
+        let is_overdue = self.clock.now().since(self.begun) > KEYFRAME_WAIT_MAX;
+        self.has_begun_video.update(|has_begun| has_begun || entry.unit.random_access || is_overdue);
+        self.has_begun_video.get()
     }
 
     async fn readable(&self, reading: &mut Reading) {

@@ -140,6 +140,7 @@ impl ForwardTask {
             audio_index,
             refused_audio: refused_audio.clone(),
             begun: self.services.fabric.clock().now(),
+            has_begun_video: Cell::new(false),
             checked: RefCell::default(),
         };
         self.client.forward(&forward, subscription).await
