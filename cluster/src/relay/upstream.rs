@@ -182,6 +182,11 @@ impl Upstream {
                 Some(route) if session.as_ref().is_none_or(|session| session.route != route) => {
                     if let Some(old) = session.as_ref().filter(|old| old.route.epoch < route.epoch) {
                         old.receiver.fence(route.epoch);
+                        // The new owner continues after what the nodes have now. A failing parent still sends a few
+                        // units, which would put this node ahead of it.
+                        if relays.0.unseen.lock().0.contains(&old.peer.node()) {
+                            self.state.borrow_mut().reorder = None;
+                        }
                     }
                     // A dead parent never responds, so watch for a route change in the meantime.
                     let found = tokio::select! {

@@ -15,8 +15,9 @@ use weft_proto::time::{Now, WallClock};
 use super::seam::Seam;
 use super::{Budget, Entry, HistoryHold, LogLimits, Stream, StreamSettings, TimeOrigin, Writer};
 
-/// The history in which a standby and its path are compared, besides their two newest groups. It outlasts a failover.
-const COMPARED_HISTORY: Duration = Duration::from_secs(4);
+/// The history in which a standby and its path are compared, besides their two newest groups. It outlasts a failover
+/// whose election needs a second round.
+const COMPARED_HISTORY: Duration = Duration::from_secs(6);
 
 /// How a standby's frames relate to those of its path.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
