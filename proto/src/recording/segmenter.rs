@@ -69,6 +69,9 @@ pub struct RecordingSegmenter {
     omits_audio: bool,
     /// From this path time on, any change of the date ends a segment.
     exact_from_micros: i64,
+    last_zero: Option<WallClock>,
+    /// Whether the date has jumped within the open segment, rather than drifted.
+    has_jumped: bool,
     queue: LateAudioQueue<(Unit, Tracks, WallClock)>,
     next_number: u64,
     tracks: Option<Tracks>,
@@ -100,7 +103,7 @@ const DATE_DRIFT_MICROS: u64 = 1_000_000;
 /// A smaller change of the date ends a segment at most this often, so that a bad clock does not make countless files.
 const EXACT_CUT_MICROS: i64 = 60_000_000;
 
-/// If it is off by more than this, the date has jumped, and the next segment starts a new span.
+/// If it changes by more than this from one frame to the next, the date has jumped, and the next segment starts a new span.
 const DATE_JUMP_MICROS: u64 = 2_000_000;
 
 /// A segment that exceeds twice its duration by this much ends without a random access point.
@@ -115,6 +118,8 @@ impl RecordingSegmenter {
             is_aligned: false,
             omits_audio: false,
             exact_from_micros: i64::MAX,
+            last_zero: None,
+            has_jumped: false,
             queue: LateAudioQueue::new(),
             next_number: 0,
             tracks: None,
@@ -284,10 +289,13 @@ impl RecordingSegmenter {
         if self.is_part_full(&frame) {
             self.end_part(None, out);
         }
+        let step = self.last_zero.replace(zero).map_or(0, |last| last.unix_micros().abs_diff(zero.unix_micros()));
+        self.has_jumped |= step > DATE_JUMP_MICROS;
         if self.previous.is_none() && self.is_segment_over(micros, zero, is_leading && can_begin) {
             self.end_part(Some(&frame), out);
             // A gap in the numbers ends the span, also for MediaMTX.
-            self.next_number += u64::from(self.date_error(zero) > DATE_JUMP_MICROS);
+            self.next_number +=
+                u64::from(core::mem::take(&mut self.has_jumped) && self.date_error(zero) > DATE_JUMP_MICROS);
             if self.date_error(zero) > 0 {
                 self.exact_from_micros = self.exact_from_micros.max(micros.saturating_add(EXACT_CUT_MICROS));
             }

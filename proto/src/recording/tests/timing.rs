@@ -22,10 +22,15 @@ fn span_times(segments: &[SegmentSummary]) -> Vec<(i64, i64)> {
 
 /// Records 8 s. From 2.5 s on, the date is off by `step_micros`.
 fn record_with_step(options: RecordingOptions, step_micros: i64) -> Vec<File> {
+    record_with_shift(options, |micros| if micros >= 2_500_000 { step_micros } else { 0 })
+}
+
+/// `shift` gives the change of the date at each path time.
+fn record_with_shift(options: RecordingOptions, shift: impl Fn(i64) -> i64) -> Vec<File> {
     let (mut segmenter, mut events, tracks) = (RecordingSegmenter::new(options, [1; 16]), Vec::new(), tracks());
     for unit in units(8, 0) {
-        let is_later = tracks.get(unit.track).unwrap().clock_rate.to_micros(unit.dts) >= 2_500_000;
-        let zero = WallClock::from_unix_micros(ZERO.unix_micros() + if is_later { step_micros } else { 0 });
+        let micros = tracks.get(unit.track).unwrap().clock_rate.to_micros(unit.dts);
+        let zero = WallClock::from_unix_micros(ZERO.unix_micros() + shift(micros));
         segmenter.push(&unit, &tracks, zero, &mut events);
     }
     segmenter.finish(&mut events);
@@ -99,6 +104,12 @@ fn drift_keeps_the_span() {
     let files =
         record_with_step(RecordingOptions { segment_duration: Duration::from_secs(3600), ..OPTIONS }, 1_100_000);
     assert_eq!((files.len(), span_times(&summaries(&files))), (2, vec![(0, 9_100_000)]));
+}
+
+#[test]
+fn fast_drift_within_a_group_keeps_the_span() {
+    let files = record_with_shift(OPTIONS, |micros| (micros - 2_100_000).clamp(0, 800_000) * 3);
+    assert_eq!(span_times(&summaries(&files)), [(0, 10_400_000)]);
 }
 
 #[test]
