@@ -64,7 +64,7 @@ pub fn is_deleted(file: &File) -> bool {
     // SAFETY: the handle is open, and the buffer has the type and size that this class of information needs.
     let read =
         unsafe { GetFileInformationByHandleEx(file.as_raw_handle(), FileStandardInfo, (&raw mut info).cast(), size) };
-    read != 0 && (info.DeletePending || info.NumberOfLinks == 0)
+    read != 0 && (info.DeletePending != 0 || info.NumberOfLinks == 0)
 }
 
 /// Whether a file that was found by its name has been deleted. Windows has no bind mounts.
