@@ -176,6 +176,10 @@ impl AudioMerger {
             let has_ended = ready.last().is_some_and(|last| last.position.epoch != epoch);
             let mut audio = self.fetch(entries).await;
             if has_ended && self.supplied == Some(epoch) {
+                if audio.is_none() {
+                    // The new owner's units may arrive before the news of the takeover, so the old one was asked.
+                    audio = self.fetch(entries).await;
+                }
                 // Viewers are playing this epoch. They would rather miss a moment of audio than the whole segment.
                 audio = Some(ConvertedAudio { complete_from: 0, ..audio.unwrap_or_default() });
             }
