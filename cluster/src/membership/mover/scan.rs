@@ -49,7 +49,7 @@ struct Request {
 }
 
 impl Mover {
-    pub(in crate::membership) fn new(me: NodeId, state: SharedState, rules: SourceRules) -> Arc<Self> {
+    pub(crate) fn new(me: NodeId, state: SharedState, rules: SourceRules) -> Arc<Self> {
         Arc::new(Self { me, state, rules, moves: Mutex::default(), wake: Notify::new() })
     }
 
