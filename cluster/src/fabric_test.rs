@@ -283,8 +283,11 @@ async fn standby_takes_over_from_newest_group() {
     let mut subscription = fabric.subscribe(cam(), info("r"), JOIN, &waker).await.unwrap();
     let mut second = stand_by(&fabric, "s", 1).await;
     assert!(first.is_active() && !second.is_active());
-    // With the same frames, it would continue within the group.
-    (0..30).for_each(|n| second.push(unit(0, n * 3600, n % 25 == 0, 99)));
+    // With the same slices, it would continue within the group.
+    let slice = weft_proto::media::Payload::single(bytes::Bytes::from_static(&[1; 10]));
+    for n in 0..30 {
+        second.push(weft_proto::media::Unit { payload: slice.clone(), ..unit(0, n * 3600, n % 25 == 0, 0) });
+    }
     second.flush().unwrap();
     assert_eq!(seqs(&mut subscription), [0, 1, 2, 3, 4], "standby media must not reach readers");
     let path = fabric.describe(&cam()).unwrap();
