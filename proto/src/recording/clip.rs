@@ -63,6 +63,9 @@ const STILL_MICROS_MIN: i64 = 100_000;
 /// How much earlier the same sample can be in another run, because the position of each file is rounded on its own.
 const ROUNDING_TICKS: i64 = 1;
 
+/// A sender report, the start of the file and the start of the clip are each rounded to a tick.
+const START_TOLERANCE_TICKS: i64 = 3;
+
 /// Timestamps more than a year from the clip's start are corrupt. Within that range, tick arithmetic cannot overflow.
 const DISTANCE_MICROS_MAX: i64 = 366 * 86_400_000_000;
 
@@ -118,6 +121,10 @@ impl Clip {
             let Some(track) = self.tracks.get_mut(sample.track) else { continue };
             let shift = track.ticks(shift_micros);
             (sample.dts, sample.pts) = (sample.dts.saturating_add(shift), sample.pts.saturating_add(shift));
+            // A frame's date may have been rounded on its way to the client, who must still get that frame.
+            if (-START_TOLERANCE_TICKS..0).contains(&sample.pts) && track.is_video {
+                (sample.dts, sample.pts) = (sample.dts - sample.pts, 0);
+            }
             if !(track.run_start..track.run_end).contains(&sample.dts) {
                 continue;
             }

@@ -196,3 +196,10 @@ fn entry_describes_another_spelling_of_its_aac_config() {
     assert!(plain != without_sbr && plain.describes(&without_sbr) && without_sbr.describes(&plain));
     assert!(!plain.describes(&short_frames));
 }
+
+#[test]
+fn clip_has_the_frame_whose_date_was_rounded_up() {
+    let frames = (0..10).map(|n| sample(0, n * 3600, 0, n == 0));
+    let selected = Clip::plain(&entries(), SECOND).select(0, -200_011, frames.collect());
+    assert_eq!(video_times(&selected)[5], 0);
+}
