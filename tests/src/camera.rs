@@ -34,6 +34,9 @@ pub const UDP_ONLY: &str = "udp-only";
 /// The path of a camera whose packets have another payload type than its SDP.
 pub const WRONG_TYPE: &str = "wrong-type";
 
+/// The same, for one that names its SSRC in the response to `SETUP`.
+pub const WRONG_TYPE_WITH_SSRC: &str = "wrong-type-with-ssrc";
+
 /// The path of a camera that drops its client when another one begins to play.
 pub const ONE_CLIENT: &str = "one-client";
 
@@ -54,6 +57,7 @@ const REFUSED: &str = "trackID=1";
 
 /// The interval between packets, and the audio duration of each.
 const PACKET_INTERVAL: Duration = Duration::from_millis(100);
+const SSRC: u32 = 7;
 const SAMPLES: usize = 800;
 const FASTER_SAMPLES: usize = 1250;
 
@@ -208,7 +212,8 @@ impl CameraSession {
             {
                 (pending, Outcome::refused(StatusCode::BAD_REQUEST))
             }
-            Action::Setup { pending, transport, .. } => {
+            Action::Setup { pending, mut transport, .. } => {
+                transport.ssrc = request.uri.contains(WRONG_TYPE_WITH_SSRC).then_some(SSRC);
                 if let Some(ports) = transport.client_port {
                     self.udp.connect((self.stream.peer_addr()?.ip(), ports.rtp))?;
                 }
@@ -272,10 +277,10 @@ impl CameraSession {
         let samples = if is_faster { FASTER_SAMPLES } else { SAMPLES };
         let header = RtpHeader {
             marker: false,
-            payload_type: if is_faster || self.machine.path() == WRONG_TYPE { 97 } else { 0 },
+            payload_type: if is_faster || self.machine.path().starts_with(WRONG_TYPE) { 97 } else { 0 },
             sequence: self.sent as u16,
             timestamp: self.sent.wrapping_mul(samples as u32),
-            ssrc: if self.is_odd() { self.sent } else { 7 },
+            ssrc: if self.is_odd() { self.sent } else { SSRC },
         };
         let packet = header.interleaved(&vec![0xff; samples]);
         self.sent += 1;

@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use weft_proto::rtsp::machine::ClientMachine;
-use weft_tests::camera::{Cameras, DROPS_ON_OPTIONS, MOVED, ODD, UDP_ONLY, WRONG_TYPE};
+use weft_tests::camera::{Cameras, DROPS_ON_OPTIONS, MOVED, ODD, UDP_ONLY, WRONG_TYPE, WRONG_TYPE_WITH_SSRC};
 use weft_tests::clients::Client::Ffmpeg;
 use weft_tests::clients::Transport::{Rtmp, Tcp};
 use weft_tests::compare::Tolerance;
@@ -201,7 +201,9 @@ fn url_credentials_are_used_but_not_logged(client: &str) {
 fn wrong_payload_type_is_accepted(client: &str) {
     let _limit = Deadline::seconds(60);
     let cameras = Cameras::start();
-    let node = Server::with_paths(client, &format!("  cam: {{source: '{}'}}\n", cameras.url(WRONG_TYPE)));
+    // Without the SSRC, retina takes the packets for those of another stream.
+    let camera = if client.contains("retina") { WRONG_TYPE_WITH_SSRC } else { WRONG_TYPE };
+    let node = Server::with_paths(client, &format!("  cam: {{source: '{}'}}\n", cameras.url(camera)));
     node.wait_ready("cam");
     let mut player = Player::start(node.rtsp_address(), &node.rtsp("cam"));
     player.next(Instant::now() + Duration::from_secs(10)).expect("a connection").expect("media");
