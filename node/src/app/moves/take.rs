@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 use tracing::info;
 use weft_cluster::membership::MoveReason;
 use weft_cluster::ownership::{Entry, NodeId};
@@ -14,6 +14,9 @@ use super::SourceMoves;
 /// How long a node tries a source, and how often it checks the result.
 const TRIAL_TIMEOUT: Duration = Duration::from_secs(8);
 const TRIAL_POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+/// How long an operator's request waits for a quorum, and then for the cluster's state.
+const REJOIN_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The timeout for recording that this node reaches a source.
 const RECORD_TIMEOUT: Duration = Duration::from_secs(1);
@@ -27,9 +30,18 @@ impl SourceMoves {
         }
         let is_permitted = self.fabric.permitted_source(path).is_some();
         if is_permitted {
-            drop(self.mover.request(path, None, self.cluster.id(), MoveReason::Operator));
+            self.control.spawn(self.clone().request_for_operator(path.clone()));
         }
         is_permitted
+    }
+
+    /// A node that has just come back is listed as up before it has a quorum and knows the path's present owner. The
+    /// mover would drop its request, or try it against the wrong owner.
+    async fn request_for_operator(self: Arc<Self>, path: PathName) {
+        let mut quorum = self.fabric.quorum();
+        let _ = timeout(REJOIN_TIMEOUT, quorum.wait_for(|has_quorum| *has_quorum)).await;
+        let _ = self.cluster.catch_up(REJOIN_TIMEOUT).await;
+        drop(self.mover.request(&path, None, self.cluster.id(), MoveReason::Operator));
     }
 
     /// Takes over a source that still has this epoch.
