@@ -24,6 +24,9 @@ use super::task::input_of;
 /// How long the owner may take to respond. It may first have to convert its backlog.
 const AUDIO_TIMEOUT: Duration = Duration::from_secs(1);
 
+/// How long a node that has just taken over may take. The backlogs of all its new paths are converted in turn.
+const SUCCESSOR_TIMEOUT: Duration = Duration::from_secs(3);
+
 /// How long the parts wait for a takeover when the owner supplies no audio. After that, their segment is lost.
 const TAKEOVER_WAIT: Duration = Duration::from_millis(1500);
 
@@ -174,11 +177,11 @@ impl AudioMerger {
         for entries in ready.chunk_by(|a, b| a.position.epoch == b.position.epoch) {
             let epoch = entries[0].position.epoch;
             let has_ended = ready.last().is_some_and(|last| last.position.epoch != epoch);
-            let mut audio = self.fetch(entries).await;
+            let mut audio = self.fetch(entries, AUDIO_TIMEOUT).await;
             if has_ended && self.supplied == Some(epoch) {
                 if audio.is_none() {
                     // The new owner's units may arrive before the news of the takeover, so the old one was asked.
-                    audio = self.fetch(entries).await;
+                    audio = self.fetch(entries, SUCCESSOR_TIMEOUT).await;
                 }
                 // Viewers are playing this epoch. They would rather miss a moment of audio than the whole segment.
                 audio = Some(ConvertedAudio { complete_from: 0, ..audio.unwrap_or_default() });
@@ -200,7 +203,7 @@ impl AudioMerger {
     }
 
     /// Gets the converted audio for entries of one epoch from the path's present owner.
-    async fn fetch(&mut self, entries: &[Arc<Entry>]) -> Option<ConvertedAudio> {
+    async fn fetch(&mut self, entries: &[Arc<Entry>], timeout: Duration) -> Option<ConvertedAudio> {
         let mut audio = entries.iter().filter(|entry| self.tracks.map(&entry.tracks).1 == Some(entry.unit.track));
         let Some((first, last)) = audio.next().zip(entries.last()) else { return Some(ConvertedAudio::default()) };
         let (path, epoch) = (self.stream.path().clone(), last.position.epoch);
@@ -220,7 +223,7 @@ impl AudioMerger {
         };
         let question = HlsRequest::Audio(request).encode();
         tokio::select! {
-            response = fabric.ask(owner, question, AUDIO_TIMEOUT, AUDIO_BYTES_MAX) => ConvertedAudio::from_bytes(&response?),
+            response = fabric.ask(owner, question, timeout, AUDIO_BYTES_MAX) => ConvertedAudio::from_bytes(&response?),
             () = replaced => None,
         }
     }
