@@ -7,7 +7,7 @@
 //!
 //! Modules, lowest layer first: [`time`], [`id`], [`limits`], [`bits`]; [`media`]; [`bitstream`]; [`opaque`]; [`rtp`];
 //! [`sdp`]; [`rtsp`], [`rtmp`], [`srt`], [`ts`], [`mp4`], [`webrtc`]; [`hls`], [`recording`], [`challenge`]; [`wire`], [`query`],
-//! [`credentials`], [`onvif`] and [`websocket`], which depend only on the lowest layers.
+//! [`credentials`], [`misb`], [`onvif`] and [`websocket`], which depend only on the lowest layers.
 #![forbid(unsafe_code)]
 
 pub mod bits;
@@ -19,6 +19,7 @@ pub mod hls;
 pub mod id;
 pub mod limits;
 pub mod media;
+pub mod misb;
 pub mod mp4;
 pub mod onvif;
 pub mod opaque;

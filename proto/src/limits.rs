@@ -6,6 +6,12 @@ pub const PATH_NAME_BYTES_MAX: usize = 255;
 /// Maximum tracks per stream. The largest known MediaMTX use has fewer than 20.
 pub const TRACKS_MAX: usize = 32;
 
+/// Maximum payload of a message of timed data, in bytes.
+pub const MESSAGE_BYTES_MAX: usize = 64 << 10;
+
+/// Maximum size of the messages in one part of a recording, in bytes.
+pub const MESSAGE_BLOCK_BYTES_MAX: usize = 32 << 20;
+
 /// Maximum size of a unit in bytes. A 4K intra frame at 100 Mbit/s and 1 fps is 12.5 MB; more than 16 MB is abuse.
 pub const UNIT_BYTES_MAX: usize = 16 << 20;
 

@@ -206,7 +206,7 @@ fn node_modules_use_only_lower_layers() {
         "io::client",
         "io::telemetry io::worker",
         "auth",
-        "hooks camera",
+        "hooks camera data",
         "audit",
         "http",
         "session",
@@ -281,7 +281,7 @@ fn cluster_modules_use_only_lower_layers() {
 fn proto_modules_use_only_lower_layers() {
     let layers = [
         "limits bits query time websocket",
-        "id credentials forwarded onvif",
+        "id credentials forwarded misb onvif",
         "media",
         "bitstream",
         "rtp",

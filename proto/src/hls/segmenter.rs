@@ -120,6 +120,8 @@ struct OpenSegment {
     assemblers: Vec<Option<OpaqueAssembler>>,
     /// The units of the open part, or of the whole segment for MPEG-TS.
     units: Vec<Unit>,
+    /// The `emsg` boxes that precede the open part's fragment.
+    event_boxes: Vec<u8>,
     /// Where in `units` the open part begins.
     part_from: usize,
     /// Whether the segment was abandoned, because of missing units or its size.
@@ -202,7 +204,7 @@ impl Segmenter {
         }
     }
 
-    /// Processes the next unit of the log.
+    /// Processes the next unit of the log. The payload of a message must have been replaced with its `emsg` boxes.
     pub fn push(&mut self, piece: &SegmenterInput<'_>, out: &mut Vec<SegmenterEvent>) {
         if piece.unit.is_covered_audio(piece.tracks) {
             return;
@@ -243,7 +245,10 @@ impl Segmenter {
         if is_omitted && self.renditions.iter().any(is_carried) {
             return self.abandon(out);
         }
-        if piece.tracks.is_same_list(&open.tracks) {
+        if piece.unit.is_message() {
+            open.bytes += piece.unit.payload.len();
+            open.event_boxes.extend(piece.unit.payload.frames().flat_map(|frame| frame.slices()).flatten());
+        } else if piece.tracks.is_same_list(&open.tracks) {
             open.add(piece.unit.clone());
         } else {
             let mut change = open.change.take().unwrap_or_else(|| TrackChange::new(&open.tracks));
@@ -350,6 +355,7 @@ impl Segmenter {
             leading_units: 0,
             captions: Captions::default(),
             units: Vec::new(),
+            event_boxes: Vec::new(),
             part_from: 0,
             broken: false,
         });
@@ -385,9 +391,14 @@ impl Segmenter {
                 let next = next.map(|next| (next.unit.track, next.unit.dts));
                 let make = |rendition: &Rendition| {
                     let tracks = rendition.tracks(self.variant, &open.tracks);
-                    fragment(open.part.number, &tracks, units, next)
+                    let fragment = fragment(open.part.number, &tracks, units, next)?;
+                    // A player that loads audio separately would otherwise get each message twice.
+                    let has_events =
+                        !open.event_boxes.is_empty() && tracks.iter().any(|(id, _)| leads(&open.tracks, *id));
+                    Some(if has_events { [&open.event_boxes, &fragment[..]].concat().into() } else { fragment })
                 };
                 let bodies = self.renditions.iter().map(make).collect();
+                open.event_boxes.clear();
                 open.units.clear();
                 open.part_from = 0;
                 bodies

@@ -71,6 +71,12 @@ pub enum DateState {
 }
 
 impl UnitDate {
+    /// The path time that has this date.
+    pub const fn path_micros(self, date: WallClock) -> i64 {
+        let zero = self.zero;
+        date.unix_micros().saturating_sub(zero.unix_micros())
+    }
+
     /// Zero, unless the publisher has only just begun.
     pub const fn after_burst(self) -> Option<WallClock> {
         match self.state {

@@ -5,6 +5,8 @@ mod clock_repair;
 mod codec;
 pub mod dates;
 pub mod marks;
+pub mod message;
+mod message_tracks;
 pub(crate) mod pause;
 mod payload;
 mod succession;
@@ -21,6 +23,8 @@ pub use codec::{
 };
 pub use dates::{DateState, UnitDate};
 pub use marks::{Marks, PartMark, SegmentMark};
+pub use message::{MessageContent, MessageFormat, TimedMessage};
+pub use message_tracks::MessageAssembler;
 pub use payload::{Frame, Payload, PayloadBuilder};
 pub use tags::{AudioRole, Language, TrackTags};
 pub use track::{Track, TrackId, Tracks, TracksError};

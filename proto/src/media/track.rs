@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use smallvec::SmallVec;
 
+use super::message::MESSAGE_TRACK;
 use super::{Codec, Kind, TrackTags};
 use crate::limits::TRACKS_MAX;
 use crate::time::ClockRate;
@@ -11,6 +12,12 @@ use crate::time::ClockRate;
 /// The index of a track in its stream.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct TrackId(pub u8);
+
+impl TrackId {
+    /// The track of a path's [messages](super::message). Every stream has it, but no list of tracks shows it, so outputs
+    /// that do not carry messages are the same with and without them.
+    pub const MESSAGES: Self = Self(128);
+}
 
 /// One elementary stream.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -78,7 +85,8 @@ impl Tracks {
 
     /// The track with this id.
     pub fn get(&self, id: TrackId) -> Option<&Track> {
-        self.0.get(usize::from(id.0)).map(|(track, _)| track)
+        let listed = self.0.get(usize::from(id.0)).map(|(track, _)| track);
+        listed.or_else(|| (id == TrackId::MESSAGES).then_some(&MESSAGE_TRACK))
     }
 
     /// The language and purpose of the track with this id.

@@ -29,6 +29,11 @@ pub struct Unit {
 }
 
 impl Unit {
+    /// Whether it holds a [message](super::TimedMessage) instead of media.
+    pub fn is_message(&self) -> bool {
+        self.track == TrackId::MESSAGES
+    }
+
     /// Whether the path's owner made this unit, in place of audio that the publisher did not send.
     pub fn is_filled_silence(&self, tracks: &Tracks) -> bool {
         !self.marker && self.is_discardable_audio(tracks)

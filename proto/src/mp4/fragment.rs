@@ -37,7 +37,7 @@ pub(super) struct RunRow {
 }
 
 /// Added to all timestamps of a live stream, because the first may be slightly negative and `tfdt` is unsigned.
-const HEAD_START_MICROS: i64 = 10_000_000;
+pub const HEAD_START_MICROS: i64 = 10_000_000;
 
 /// Sample flags (ISO/IEC 14496-12 section 8.8.3.1) for independent samples and for dependent, non-sync ones.
 const SYNC: u32 = 0x0200_0000;
@@ -57,21 +57,27 @@ pub fn fragment(sequence: u32, runs: &[TrackRun<'_>]) -> Option<Bytes> {
 
 /// Like [`fragment`], for a file whose time zero is at `origin_micros` on the units' timeline.
 pub fn fragment_from(origin_micros: i64, sequence: u32, runs: &[TrackRun<'_>]) -> Option<Bytes> {
+    fragment_with_block(origin_micros, sequence, runs, &[])
+}
+
+/// Like [`fragment_from`], and ends `mdat` with a [block of messages](super::message_block).
+pub fn fragment_with_block(origin_micros: i64, sequence: u32, runs: &[TrackRun<'_>], block: &[u8]) -> Option<Bytes> {
     let tables: Vec<RunTable> = runs.iter().filter_map(|run| RunTable::of(run, origin_micros)).collect();
     if tables.is_empty() {
         return None;
     }
     let bytes: usize = tables.iter().map(|table| table.bytes() as usize + table.rows.len() * 16 + 96).sum();
-    let mut out = Vec::with_capacity(bytes + 64);
-    put_head(&mut out, sequence, &tables);
+    let mut out = Vec::with_capacity(bytes + block.len() + 64);
+    put_head(&mut out, sequence, &tables, block.len() as u32);
     for run in runs {
         run.units.iter().for_each(|unit| sample::put(&run.track.codec, unit, &mut out));
     }
+    out.put_slice(block);
     Some(out.into())
 }
 
 /// Writes `moof` and the `mdat` header into an empty buffer. The caller appends the samples, track by track.
-pub(super) fn put_head(out: &mut Vec<u8>, sequence: u32, tables: &[RunTable]) {
+pub(super) fn put_head(out: &mut Vec<u8>, sequence: u32, tables: &[RunTable], block_bytes: u32) {
     const MDAT_HEAD_BYTES: u32 = 8;
     let mut offsets = Vec::with_capacity(tables.len());
     put_box(out, b"moof", |out| {
@@ -83,7 +89,7 @@ pub(super) fn put_head(out: &mut Vec<u8>, sequence: u32, tables: &[RunTable]) {
         out[at..at + 4].copy_from_slice(&(mdat + mdat_bytes).to_be_bytes());
         mdat_bytes += table.bytes();
     }
-    out.put_u32(mdat_bytes);
+    out.put_u32(mdat_bytes + block_bytes);
     out.put_slice(b"mdat");
 }
 

@@ -16,7 +16,7 @@ pub fn fragment_head(sequence: u32, tracks: &[TrackEntry], samples: &[impl AsRef
         Some(RunTable { number: index as u32 + 1, is_video: track.is_video, base_time, rows: rows(&own).collect() })
     };
     let mut out = Vec::new();
-    put_head(&mut out, sequence, &tracks.iter().enumerate().filter_map(table).collect::<Vec<_>>());
+    put_head(&mut out, sequence, &tracks.iter().enumerate().filter_map(table).collect::<Vec<_>>(), 0);
     out.into()
 }
 

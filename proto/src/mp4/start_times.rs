@@ -70,7 +70,7 @@ mod tests {
             rows: (0..samples).map(row).collect(),
         };
         let mut out = Vec::new();
-        put_head(&mut out, 1, &Vec::from_iter(runs.iter().map(table)));
+        put_head(&mut out, 1, &Vec::from_iter(runs.iter().map(table)), 0);
         out.put_bytes(7, runs.iter().map(|(_, samples)| samples).sum());
         out.into()
     }

@@ -4,7 +4,7 @@ use bytes::Bytes;
 
 use super::RecordingEvent;
 use crate::bitstream::latm;
-use crate::media::{Codec, Track, TrackId, TrackTags, Unit};
+use crate::media::{Codec, TimedMessage, Track, TrackId, TrackTags, Unit};
 use crate::mp4::{self, SegmentLink, TrackEntry, TrackRun};
 use crate::time::WallClock;
 use crate::ts::{self, TsMuxer};
@@ -80,17 +80,25 @@ impl SegmentMuxer {
     }
 
     /// Writes these frames as one part. `next` is the following frame, if known.
-    pub(super) fn write_part(&mut self, frames: &[Unit], next: Option<&Unit>, out: &mut Vec<RecordingEvent>) {
-        if let Some((bytes, duration_micros)) = self.mux_part(frames, next, out) {
+    pub(super) fn write_part(
+        &mut self,
+        frames: &[Unit],
+        next: Option<&Unit>,
+        messages: &mut Vec<Unit>,
+        out: &mut Vec<RecordingEvent>,
+    ) {
+        if let Some((bytes, duration_micros)) = self.mux_part(frames, next, messages, out) {
             out.push(RecordingEvent::Part { bytes, duration_micros });
         }
     }
 
-    /// Returns a part, and the segment's duration with it. Before the first one, it begins the file.
+    /// Returns a part, and the segment's duration with it. Before the first one, it begins the file. Without
+    /// frames there is no part, and the messages stay for the next.
     pub(super) fn mux_part(
         &mut self,
         frames: &[Unit],
         next: Option<&Unit>,
+        messages: &mut Vec<Unit>,
         out: &mut Vec<RecordingEvent>,
     ) -> Option<(Bytes, i64)> {
         let tracks = || (0..).map(TrackId).zip(&self.tracks).filter_map(|(id, track)| Some((id, &track.as_ref()?.0)));
@@ -106,8 +114,8 @@ impl SegmentMuxer {
             .map(|(number, ((_, track), (units, durations)))| TrackRun { number, track, units, durations })
             .collect();
         let end_micros = runs.iter().filter_map(end_of).max()?;
+        let start = self.zero.unix_micros().saturating_add(self.start_micros);
         if !self.is_begun() {
-            let start = self.zero.unix_micros().saturating_add(self.start_micros);
             let header = match self.format {
                 RecordingFormat::Fmp4 => {
                     let entry = |(id, track)| TrackEntry::of(track).map(|entry| entry.with_tags(tags(id)));
@@ -130,7 +138,11 @@ impl SegmentMuxer {
         self.end_micros = self.end_micros.max(end_micros);
         let bytes = match &mut self.ts_muxer {
             Some(muxer) => ts_part(muxer, frames),
-            None => mp4::fragment_from(self.start_micros, self.parts, &runs).unwrap_or_default(),
+            None => {
+                let messages = messages.drain(..).filter_map(|unit| TimedMessage::of_unit(&unit, self.zero));
+                let block = mp4::message_block(messages, WallClock::from_unix_micros(start));
+                mp4::fragment_with_block(self.start_micros, self.parts, &runs, &block).unwrap_or_default()
+            }
         };
         Some((bytes, self.end_micros - self.start_micros))
     }

@@ -12,7 +12,7 @@ use super::TRACK_LAG_MICROS_MAX;
 use super::input::TrackInput;
 use super::late_audio::LateAudioQueue;
 use super::segment::{RecordingFormat, SegmentMuxer};
-use crate::limits::{MP4_SAMPLES_MAX, RECORDING_PART_BYTES_MAX};
+use crate::limits::{MESSAGE_BLOCK_BYTES_MAX, MP4_SAMPLES_MAX, RECORDING_PART_BYTES_MAX};
 use crate::media::{Kind, Track, TrackId, Tracks, Unit};
 use crate::time::WallClock;
 
@@ -85,6 +85,8 @@ pub struct RecordingSegmenter {
     /// Frames that have not been written to a part.
     pending: Vec<Unit>,
     pending_bytes: usize,
+    /// The messages of timed data for the next part.
+    messages: Vec<Unit>,
     /// The time of the first frame of this run.
     first_micros: Option<i64>,
     is_cut_requested: bool,
@@ -105,6 +107,9 @@ const EXACT_CUT_MICROS: i64 = 60_000_000;
 
 /// If it changes by more than this from one frame to the next, the date has jumped, and the next segment starts a new span.
 const DATE_JUMP_MICROS: u64 = 2_000_000;
+
+/// The most messages that wait for a part.
+const HELD_MESSAGES_MAX: usize = 10_000;
 
 /// A segment that exceeds twice its duration by this much ends without a random access point.
 const OVERDUE_MICROS: i64 = 30_000_000;
@@ -129,6 +134,7 @@ impl RecordingSegmenter {
             previous: None,
             pending: Vec::new(),
             pending_bytes: 0,
+            messages: Vec::new(),
             first_micros: None,
             is_cut_requested: false,
             dropped: 0,
@@ -161,6 +167,9 @@ impl RecordingSegmenter {
 
     /// Consumes the next unit with its current tracks. `zero` is the wall clock at timestamp zero.
     pub fn push(&mut self, unit: &Unit, tracks: &Tracks, zero: WallClock, out: &mut Vec<RecordingEvent>) {
+        if unit.is_message() {
+            return self.hold_message(unit);
+        }
         if self.omits_audio {
             return self.push_in_order(unit, tracks, zero, out);
         }
@@ -172,6 +181,18 @@ impl RecordingSegmenter {
         self.queue.push(unit, tracks, (unit.clone(), tracks.clone(), zero));
         while let Some((unit, tracks, zero)) = self.queue.pop() {
             self.push_in_order(&unit, &tracks, zero, out);
+        }
+    }
+
+    /// Only MP4 keeps messages. They pile up only while no frame can be stored.
+    fn hold_message(&mut self, unit: &Unit) {
+        let bytes = || self.messages.iter().map(|held| held.payload.len()).sum::<usize>();
+        if self.options.format == RecordingFormat::Fmp4 {
+            if self.messages.len() < HELD_MESSAGES_MAX && bytes() < MESSAGE_BLOCK_BYTES_MAX / 2 {
+                self.messages.push(unit.clone());
+            } else {
+                self.dropped += 1;
+            }
         }
     }
 
@@ -416,7 +437,7 @@ impl RecordingSegmenter {
         self.inputs.iter_mut().for_each(|input| input.part_micros = None);
         self.pending_bytes = 0;
         if let Some(open) = &mut self.open {
-            open.write_part(&self.pending, next, out);
+            open.write_part(&self.pending, next, &mut self.messages, out);
         }
         self.pending.clear();
     }
@@ -427,7 +448,7 @@ impl RecordingSegmenter {
         let Some(previous) = &mut self.previous else { return };
         let is_late = |frame: &Unit| self.inputs[usize::from(frame.track.0)].micros(frame) < cut_micros;
         let (late, rest): (Vec<Unit>, Vec<Unit>) = self.pending.drain(..).partition(is_late);
-        if let Some((bytes, duration_micros)) = previous.mux_part(&late, None, out) {
+        if let Some((bytes, duration_micros)) = previous.mux_part(&late, None, &mut Vec::new(), out) {
             out.push(RecordingEvent::LatePart { bytes, duration_micros });
         }
         self.inputs.iter_mut().for_each(|input| input.part_micros = None);

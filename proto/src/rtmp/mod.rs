@@ -20,4 +20,4 @@ pub use machine::{
     LOGIN_QUESTIONS, MachineError, MediaMessage, Outcome, PendingRequest, RejectReason, ServerMachine, log_in,
 };
 pub use message::{Message, OutboundMessage};
-pub use receiver::{GATHER, ReceivedUnit, Receiver, ReceiverError};
+pub use receiver::{Cue, CueContent, GATHER, ReceivedUnit, Receiver, ReceiverError};

@@ -135,6 +135,13 @@ pub fn reading(offer: &RemoteDescription, tracks: &Tracks) -> ReadNegotiation {
     agreed
 }
 
+/// Accepts the offer's section for data channels even without a track for it. Returns false if there is none.
+pub fn accept_data_section(offer: &RemoteDescription, agreed: &mut ReadNegotiation) -> bool {
+    let mut sections = offer.sections.iter().zip(&mut agreed.sections);
+    let found = sections.find(|(section, _)| section.kind == SectionKind::Data && !section.is_refused);
+    found.map(|(section, answer)| *answer = written(section, Some(LocalMedia::default()))).is_some()
+}
+
 /// Whether a reader's offer has a section and a codec for this track.
 pub fn is_receivable(offer: &RemoteDescription, track: &Track) -> bool {
     let mut sections = offer.sections.iter().filter(|it| is_wanted(it, it.receives) && is_of(it, track));

@@ -87,9 +87,12 @@ fn from_bytes_with_rest<T: bincode::Decode<()>>(bytes: &[u8]) -> Option<(T, &[u8
 /// The protocol level of the last release, 0.5.0. Nodes that support only lower ones are refused.
 pub const OLDEST_LEVEL: u32 = 7;
 
+/// The protocol level at which relays may carry messages of timed data.
+pub const DATA_LEVEL: u32 = 8;
+
 /// Returns the lowest and highest protocol levels that this build supports.
 pub fn levels() -> (u32, u32) {
-    let highest = OLDEST_LEVEL;
+    let highest = DATA_LEVEL;
     #[cfg(debug_assertions)]
     let highest = highest + u32::from(next_level::is_enabled());
     (OLDEST_LEVEL, highest)

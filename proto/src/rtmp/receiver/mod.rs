@@ -5,6 +5,7 @@
 //! or changes its codec, the list must be finalized again.
 
 mod clock;
+mod cues;
 mod nals;
 mod track;
 
@@ -24,10 +25,14 @@ use crate::media::{Codec, Kind, Track, TrackId, Tracks, Unit};
 use crate::rtmp::{MessageBody, amf0};
 use crate::time::Now;
 use clock::TimestampUnwrapper;
+pub use cues::{Cue, CueContent};
 use track::InboundTrack;
 
 /// How long to wait after the first frame for the remaining tracks, whether or not the metadata announced them.
 pub const GATHER: Duration = Duration::from_secs(1);
+
+/// The cues that may wait for the tracks.
+const CUES_HELD_MAX: usize = 64;
 
 /// The receive state of one publisher.
 #[derive(Debug, Default)]
@@ -46,6 +51,7 @@ pub struct Receiver {
     foreign: SmallVec<(Kind, TagCodec), 2>,
     reported: usize,
     metadata_changed: bool,
+    cues: Vec<Cue>,
 }
 
 /// A unit and any codec change that takes effect with it.
@@ -98,7 +104,7 @@ impl Receiver {
         match media {
             MediaMessage::Audio(timestamp, body) => self.tags(timestamp, Kind::Audio, tag::read_audio(body)?, now),
             MediaMessage::Video(timestamp, body) => self.tags(timestamp, Kind::Video, tag::read_video(body)?, now),
-            MediaMessage::Data(_, body) => self.data(&body)?,
+            MediaMessage::Data(timestamp, body) => self.data(timestamp, &body)?,
             MediaMessage::Aggregate(timestamp, body) => self.aggregate(timestamp, body, now)?,
         }
         Ok(())
@@ -182,6 +188,11 @@ impl Receiver {
             return None;
         }
         Some(self.inputs.iter().filter_map(|input| Some((input.id?, input.metadata.clone()?))).collect())
+    }
+
+    /// Returns the timed data that has arrived since the last call.
+    pub fn take_cues(&mut self) -> Vec<Cue> {
+        core::mem::take(&mut self.cues)
     }
 
     fn has_unsupported(&self, kind: Kind) -> bool {
@@ -281,14 +292,24 @@ impl Receiver {
         }
     }
 
-    fn data(&mut self, body: &MessageBody) -> Result<(), ReceiverError> {
+    fn data(&mut self, timestamp: u32, body: &MessageBody) -> Result<(), ReceiverError> {
         if body.len() > RTMP_METADATA_BYTES_MAX {
             return Ok(());
         }
         let bytes = body.to_bytes();
         let mut reader = amf0::AmfReader::new(&bytes);
-        // Ignore other data messages, such as captions, cue points and player-specific data.
-        if bytes.is_empty() || reader.value()?.as_str() != Some("onMetaData") {
+        if bytes.is_empty() {
+            return Ok(());
+        }
+        let name = reader.value()?;
+        let name = name.as_str().unwrap_or_default();
+        if name != "onMetaData" {
+            if let Some(content) = CueContent::read(name, &mut reader)?.filter(|_| self.cues.len() < CUES_HELD_MAX) {
+                // A wrong timestamp here must not affect those of the media.
+                let mut unwrapper = self.unwrapper;
+                let micros = unwrapper.millis(timestamp).saturating_mul(1_000);
+                self.cues.push(Cue { micros, content });
+            }
             return Ok(());
         }
         let mut values = Vec::new();

@@ -386,7 +386,8 @@ impl GroupReader {
             head.after.iter().map(|(track, less)| Some((TrackId(*track), seq.checked_sub(*less)?))).collect();
         let after = after.ok_or(GroupError::Range)?;
         // A predecessor may be on a track that has just left the list.
-        if after.len() > TRACKS_MAX || after.iter().any(|(track, _)| usize::from(track.0) >= TRACKS_MAX) {
+        let can_exist = |track: TrackId| usize::from(track.0) < TRACKS_MAX || track == TrackId::MESSAGES;
+        if after.len() > TRACKS_MAX + 1 || !after.iter().all(|(track, _)| can_exist(*track)) {
             return Err(GroupError::Range);
         }
         (self.seq, self.dts) = (seq, dts);
