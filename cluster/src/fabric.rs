@@ -34,7 +34,7 @@ use crate::path::{
 };
 use crate::publication::Publication;
 use crate::relay::Relays;
-use crate::stream::{Budget, Cursor, Join, WorkerWaker};
+use crate::stream::{Budget, Cursor, Join, PostError, PostedMessage, WorkerWaker};
 use crate::subscription::{ReaderHandle, Subscription};
 
 pub use description::{PathDescription, SessionDescription, StandbyDescription};
@@ -191,6 +191,12 @@ impl Fabric {
     /// Like [`Self::is_published_here`], but ignores fillers.
     pub fn is_online_here(&self, path: &PathName) -> bool {
         self.inner.directory.find(path).is_some_and(|shared| shared.active().is_some())
+    }
+
+    /// Adds messages of timed data to a path whose publisher or filler is on this node.
+    pub fn post(&self, path: &PathName, post: &[PostedMessage]) -> Result<(), PostError> {
+        let shared = self.inner.directory.find(path).filter(|shared| shared.local_feed().is_some());
+        shared.ok_or(PostError::NoPublisher)?.stream.post(post, self.clock().now())
     }
 
     /// Describes the path's publisher or filler, if it is on this node.

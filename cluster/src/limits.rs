@@ -154,6 +154,12 @@ pub const QUERIES_WAITING_MAX: usize = 64;
 /// Maximum size of a query response: 6,000 sessions at 700 bytes. The application returns the rest in later queries.
 pub const QUERY_RESPONSE_BYTES_MAX: usize = 4 << 20;
 
+/// The most messages of timed data that a path takes in a second.
+pub const MESSAGES_PER_SECOND_MAX: usize = 200;
+
+/// The same for the bytes of their payloads.
+pub const MESSAGE_BYTES_PER_SECOND_MAX: usize = 256 << 10;
+
 /// Maximum total size of all responses to one query. A node whose response does not fit counts as missing.
 pub(crate) const QUERY_BYTES_MAX: usize = 32 << 20;
 

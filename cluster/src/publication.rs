@@ -7,7 +7,7 @@ use std::task::{Context, Poll};
 use tokio::sync::mpsc;
 use weft_proto::bitstream::has_keyframe_slice;
 use weft_proto::id::{Epoch, PathName};
-use weft_proto::media::{ClockRepair, Codec, Kind, TrackId, Tracks, Unit};
+use weft_proto::media::{ClockRepair, Codec, Kind, MessageContent, TrackId, Tracks, Unit};
 use weft_proto::time::Now;
 
 use crate::path::{
@@ -86,6 +86,13 @@ impl Publication {
     /// time.
     pub fn push(&mut self, unit: Unit) {
         self.staged.push(unit);
+    }
+
+    /// Publishes a message of timed data, if the path carries its name. `micros` is a time on the publisher's timeline,
+    /// up to which its units should have been flushed.
+    pub fn push_message(&self, content: MessageContent, micros: i64) {
+        let target = self.slot.target.lock();
+        target.stream.push_message(target.generation, content, micros, self.registry.now());
     }
 
     /// Declares that the timestamps are the path time of another path, and are to be kept. The capture times of the video

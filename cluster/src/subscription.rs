@@ -260,6 +260,13 @@ impl Subscription {
         self
     }
 
+    /// Also reads the path's [messages](Entry::message).
+    #[must_use]
+    pub const fn with_messages(mut self) -> Self {
+        self.cursor.take_messages();
+        self
+    }
+
     /// Declares which changes of a publisher's tracks the reader can follow.
     #[must_use]
     pub const fn tolerating(mut self, tolerance: TrackTolerance) -> Self {

@@ -10,7 +10,7 @@ use weft_proto::time::WallClock;
 use super::Fabric;
 use crate::ownership::NodeId;
 use crate::path::{InputFault, InputHealth, PathShared, PublisherSlot, SessionInfo};
-use crate::stream::{NoSeam, Stream, TimeOrigin};
+use crate::stream::{MessageRate, NoSeam, Stream, TimeOrigin};
 
 /// Identifies a publisher or reader.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -33,7 +33,7 @@ pub struct StandbyDescription {
 }
 
 /// A path as the API shows it.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct PathDescription {
     /// The path's name.
     pub name: PathName,
@@ -67,6 +67,8 @@ pub struct PathDescription {
     pub inbound_units_in_error: u64,
     /// Whether the newest group exceeded `groupMax`, in which case new readers start at the live edge.
     pub group_overgrown: bool,
+    /// The names of its timed data, with the traffic that this node has admitted.
+    pub messages: Vec<MessageRate>,
 }
 
 impl Fabric {
@@ -205,6 +207,7 @@ impl Fabric {
             outbound_bytes: counters.outbound_bytes.load(Ordering::Relaxed),
             inbound_units_in_error: counters.inbound_units_in_error.load(Ordering::Relaxed),
             group_overgrown: stream.is_overgrown(),
+            messages: stream.message_rates(self.clock().now()),
         }
     }
 }

@@ -135,6 +135,11 @@ pub trait OwnershipClient: Send + Sync + 'static {
         true
     }
 
+    /// Whether all nodes can relay messages of timed data.
+    fn carries_messages(&self) -> bool {
+        true
+    }
+
     /// The time to add to a claim's deadline for the distance to the other nodes.
     fn allowance(&self) -> Duration {
         Duration::ZERO

@@ -7,11 +7,11 @@ use bincode::enc::Encoder;
 use bincode::error::{DecodeError, EncodeError};
 use bincode::{Decode, Encode};
 use weft_proto::id::{Epoch, PathName};
-use weft_proto::wire::OLDEST_LEVEL;
 use weft_proto::wire::entry::{
     Amendment, ClaimId, Entry, EntryRefusal, EntryResponse, MemberInfo, NodeId, PathMove, PresentedToken,
     PublisherKind, TokenSigningKey,
 };
+use weft_proto::wire::{DATA_LEVEL, OLDEST_LEVEL};
 
 use super::claims::Claims;
 use super::config_items::ConfigItems;
@@ -159,6 +159,12 @@ impl State {
     /// Returns the members that keep the cluster from reaching that level.
     pub fn holding_level_down(&self) -> impl Iterator<Item = &MemberInfo> {
         self.members.iter().map(|(_, member)| &member.facts).filter(|facts| facts.level < OLDEST_LEVEL)
+    }
+
+    /// Returns the members that know nothing of timed data.
+    pub fn lacking_data_level(&self) -> impl Iterator<Item = &MemberInfo> {
+        let members = self.members.iter().map(|(_, member)| &member.facts);
+        members.filter(|facts| self.level.max(facts.level) < DATA_LEVEL)
     }
 
     /// Raises the level of a stopped node that will continue alone, so that its state can be changed.

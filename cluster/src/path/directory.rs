@@ -105,6 +105,11 @@ pub trait Policy: Send + Sync + 'static {
         false
     }
 
+    /// The names of the messages of timed data that a path carries.
+    fn message_names(&self, _: &PathName) -> Vec<String> {
+        Vec::new()
+    }
+
     /// Whether a path's clients stay when its own entry is deleted and another entry admits them.
     fn keeps_clients_of_deleted_entry(&self) -> bool {
         false

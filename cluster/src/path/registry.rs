@@ -54,6 +54,8 @@ pub(crate) struct Registry {
     pub(super) taking_over: HashMap<PathName, MoveAttempt>,
     /// The number of the last attempt.
     pub(super) takeovers: u64,
+    /// Whether the paths take messages of timed data.
+    carries_messages: bool,
 }
 
 /// A request to publish to a path.
@@ -136,6 +138,7 @@ impl Registry {
             schedule: CheckSchedule::default(),
             taking_over: HashMap::new(),
             takeovers: 0,
+            carries_messages: true,
         }
     }
 
@@ -170,6 +173,15 @@ impl Registry {
         stream.set_history_min(policy.history_min(path));
         stream.set_lead_changes(policy.has_renditions(path));
         stream.set_uses_capture_time(policy.uses_capture_time(path));
+        stream.set_message_names(if self.carries_messages { policy.message_names(path) } else { Vec::new() });
+    }
+
+    /// A node of the last release would take a message for a damaged relay.
+    fn review_messages(&mut self) {
+        let carries = self.directory.ownership.carries_messages();
+        if std::mem::replace(&mut self.carries_messages, carries) != carries {
+            self.directory.list().iter().for_each(|shared| self.configure(&shared.stream));
+        }
     }
 
     fn review_history(&self) {
@@ -379,6 +391,7 @@ impl Actor for Registry {
         ctx.set_mailbox_capacity(PATHS_MAX);
         ctx.run_interval(SWEEP_INTERVAL, |this, ctx| {
             this.review_history();
+            this.review_messages();
             // An edge's view can change while the applied index stays the same.
             this.watch_standbys(ctx);
             let lost: Vec<PathName> =

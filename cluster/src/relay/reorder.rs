@@ -54,6 +54,8 @@ pub(super) struct ReorderBuffer {
     queues: BTreeMap<GroupStreamKey, GroupQueue>,
     waiting: usize,
     waiting_bytes: usize,
+    /// A message has followed a loss. Most readers do not see it, so the next unit must tell them too.
+    is_miss_pending: bool,
 }
 
 /// Maximum tracked streams per path: three groups with the maximum number of tracks.
@@ -72,7 +74,16 @@ impl ReorderBuffer {
     /// Creates a buffer that continues after `last`. No unit waits longer than `wait_max`.
     pub(super) const fn new(last: Option<Position>, wait_max: Duration) -> Self {
         let passed = (Epoch(0), BTreeMap::new());
-        Self { wait_max, last, begun: last, passed, queues: BTreeMap::new(), waiting: 0, waiting_bytes: 0 }
+        Self {
+            wait_max,
+            last,
+            begun: last,
+            passed,
+            queues: BTreeMap::new(),
+            waiting: 0,
+            waiting_bytes: 0,
+            is_miss_pending: false,
+        }
     }
 
     /// Registers a new stream. Returns false if there are more streams than a well-behaved parent would open.
@@ -150,12 +161,14 @@ impl ReorderBuffer {
         let is_later = begun.is_some_and(|begun| begun.epoch == key.epoch && unit.seq > begun.seq + 1);
         let resumed_late = passed.is_empty() && is_later;
         let missed = resumed_late
+            || self.is_miss_pending
             || unit.missed
             || unit.after.iter().any(|(track, seq)| {
                 let was_here = begun.is_some_and(|begun| begun >= (Position { epoch: key.epoch, seq: *seq }));
                 !was_here && passed.get(track) != Some(seq)
             });
         passed.insert(key.track, unit.seq);
+        self.is_miss_pending = missed && unit.unit.is_message();
         missed
     }
 

@@ -14,7 +14,7 @@ use std::time::Duration;
 use quinn::{Connection, ConnectionError, SendStream};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, Interval, MissedTickBehavior, interval};
-use weft_proto::media::{TrackId, VideoSet};
+use weft_proto::media::{Kind, TrackId, VideoSet};
 use weft_proto::time::Now;
 use weft_proto::wire::relay::{DroppedGroup, ToChild};
 
@@ -225,7 +225,7 @@ impl ChildSubscription {
                 }
                 true
             });
-        } else if current.len() > self.senders.len() {
+        } else if !self.senders.contains_key(&TrackId(current.len() as u8 - 1)) {
             // A new track has no units in the trimmed part of the log, so the child misses none.
             self.from = self.from.max(stream.bounds().0);
         }
@@ -236,6 +236,13 @@ impl ChildSubscription {
                 .entry(track)
                 .or_insert_with(|| TrackSender::new(id, track, kind, self.from, now))
                 .configure(kind, videos);
+        }
+        // Most paths have no messages, and need no sender that looks for them.
+        if !self.senders.contains_key(&TrackId::MESSAGES)
+            && let Some(first) = stream.first_message()
+        {
+            let sender = TrackSender::new(id, TrackId::MESSAGES, Kind::Data, first.max(self.from), now);
+            self.senders.insert(TrackId::MESSAGES, sender);
         }
     }
 }

@@ -404,6 +404,8 @@ struct PredecessorTracker {
     key: Option<GroupKey>,
     /// Each track's last sequence number in that epoch, and whether it has been announced on the current stream.
     last: SmallVec<Option<(u64, bool)>, 4>,
+    /// The same for the track of messages.
+    last_message: Option<(u64, bool)>,
 }
 
 impl PredecessorTracker {
@@ -413,6 +415,7 @@ impl PredecessorTracker {
         let key = key_of(entry);
         if self.epoch.replace(key.0).is_some_and(|before| before != key.0) {
             self.last.clear();
+            self.last_message = None;
         }
         if self.publication.replace(key.1) != Some(key.1) {
             // A track that the new publisher does not have cannot hold a predecessor.
@@ -420,20 +423,25 @@ impl PredecessorTracker {
         }
         if is_own && self.key != Some(key) {
             // The first unit of a stream names its predecessors on all tracks.
-            self.last.iter_mut().flatten().for_each(|(_, told)| *told = false);
+            self.last.iter_mut().flatten().chain(&mut self.last_message).for_each(|(_, told)| *told = false);
             self.key = Some(key);
         }
         let after = is_own.then(|| {
-            let untold = self.last.iter_mut().enumerate().filter_map(|(index, last)| {
+            let listed = self.last.iter_mut().enumerate().map(|(index, last)| (TrackId(index as u8), last));
+            let untold = listed.chain([(TrackId::MESSAGES, &mut self.last_message)]).filter_map(|(track, last)| {
                 let (seq, told) = last.as_mut().filter(|(_, told)| !*told)?;
                 *told = true;
-                Some((TrackId(index as u8), *seq))
+                Some((track, *seq))
             });
             untold.collect()
         });
         if is_own {
             // A track that has left is named once.
             self.last.truncate(entry.tracks.len());
+        }
+        if entry.unit.is_message() {
+            self.last_message = Some((entry.position.seq, is_own));
+            return after;
         }
         let index = usize::from(entry.unit.track.0);
         if self.last.len() <= index {

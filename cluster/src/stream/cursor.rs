@@ -87,6 +87,7 @@ pub struct Cursor {
     /// A group up to this path time is that of a publisher that has left.
     left_micros: Option<i64>,
     takes_covered_audio: bool,
+    takes_messages: bool,
     /// Audio before this path time is dropped, in microseconds.
     audio_from: i64,
     /// Audio of this time is delivered nevertheless, shifted like its video.
@@ -120,6 +121,7 @@ impl Cursor {
             squeeze: None,
             left_micros: None,
             takes_covered_audio: false,
+            takes_messages: false,
             audio_from: i64::MIN,
             probed_audio: 0..0,
             audio_is_true: false,
@@ -153,6 +155,10 @@ impl Cursor {
 
     pub(crate) const fn take_covered_audio(&mut self) {
         self.takes_covered_audio = true;
+    }
+
+    pub(crate) const fn take_messages(&mut self) {
+        self.takes_messages = true;
     }
 
     /// Lets the reader fall behind by this much before it skips video.
@@ -245,7 +251,7 @@ impl Cursor {
                 return true;
             }
             self.ahead += 1;
-            if !entry.is_dependent() && !self.omits_audio(entry) {
+            if !entry.is_dependent() && !self.omits_independent(entry) {
                 out.push(self.delivery(entry));
             }
         }
@@ -392,7 +398,7 @@ impl Cursor {
             }
             self.waiting &= !bit(entry);
         }
-        if !entry.is_dependent() && self.omits_audio(entry) {
+        if !entry.is_dependent() && self.omits_independent(entry) {
             return false;
         }
         let late = entry.is_dependent() && self.next > self.burst_end && waited > DISCARD_LAG;
@@ -403,8 +409,11 @@ impl Cursor {
         true
     }
 
-    /// Whether an audio unit is too old for this reader, or its time was filled.
-    fn omits_audio(&self, entry: &Entry) -> bool {
+    /// Whether audio is too old for this reader, or its time was filled, or the unit is a message that it does not take.
+    fn omits_independent(&self, entry: &Entry) -> bool {
+        if entry.unit.is_message() {
+            return !self.takes_messages;
+        }
         if !self.takes_covered_audio && entry.unit.is_covered_audio(&entry.tracks) {
             return true;
         }

@@ -175,6 +175,18 @@ impl Derivation {
             self.awaits_group |= transform.needs(entry);
             return;
         }
+        if entry.unit.is_message() {
+            self.is_miss_pending |= entry.missed;
+            // It takes the tracks of its neighbours, or readers would see a change.
+            let tracks = out.last().map(|last| last.tracks.clone()).or_else(|| self.output.tracks());
+            return out.extend(tracks.map(|tracks| Entry {
+                position: derived_position(entry.position),
+                group: entry.group.saturating_mul(POSITIONS_PER_ENTRY),
+                missed: false,
+                tracks,
+                ..entry.clone()
+            }));
+        }
         let starts_group = transform.starts_group(entry);
         self.awaits_group &= !starts_group;
         let is_dependent = entry.tracks.get(entry.unit.track).is_some_and(|track| track.codec.has_dependent_units());

@@ -1,7 +1,7 @@
 //! An entry of a stream log: a unit and the metadata that the owner assigned to it.
 
 use weft_proto::id::Position;
-use weft_proto::media::{Marks, Tracks, Unit, UnitDate};
+use weft_proto::media::{Marks, TimedMessage, Tracks, Unit, UnitDate};
 use weft_proto::time::Now;
 
 /// A unit with its log metadata. Immutable and shared by all readers.
@@ -44,6 +44,11 @@ impl Entry {
     /// Whether the unit's track has units that depend on earlier ones, as video does.
     pub fn is_dependent(&self) -> bool {
         self.tracks.get(self.unit.track).is_some_and(|track| track.codec.has_dependent_units())
+    }
+
+    /// The message of timed data that it holds, if it does.
+    pub fn message(&self) -> Option<TimedMessage> {
+        TimedMessage::of_unit(&self.unit, self.date.zero)
     }
 
     /// Whether this node has only the unit's header.

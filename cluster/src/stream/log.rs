@@ -93,6 +93,8 @@ pub struct Log {
     live_micros: i64,
     expected: Option<ExpectedLiveEdge>,
     newest_frame: Option<NewestFrame>,
+    /// The index of the first message of timed data, even if that has been trimmed.
+    pub(super) first_message: Option<u64>,
 }
 
 /// The parent's live edge, while the entries before it are still in transit.
@@ -149,6 +151,7 @@ impl Log {
             live_micros: i64::MIN,
             expected: None,
             newest_frame: None,
+            first_message: None,
         }
     }
 
@@ -236,6 +239,9 @@ impl Log {
             let interval = self.newest_frame.map_or(0, |frame| entry.dts_micros.abs_diff(frame.dts_micros));
             let next_due = entry.arrived.after(Duration::from_micros(interval));
             self.newest_frame = Some(NewestFrame { index: self.head(), dts_micros: entry.dts_micros, next_due });
+        }
+        if entry.unit.is_message() {
+            self.first_message = self.first_message.or(Some(self.head()));
         }
         self.live_micros = self.live_micros.max(entry.dts_micros);
         self.bytes += weight;

@@ -123,6 +123,11 @@ impl TimestampMapper {
         core::mem::replace(&mut self.leaps, 0)
     }
 
+    /// The path time of a time on the publisher's timeline, once its first unit has been placed.
+    pub(super) fn path_micros(&self, own_micros: i64) -> Option<i64> {
+        Some(own_micros.saturating_add(self.offset_micros?))
+    }
+
     /// Like [`Self::place`], for timestamps that another path has mapped already. Their steps are true, whenever they arrive.
     pub(super) fn shift(&mut self, unit: &mut Unit, rate: ClockRate, may_go_back: bool, first: impl FnOnce() -> i64) {
         let offset = *self.offset_micros.get_or_insert_with(|| first().saturating_sub(rate.to_micros(unit.dts)));

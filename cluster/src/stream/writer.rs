@@ -1,6 +1,7 @@
 //! The owner's side of a log. Assigns each unit its path time, position, group and marks. Pure.
 
 mod crossing;
+mod messages;
 mod progress;
 
 use std::hash::{BuildHasher as _, RandomState};
@@ -14,11 +15,13 @@ use weft_proto::media::{Kind, Marks, Track, Tracks, Unit, UnitDate};
 use weft_proto::time::Now;
 
 use self::crossing::SeamCrossing;
+use self::messages::PublisherMessages;
 use super::audio_filler::AudioFiller;
 use super::dating::Dating;
 use super::entry::Entry;
 use super::lead::LeadingTrack;
 use super::log::Log;
+use super::messages::MessageGate;
 use super::relayed::RelayedUnit;
 use super::seam::Seam;
 use super::stalled_video::{MarkRole, StalledVideo};
@@ -74,6 +77,7 @@ pub struct Writer {
     pub(super) lead_changes: bool,
     /// How often the cluster has restarted.
     pub(super) restarts: u64,
+    pub(super) gate: MessageGate,
 }
 
 /// The state of the current publisher.
@@ -98,6 +102,7 @@ struct PublisherState {
     starts_segment: bool,
     /// Its units are dropped until then.
     paused_until: Now,
+    messages: PublisherMessages,
 }
 
 impl Writer {
@@ -122,6 +127,7 @@ impl Writer {
             session: None,
             lead_changes: false,
             restarts: 0,
+            gate: MessageGate::default(),
         }
     }
 
@@ -154,6 +160,7 @@ impl Writer {
             crossing: None,
             starts_segment: false,
             paused_until: Now::default(),
+            messages: PublisherMessages::default(),
         });
         self.publisher = RandomState::new().hash_one(self.generation);
         let follows = self.latest_micros.is_some() || self.stamper.numbers() != self.first;
@@ -339,7 +346,9 @@ impl Writer {
         let Some(silence) = self.place(&mut unit, now) else { return };
         for unit in silence.into_iter().chain([unit]) {
             if let Some(entry) = self.stamp(unit, is_extra_keyframe, now) {
+                let message = self.message_after(&entry);
                 push(entry);
+                message.into_iter().for_each(&mut *push);
             }
         }
     }

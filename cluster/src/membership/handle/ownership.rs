@@ -54,6 +54,10 @@ impl OwnershipClient for Cluster {
         rule.permits(&self.state.read(), self.id)
     }
 
+    fn carries_messages(&self) -> bool {
+        self.state.read().lacking_data_level().next().is_none()
+    }
+
     fn allowance(&self) -> Duration {
         self.topology.read().commit_allowance(self.id)
     }

@@ -101,7 +101,9 @@ impl Cursor {
     fn count_skipped(&self, log: &Log, from: u64) -> u64 {
         let kept = from.max(log.first());
         let gone = kept.min(self.next) - from;
-        let is_skipped = |(index, entry): &(u64, &Arc<Entry>)| *index >= self.ahead || entry.is_dependent();
+        let is_skipped = |(index, entry): &(u64, &Arc<Entry>)| {
+            (*index >= self.ahead || entry.is_dependent()) && (self.takes_messages || !entry.unit.is_message())
+        };
         gone + (kept..self.next).zip(log.from(kept)).filter(is_skipped).count() as u64
     }
 }

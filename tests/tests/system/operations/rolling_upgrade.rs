@@ -10,7 +10,7 @@ use weft_tests::numbered::StrictReader;
 use weft_tests::{tools, wait};
 
 /// This release's highest protocol level.
-const LEVEL: u64 = 7;
+const LEVEL: u64 = 8;
 
 /// Logged by a node when it reads an entry of the next level.
 const NEXT_LEVEL: &str = "an entry of the next level was agreed on";

@@ -77,7 +77,7 @@ fn upgrade_in_order(order: [usize; 5]) {
         });
     }
 
-    cluster.wait("level 7", |cluster| cluster.nodes[0].status().is_some_and(|status| status["level"] == 7));
+    cluster.wait("level 8", |cluster| cluster.nodes[0].status().is_some_and(|status| status["level"] == 8));
     for (edge, own, other) in [(3, "secret-shop", "secret-ship"), (4, "secret-ship", "secret-shop")] {
         cluster.wait("the edge to hold only its own secret", |cluster| {
             let folder = contents(&cluster.nodes[edge].data());

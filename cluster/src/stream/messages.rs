@@ -1,0 +1,177 @@
+//! Admits messages of timed data to a path, within its names and limits. Pure.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use weft_proto::media::MessageContent;
+use weft_proto::time::{Now, WallClock};
+
+use crate::limits::{MESSAGE_BYTES_PER_SECOND_MAX, MESSAGES_PER_SECOND_MAX};
+
+/// How far a message's date may be behind the path's present.
+pub const MESSAGE_AGE_MAX: Duration = Duration::from_secs(60);
+
+/// How far it may be ahead.
+pub const MESSAGE_LEAD_MAX: Duration = Duration::from_secs(5);
+
+/// Rates are averages over this time.
+const RATE_WINDOW: Duration = Duration::from_secs(5);
+
+/// A message that a client has posted.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PostedMessage {
+    /// `None` means now.
+    pub date: Option<WallClock>,
+    /// What it says.
+    pub content: MessageContent,
+}
+
+/// Why posted messages were refused. None of them has been delivered.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum PostError {
+    /// The path has no publisher on this node, or that has yet to send a frame.
+    #[error("no one is publishing to the path")]
+    NoPublisher,
+    /// The name is not listed.
+    #[error("the path does not carry `{0}`: add that name to its key `data`")]
+    UnknownName(String),
+    /// A field is out of bounds.
+    #[error("{0}")]
+    Invalid(String),
+    /// More than the path takes now.
+    #[error("a path takes at most {MESSAGES_PER_SECOND_MAX} messages and 256 KB a second")]
+    TooFast,
+}
+
+/// The traffic of one name.
+#[derive(Clone, Debug, PartialEq)]
+pub struct MessageRate {
+    /// The name.
+    pub name: String,
+    /// The messages since the path came to this node.
+    pub messages: u64,
+    /// Those of the publisher that exceeded the path's limits.
+    pub dropped: u64,
+    /// The recent rate of messages.
+    pub messages_per_second: f64,
+    /// The recent rate of their payloads.
+    pub bytes_per_second: f64,
+}
+
+/// The names that a path carries, and what remains of its allowance.
+#[derive(Debug, Default)]
+pub(super) struct MessageGate {
+    names: BTreeMap<String, NameMeter>,
+    /// The messages and bytes that the allowance has yet to make up for, and when that was.
+    used: [f64; 2],
+    used_at: Now,
+}
+
+#[derive(Debug, Default)]
+struct NameMeter {
+    messages: u64,
+    dropped: u64,
+    /// The number of the newest window with a message. `sums` has the messages and bytes of that, and of the one before.
+    window: u64,
+    sums: [[u64; 2]; 2],
+}
+
+impl MessageGate {
+    pub(super) fn set_names(&mut self, names: Vec<String>) {
+        let mut known = std::mem::take(&mut self.names);
+        self.names =
+            names.into_iter().map(|name| known.remove_entry(&name).unwrap_or((name, NameMeter::default()))).collect();
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.names.is_empty()
+    }
+
+    pub(super) fn carries(&self, name: &str) -> bool {
+        self.names.contains_key(name)
+    }
+
+    /// Admits all of a post or nothing. `present` is the date of the path's live edge.
+    pub(super) fn admit_post(&mut self, post: &[PostedMessage], present: WallClock, now: Now) -> Result<(), PostError> {
+        for PostedMessage { date, content } in post {
+            if let Some(mistake) = content.mistake() {
+                return Err(PostError::Invalid(mistake.to_owned()));
+            } else if !self.carries(&content.name) {
+                return Err(PostError::UnknownName(content.name.clone()));
+            }
+            let lead = date.map_or(0, |date| date.unix_micros().saturating_sub(present.unix_micros())) as f64 / 1e6;
+            if lead > MESSAGE_LEAD_MAX.as_secs_f64() || -lead > MESSAGE_AGE_MAX.as_secs_f64() {
+                let side = if lead > 0.0 { "ahead of" } else { "behind" };
+                return Err(PostError::Invalid(format!(
+                    "`date` is {:.1} s {side} the stream, and may be at most 60 s behind or 5 s ahead",
+                    lead.abs()
+                )));
+            }
+        }
+        self.spend(post.iter().map(|message| &message.content), now).then_some(()).ok_or(PostError::TooFast)
+    }
+
+    /// Whether a message of the publisher is admitted.
+    pub(super) fn admit_own(&mut self, content: &MessageContent, now: Now) -> bool {
+        let is_admitted = self.carries(&content.name) && content.mistake().is_none() && self.spend([content], now);
+        if let Some(meter) = self.names.get_mut(&content.name) {
+            meter.dropped += u64::from(!is_admitted);
+        }
+        is_admitted
+    }
+
+    /// The allowance holds one second's worth.
+    fn spend<'a>(&mut self, all: impl IntoIterator<Item = &'a MessageContent> + Clone, now: Now) -> bool {
+        let limits = [MESSAGES_PER_SECOND_MAX, MESSAGE_BYTES_PER_SECOND_MAX].map(|limit| limit as f64);
+        let passed = now.since(self.used_at).as_secs_f64();
+        let mut used = [0, 1].map(|at| (self.used[at] - passed * limits[at]).max(0.0));
+        for content in all.clone() {
+            used = [used[0] + 1.0, used[1] + content.payload.len() as f64];
+        }
+        if used[0] > limits[0] || used[1] > limits[1] {
+            return false;
+        }
+        self.used = used;
+        self.used_at = self.used_at.max(now);
+        for content in all {
+            self.names.get_mut(&content.name).into_iter().for_each(|meter| meter.add(content.payload.len(), now));
+        }
+        true
+    }
+
+    pub(super) fn rates(&self, now: Now) -> Vec<MessageRate> {
+        let describe = |(name, meter): (&String, &NameMeter)| {
+            let [_, last] = meter.sums_at(now);
+            let [messages_per_second, bytes_per_second] = last.map(|sum| sum as f64 / RATE_WINDOW.as_secs_f64());
+            let NameMeter { messages, dropped, .. } = *meter;
+            MessageRate { name: name.clone(), messages, dropped, messages_per_second, bytes_per_second }
+        };
+        self.names.iter().map(describe).collect()
+    }
+}
+
+impl NameMeter {
+    fn add(&mut self, bytes: usize, now: Now) {
+        self.sums = self.sums_at(now);
+        self.window = self.window.max(window_of(now));
+        self.sums[0] = [self.sums[0][0] + 1, self.sums[0][1] + bytes as u64];
+        self.messages += 1;
+    }
+
+    /// The sums of the present window and of the one before.
+    fn sums_at(&self, now: Now) -> [[u64; 2]; 2] {
+        match window_of(now).saturating_sub(self.window) {
+            0 => self.sums,
+            1 => [[0; 2], self.sums[0]],
+            _ => [[0; 2]; 2],
+        }
+    }
+}
+
+const fn window_of(now: Now) -> u64 {
+    now.micros() / RATE_WINDOW.as_micros() as u64
+}
+
+#[cfg(test)]
+#[path = "messages_test.rs"]
+mod tests;
