@@ -163,7 +163,7 @@ authHTTPRecheckInterval: 0s
 authHTTPListedPaths: 100
 # Treat a publisher's path as a secret stream key. The server's response gives the public `path` and `user`.
 authHTTPStreamKeys: no
-# Ask the server about `ptz` and `talk`, instead of refusing them.
+# Ask the server about `ptz`, `talk` and `data`, instead of refusing them.
 authHTTPCameraActions: no
 # URL of the JWKS, for `jwt`.
 authJWTJWKS: ''
@@ -487,6 +487,8 @@ pathDefaults:
   maxPublishBitrate: 0
   # Date frames by the publisher's clock instead of the node's.
   useAbsoluteTimestamp: no
+  # The names of the timed data that the path carries, such as `[klv, boxes, captions]`.
+  data: []
   # A new publisher replaces the current one.
   overridePublisher: yes
   # The path can be read even without a publisher.

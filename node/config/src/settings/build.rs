@@ -229,6 +229,7 @@ fn path(defaults: &Values, own: &Values, default_record: &Arc<RecordConfig>) -> 
         is_log_keep_explicit: view.is_set("logKeep"),
         record: if has_own_record { Arc::new(RecordConfig::of(own, defaults)) } else { default_record.clone() },
         uses_capture_time: view.bool("useAbsoluteTimestamp"),
+        data_names: view.texts("data"),
         hooks: PathHooks::of(&view),
         forward: ForwardConfig::of(&view),
         protocol_keys: view.only(sections().flat_map(|section| section.path_keys).chain(keys::INGEST)),

@@ -9,6 +9,7 @@ pub mod auth;
 pub(crate) mod balance;
 pub(crate) mod build;
 pub(crate) mod cameras;
+mod data;
 pub(crate) mod devices;
 pub mod filler;
 pub mod forward;

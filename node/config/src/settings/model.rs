@@ -282,6 +282,8 @@ pub struct PathConfig {
     pub record: Arc<RecordConfig>,
     /// `useAbsoluteTimestamp`: media is dated by the publisher's clock.
     pub uses_capture_time: bool,
+    /// `data`.
+    pub data_names: Vec<String>,
     /// The `runOn…` keys.
     pub hooks: PathHooks,
     /// The filler, if `alwaysAvailable` is on.

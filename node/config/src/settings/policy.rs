@@ -182,6 +182,10 @@ impl Policy for ConfigPolicy {
         self.config.load().path(path).is_some_and(|(_, found)| found.uses_capture_time)
     }
 
+    fn message_names(&self, path: &PathName) -> Vec<String> {
+        self.config.load().path(path).map(|(_, found)| found.data_names.clone()).unwrap_or_default()
+    }
+
     fn keeps_clients_of_deleted_entry(&self) -> bool {
         self.config.load().compatibility.matched_release.is_some()
     }

@@ -24,6 +24,7 @@ pub(crate) fn check(layers: &mut Layers, config: &Config) {
     titles(layers, config);
     sources(layers, config);
     passphrases(layers, config);
+    super::data::check(layers, config);
     super::filler::check(layers, config);
     super::forward::check(layers, config);
     super::record::check(layers, config);

@@ -40,6 +40,7 @@ const PUBLIC: &[&str] = &[
     "authJWTClaimKey",
     "authJWTIssuer",
     "authJWTJWKSFingerprint",
+    "data",
     "fallback",
     "publishIPs",
     "publishUser",

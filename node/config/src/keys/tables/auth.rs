@@ -45,8 +45,13 @@ pub(crate) static AUTH: &[Key] = &[
         "Treat a publisher's path as a secret stream key. The server's response gives the public `path` and `user`.",
     )
     .served(),
-    shared("authHTTPCameraActions", Bool, "no", "Ask the server about `ptz` and `talk`, instead of refusing them.")
-        .served(),
+    shared(
+        "authHTTPCameraActions",
+        Bool,
+        "no",
+        "Ask the server about `ptz`, `talk` and `data`, instead of refusing them.",
+    )
+    .served(),
     shared("authJWTJWKS", Text, "", "URL of the JWKS, for `jwt`."),
     shared("authJWTJWKSFingerprint", Text, "", "Fingerprint of that server's certificate."),
     shared("authJWTJWKSRefresh", Duration(1_000, DAY), "1h", "Fetch the keys again when they are this old."),

@@ -47,6 +47,9 @@ pub(crate) static SOURCE: &[Key] = &[
     .shared()
     .served(),
     key("useAbsoluteTimestamp", Bool, "no", "Date frames by the publisher's clock instead of the node's.").shared().served(),
+    key("data", Texts, "[]", "The names of the timed data that the path carries, such as `[klv, boxes, captions]`.")
+        .shared()
+        .served(),
     key("overridePublisher", Bool, "yes", "A new publisher replaces the current one.").shared().served(),
     key("alwaysAvailable", Bool, "no", "The path can be read even without a publisher.").shared().served(),
     key(

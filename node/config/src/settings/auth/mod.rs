@@ -197,7 +197,7 @@ impl AuthConfig {
 
     /// Whether an endpoint is the method, and must not be asked about this action. Many accept whatever they do not know.
     pub const fn withholds_from_endpoint(&self, action: Action) -> bool {
-        action.controls_camera() && matches!(&self.method, AuthMethod::Http(it) if !it.decides_camera_actions)
+        action.is_own_to_weft() && matches!(&self.method, AuthMethod::Http(it) if !it.decides_camera_actions)
     }
 
     /// Whether this access needs no credentials.

@@ -33,6 +33,8 @@ pub enum Action {
     Ptz,
     /// Send audio to a path's camera.
     Talk,
+    /// Post timed data to a path.
+    Data,
 }
 
 /// An access attempt, as matched against rules.
@@ -81,8 +83,17 @@ pub(super) enum PathPattern {
 }
 
 impl Action {
-    const ALL: [Self; 8] =
-        [Self::Publish, Self::Read, Self::Playback, Self::Api, Self::Metrics, Self::Pprof, Self::Ptz, Self::Talk];
+    const ALL: [Self; 9] = [
+        Self::Publish,
+        Self::Read,
+        Self::Playback,
+        Self::Api,
+        Self::Metrics,
+        Self::Pprof,
+        Self::Ptz,
+        Self::Talk,
+        Self::Data,
+    ];
 
     /// The inverse of [`Self::as_str`].
     pub fn from_name(name: &str) -> Option<Self> {
@@ -99,9 +110,9 @@ impl Action {
         matches!(self, Self::Publish | Self::Read | Self::Playback)
     }
 
-    /// Whether it acts on a camera.
-    pub const fn controls_camera(self) -> bool {
-        matches!(self, Self::Ptz | Self::Talk)
+    /// Whether MediaMTX lacks it, so that an endpoint may not expect it.
+    pub const fn is_own_to_weft(self) -> bool {
+        matches!(self, Self::Ptz | Self::Talk | Self::Data)
     }
 
     /// Its name in files, tokens and requests to an endpoint.
@@ -115,6 +126,7 @@ impl Action {
             Self::Pprof => "pprof",
             Self::Ptz => "ptz",
             Self::Talk => "talk",
+            Self::Data => "data",
         }
     }
 }
