@@ -10,6 +10,7 @@ mod chunks;
 mod chunks_test;
 mod client;
 mod colors;
+mod cues;
 mod forward;
 mod forward_writer;
 mod interleave;

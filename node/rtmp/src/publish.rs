@@ -161,6 +161,9 @@ impl Publisher {
             }
             note_input();
             publication.flush()?;
+            for cue in self.receiver.take_cues() {
+                publication.push_message(super::cues::message_of(cue.content), cue.micros);
+            }
             if !self.receiver.take_stale() {
                 return Ok(None);
             }

@@ -2,12 +2,13 @@
 //!
 //! Start with [`server`]: a protocol implements its `ProtocolServer`, and builds its sessions from the parts in
 //! [`session`]. [`view`] decides what a reader gets, [`http`] serves players, [`pull`] runs sources, [`forward`] sends
-//! streams to other servers, and [`ptz`] moves cameras. They rest on [`io`] (workers, sockets, logs), [`camera`], [`auth`],
+//! streams to other servers, and [`ptz`] moves cameras. They rest on [`io`] (workers, sockets, logs), [`camera`], [`data`], [`auth`],
 //! [`logins`], [`audit`] and [`hooks`], which on an edge use its [`uplink`].
 
 pub mod audit;
 pub mod auth;
 pub mod camera;
+pub mod data;
 pub mod forward;
 pub mod hooks;
 pub mod http;

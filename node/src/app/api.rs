@@ -7,12 +7,13 @@ use std::time::{Duration, Instant, SystemTime};
 use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, ready};
 use weft_admin::api::{
-    ApiFuture, ApiSource, CodecProps, ConversionInfo, DrainCommand, DrainView, NodeInfo, PathInfo, PeerRef, ReaderRef,
-    Readiness, RelayRef, RenditionStatus, StandbyRef, Timestamp, TrackInfo,
+    ApiFuture, ApiSource, CodecProps, ConversionInfo, DataStatus, DrainCommand, DrainView, NodeInfo, PathInfo, PeerRef,
+    ReaderRef, Readiness, RelayRef, RenditionStatus, StandbyRef, Timestamp, TrackInfo,
 };
 use weft_cluster::fitness::{Task, Unfit};
 use weft_cluster::membership::{Cluster, MemberStatus};
 use weft_cluster::ownership::NodeId;
+use weft_cluster::stream::MessageRate;
 use weft_cluster::{Fabric, PathDescription, Policy as _, SessionDescription, StandbyDescription};
 use weft_config::PathSource;
 use weft_config::policy::ConfigPolicy;
@@ -169,6 +170,7 @@ impl NodeApi {
             conversions: self.conversions_of(&path.name),
             renditions: self.renditions_of(&path.name),
             forward_count: self.forward_count(&path.name),
+            data: path.messages.iter().map(data_status).collect(),
             takeovers: path.takeovers,
             seamless_takeover: takeover.map(|takeover| takeover.is_ok()),
             takeover_reason: takeover.and_then(Result::err).map(|reason| reason.to_string()),
@@ -219,6 +221,7 @@ impl NodeApi {
             takeovers: 0,
             seamless_takeover: None,
             takeover_reason: None,
+            data: Vec::new(),
             inbound_bytes: 0,
             outbound_bytes: 0,
             inbound_frames_in_error: 0,
@@ -335,6 +338,16 @@ impl ApiSource for NodeApi {
 
     fn drain(&self, request: DrainCommand) -> ApiFuture<'_, DrainView> {
         ready(Ok(self.drain.handle(request, self.policy.config.load().drain_delay))).boxed()
+    }
+}
+
+fn data_status(rate: &MessageRate) -> DataStatus {
+    DataStatus {
+        name: rate.name.clone(),
+        messages: rate.messages,
+        messages_dropped: rate.dropped,
+        messages_per_second: rate.messages_per_second,
+        bytes_per_second: rate.bytes_per_second,
     }
 }
 

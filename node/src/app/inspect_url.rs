@@ -20,6 +20,7 @@ use weft_proto::media::Kind;
 use weft_serve::audit::AuditTrail;
 use weft_serve::auth::AuthManager;
 use weft_serve::camera::DeviceReport;
+use weft_serve::data::DataPosts;
 use weft_serve::hooks::Hooks;
 use weft_serve::http::{HealthProbes, PlaybackLink, PlayerLink};
 use weft_serve::pull::{PullContext, SourceRegistry};
@@ -173,6 +174,7 @@ fn services(config: &Config) -> Arc<Services> {
         player: PlayerLink::default(),
         http_streams: Arc::default(),
         cameras: Arc::default(),
+        posts: DataPosts::default(),
         snapshots: Arc::default(),
         signer: TokenSigner::default(),
         capacity: NodeCapacity::default(),

@@ -34,7 +34,7 @@ impl ReloadRisk {
         } else if has_users(before) && !has_users(after) {
             Some(Self::RemovesUsers)
         } else {
-            [Action::Publish, Action::Read, Action::Playback, Action::Api, Action::Ptz, Action::Talk]
+            [Action::Publish, Action::Read, Action::Playback, Action::Api, Action::Ptz, Action::Talk, Action::Data]
                 .into_iter()
                 .any(opens)
                 .then_some(Self::Opens)

@@ -6,7 +6,7 @@ use clap::Args;
 use weft_base::exit::Exit;
 use weft_config::{Config, LoadSource, Override, OverrideValue};
 use weft_media::inspect::{
-    ConversionReport, Finding, RenditionReport, SECONDS_DEFAULT, SECONDS_MAX, StreamReport, TrackReport,
+    ConversionReport, DataReport, Finding, RenditionReport, SECONDS_DEFAULT, SECONDS_MAX, StreamReport, TrackReport,
 };
 use weft_proto::id::PathName;
 use weft_serve::camera::DeviceReport;
@@ -88,6 +88,9 @@ fn describe(report: &StreamReport) -> String {
     }));
     lines.extend(report.renditions.iter().map(|RenditionReport { name, path, track, readers }| {
         format!("rendition {name}: video track {track} of {path}, readers now: {}", readers.len())
+    }));
+    lines.extend(report.data.iter().map(|DataReport { name, messages_per_second, bytes_per_second }| {
+        format!("data {name}: {messages_per_second:.1} messages and {bytes_per_second:.0} bytes a second")
     }));
     let jumps = report.clock_leaps + report.tracks.iter().map(|track| track.gaps).sum::<u64>();
     lines.push(format!("in {:.1} s: frames lost {}, timestamp jumps {jumps}", report.seconds, report.lost_frames));

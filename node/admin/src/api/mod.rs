@@ -106,8 +106,8 @@ pub use node_plan::NodeChange;
 pub use peers::PeerNodes;
 pub use setup::{SETUP_LINK_LIFETIME, SetupLink};
 pub use shapes::{
-    CodecProps, ConversionInfo, PathInfo, PeerRef, ReaderRef, RelayRef, RenditionStatus, StandbyRef, Timestamp,
-    TrackInfo,
+    CodecProps, ConversionInfo, DataStatus, PathInfo, PeerRef, ReaderRef, RelayRef, RenditionStatus, StandbyRef,
+    Timestamp, TrackInfo,
 };
 pub use source::{ApiError, ApiFuture, ApiSource, NodeInfo, Readiness};
 pub use startup::{WaitReason, waiting};

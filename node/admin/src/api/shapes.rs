@@ -91,6 +91,22 @@ pub struct ConversionInfo {
     pub readers: usize,
 }
 
+/// One name of a path's timed data.
+#[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct DataStatus {
+    /// The name, from the key `data`.
+    pub name: String,
+    /// The messages that the path's present node has admitted.
+    pub messages: u64,
+    /// The publisher's messages that exceeded the limits.
+    pub messages_dropped: u64,
+    /// The average of a recent 5 s.
+    pub messages_per_second: f64,
+    /// The same for the bytes of the payloads.
+    pub bytes_per_second: f64,
+}
+
 /// One version of a path's video.
 #[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
 pub struct RenditionStatus {
@@ -166,6 +182,8 @@ pub struct PathInfo {
     pub conversions: Vec<ConversionInfo>,
     /// Its renditions, with their readers on this node.
     pub renditions: Vec<RenditionStatus>,
+    /// Its timed data.
+    pub data: Vec<DataStatus>,
     /// The number of entries in its `forward`.
     pub forward_count: usize,
     /// How often a standby has taken over on this node.
@@ -226,6 +244,8 @@ pub(super) struct PathBody<'a> {
     conversions: &'a [ConversionInfo],
     #[serde(skip_serializing_if = "<[_]>::is_empty")]
     renditions: &'a [RenditionStatus],
+    #[serde(skip_serializing_if = "<[_]>::is_empty")]
+    data: &'a [DataStatus],
     #[serde(skip_serializing_if = "is_zero")]
     takeovers: u64,
     /// If the publisher has taken over as a standby: whether it continued with the next frame.
@@ -278,6 +298,7 @@ impl Serialize for PathInfo {
             standbys: &self.standbys,
             conversions: &self.conversions,
             renditions: &self.renditions,
+            data: &self.data,
             takeovers: self.takeovers,
             seamless_takeover: self.seamless_takeover,
             takeover_reason: self.takeover_reason.as_deref(),

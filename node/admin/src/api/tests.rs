@@ -59,6 +59,7 @@ fn a_path() -> PathInfo {
         takeovers: 0,
         seamless_takeover: None,
         takeover_reason: None,
+        data: Vec::new(),
         inbound_bytes: 10,
         outbound_bytes: 20,
         inbound_frames_in_error: 3,

@@ -7,6 +7,7 @@ mod meter;
 #[cfg(test)]
 mod tests;
 
+use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
@@ -14,10 +15,11 @@ use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep};
 use utoipa::ToSchema;
 use weft_cluster::path::{Identity, SessionInfo};
-use weft_cluster::stream::{Join, Start, Times, WorkerWaker};
+use weft_cluster::stream::{Delivery, Join, Start, Times, WorkerWaker};
 use weft_cluster::{Fabric, SubscribeError};
 use weft_config::audio::AudioTarget;
 use weft_proto::id::PathName;
+use weft_proto::media::TimedMessage;
 
 use self::meter::StreamMeter;
 use crate::convert::{Conversions, source_track};
@@ -46,8 +48,23 @@ pub struct StreamReport {
     /// The path's renditions, best first.
     #[serde(default)]
     pub renditions: Vec<RenditionReport>,
+    /// The timed data that arrived meanwhile.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub data: Vec<DataReport>,
     /// Problems that will affect viewers.
     pub findings: Vec<Finding>,
+}
+
+/// The messages of one name.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct DataReport {
+    /// The name.
+    pub name: String,
+    /// Their rate.
+    pub messages_per_second: f64,
+    /// The rate of their payloads.
+    pub bytes_per_second: f64,
 }
 
 /// A rendition of the inspected path.
@@ -148,7 +165,8 @@ pub async fn watch(
         Err(SubscribeError::TooManyReaders) => fabric.subscribe_internal(path, info, join, &waker).await?,
         subscribed => subscribed?,
     };
-    let mut subscription = subscription.with_covered_audio();
+    let mut subscription = subscription.with_covered_audio().with_messages();
+    let mut messages = BTreeMap::<String, [usize; 2]>::new();
     let stream = subscription.stream().clone();
     let leaps = || stream.counters().clock_leaps.load(Ordering::Relaxed);
     let (mut meter, mut batch) = (StreamMeter::new(subscription.tracks().clone()), Vec::new());
@@ -156,7 +174,14 @@ pub async fn watch(
     let mut is_live = false;
     loop {
         let has_more = subscription.read(&mut batch).more;
-        batch.drain(..).for_each(|delivery| meter.add(&delivery.entry));
+        for Delivery { entry, .. } in batch.drain(..) {
+            meter.add(&entry);
+            if let Some(TimedMessage { content, .. }) = entry.message() {
+                let [count, bytes] = messages.entry(content.name).or_default();
+                *count += 1;
+                *bytes += content.payload.len();
+            }
+        }
         if !is_live {
             // A new reader skips video up to the first keyframe, which may not have arrived yet. That is not loss.
             meter.forget_losses();
@@ -175,7 +200,11 @@ pub async fn watch(
     });
     let report =
         StreamReport { clock_leaps: leaps() - leaps_before, conversions: conversions.collect(), ..meter.report() };
-    Ok(StreamReport { findings: advice::findings(&report), ..report })
+    let data = messages.into_iter().map(|(name, sums)| {
+        let [messages_per_second, bytes_per_second] = sums.map(|sum| sum as f64 / report.seconds.max(1.0));
+        DataReport { name, messages_per_second, bytes_per_second }
+    });
+    Ok(StreamReport { findings: advice::findings(&report), data: data.collect(), ..report })
 }
 
 /// x264 sends a keyframe every 10 s by default.

@@ -76,6 +76,8 @@ pub struct Services {
     pub http_streams: Arc<registry::SessionTable<HttpStreamDetails>>,
     /// Carries commands to cameras.
     pub cameras: Arc<Cameras>,
+    /// Carries posts of timed data.
+    pub posts: crate::data::DataPosts,
     /// Still images of streams.
     pub snapshots: Arc<Snapshots>,
     /// The load that decides whether new viewers are accepted.

@@ -19,6 +19,7 @@ use super::registry::{SessionCounters, SessionKind, SessionRecord};
 use super::stream_loop::{Accepted, StreamLoop, StreamSession};
 use super::{Services, SessionEnd};
 use crate::auth::{AuthDecision, AuthError, AuthRequest, Authenticator, Credentials, Grant, Lease};
+use crate::data::DataPosts;
 use crate::io::worker::Worker;
 use crate::io::worker::admission::{ClientPort, PortAudience};
 use crate::server::{ProtocolServer, Sockets};
@@ -113,6 +114,7 @@ impl TestNode {
             player: crate::http::PlayerLink::default(),
             http_streams: Arc::default(),
             cameras: Arc::default(),
+            posts: DataPosts::default(),
             snapshots: Arc::default(),
             signer: super::token::TokenSigner::default(),
             capacity: super::capacity::NodeCapacity::default(),

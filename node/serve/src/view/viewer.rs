@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use weft_cluster::path::{ReaderRole, SessionInfo};
-use weft_cluster::stream::{Join, StartMode, WorkerWaker};
+use weft_cluster::stream::{Join, Start, StartMode, Times, WorkerWaker};
 use weft_cluster::{ReaderHandle, SubscribeError, Subscription};
 use weft_config::renditions::VideoRendition;
 use weft_proto::id::PathName;
@@ -55,6 +55,28 @@ impl Viewer<'_> {
         let accepts = |track: &Track| support(track).into() > CodecSupport::No;
         let subscription = self.read(self.attend(&target).await?, &target, start, accepts).await?;
         Ok(self.list(subscription, &target))
+    }
+
+    /// Subscribes to the path's timed data, for which no relay needs to carry video.
+    pub async fn subscribe_to_data(&self, waker: &Arc<WorkerWaker>) -> Result<Subscription, SubscribeError> {
+        let (fabric, path) = (&self.services.fabric, &self.permit.path);
+        let handle = self.register(path, VideoSet::NONE).await?;
+        fabric.await_publisher(path).await?;
+        self.read_data(handle, waker)
+    }
+
+    /// The same for a viewer that is counted already. Returns `None` if the path has no timed data.
+    pub async fn subscribe_beside(&self, waker: &Arc<WorkerWaker>) -> Option<Subscription> {
+        let path = &self.permit.path;
+        self.services.config.load().path(path).filter(|(_, path)| !path.data_names.is_empty())?;
+        let handle =
+            self.services.fabric.register(path.clone(), self.info.clone(), ReaderRole::Internal, VideoSet::NONE);
+        self.read_data(Arc::new(handle.await.ok()?), waker).ok()
+    }
+
+    fn read_data(&self, handle: Arc<ReaderHandle>, waker: &Arc<WorkerWaker>) -> Result<Subscription, SubscribeError> {
+        let join = Join { from: Start::NewestGroup, times: Times::True, pace: None };
+        Ok(self.services.fabric.subscribe_to(handle, VideoSet::NONE, join, waker)?.with_messages())
     }
 
     /// Applies [`choose::fixed`], and opens the paths on which that depends. `None` is the requested path itself.

@@ -24,6 +24,8 @@ pub(super) struct PlanBasis {
     has_items: bool,
     /// The fingerprints of those IDs in question that are already committed. One is empty if it is not known.
     committed: BTreeMap<String, String>,
+    /// A member that knows nothing of timed data.
+    older_node: Option<String>,
 }
 
 /// The outcome of each change, and the entry that commits the accepted ones.
@@ -54,7 +56,8 @@ impl PlanBasis {
             let fingerprint = found.map(|(_, print)| print).or_else(|| in_document().map(|(_, print)| print))?;
             Some((id.to_owned(), fingerprint.to_owned()))
         });
-        Self { committed: committed.collect(), config, is_whole, has_items }
+        let older_node = state.lacking_data_level().next().map(|member| member.name.clone());
+        Self { committed: committed.collect(), config, is_whole, has_items, older_node }
     }
 
     /// Whether the entry or change with this ID has been committed.
@@ -85,6 +88,12 @@ impl PlanBasis {
             [only] => only.edit.what(&self.config),
             [first, others @ ..] => format!("{} and {} more", first.edit.what(&self.config), others.len()),
         };
+        if let Some(node) = &self.older_node
+            && draft.config().uses_data()
+            && !self.config.config.uses_data()
+        {
+            return Err(invalid(format!("the key and the action `data` need Weft 0.6.0 on all nodes: upgrade {node}")));
+        }
         let formed = accepted[0].request.formation;
         let document = draft.document(self.is_whole, RevisionInfo { what, formed, ..write });
         if document.repeats(&self.config.document) {

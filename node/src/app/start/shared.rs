@@ -18,6 +18,7 @@ use weft_media::rendition::Renditions;
 use weft_media::transcode::Transcoders;
 use weft_serve::audit::AuditTrail;
 use weft_serve::auth::AuthManager;
+use weft_serve::data::DataPosts;
 use weft_serve::hooks::HookAuthenticator;
 use weft_serve::http::{HealthProbes, PlaybackLink, PlayerLink};
 use weft_serve::io::worker::WorkerPool;
@@ -119,6 +120,7 @@ fn start_services(
         player: PlayerLink::default(),
         http_streams: Arc::default(),
         cameras: Arc::default(),
+        posts: DataPosts::default(),
         snapshots: Arc::default(),
         signer: TokenSigner::default(),
         capacity: NodeCapacity::default(),

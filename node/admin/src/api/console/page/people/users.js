@@ -19,6 +19,7 @@ const USERS = 'v3/config/internal-users';
 /** The actions that concern paths: as a column, and as a verb. */
 export const PATH_ACTIONS = new Map([
   ['read', ['Live', 'watch']], ['playback', ['Recordings', 'play back']], ['publish', ['Publish', 'publish to']], ['ptz', ['PTZ', 'move']], ['talk', ['Talk', 'talk through']],
+  ['data', ['Data', 'post data to']],
 ]);
 
 const OTHER_ACTIONS = new Map([['api', 'change all settings'], ['metrics', 'read metrics'], ['pprof', 'read profiles']]);

@@ -1,0 +1,193 @@
+//! Messages as JSON, in both directions.
+
+use std::time::Duration;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use serde::{Deserialize, Deserializer, Serialize};
+use serde_json::value::{RawValue, to_raw_value};
+use weft_base::clock::{from_unix_micros, rfc3339};
+use weft_cluster::stream::PostedMessage;
+use weft_proto::media::message::names;
+use weft_proto::media::{MessageContent, MessageFormat, TimedMessage};
+use weft_proto::misb::UasPosition;
+use weft_proto::query::query_value;
+use weft_proto::time::{WallClock, parse_iso8601};
+
+/// A message as it is posted and read.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct MessageJson {
+    name: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    date: Option<String>,
+    /// In seconds.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    duration: Option<f64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    language: Option<String>,
+    /// Kept as text, so that numbers and the order of keys arrive as they were sent.
+    #[serde(default, deserialize_with = "present", skip_serializing_if = "Option::is_none")]
+    data: Option<Box<RawValue>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    base64: Option<String>,
+}
+
+/// `data` for KLV of MISB ST 0601.
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct PositionJson {
+    time: Option<String>,
+    latitude: Option<f64>,
+    longitude: Option<f64>,
+    altitude: Option<f64>,
+    heading: Option<f64>,
+    frame_center_latitude: Option<f64>,
+    frame_center_longitude: Option<f64>,
+}
+
+/// The names in `?name=`, or all of them.
+#[derive(Debug)]
+pub struct NameFilter(Option<String>);
+
+/// Tells `"data": null` from a missing field.
+fn present<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Box<RawValue>>, D::Error> {
+    Deserialize::deserialize(deserializer).map(Some)
+}
+
+impl MessageJson {
+    /// Parses the body of a post, which is one message or a list.
+    pub fn parse_post(body: &str) -> Result<Vec<PostedMessage>, String> {
+        let body = body.trim_start_matches('\u{feff}').trim_start();
+        let list = match body.starts_with('[') {
+            true => serde_json::from_str(body),
+            false => serde_json::from_str(body).map(|one: Self| vec![one]),
+        };
+        list.map_err(|error| format!("invalid message: {error}"))?.into_iter().map(Self::into_posted).collect()
+    }
+
+    fn into_posted(self) -> Result<PostedMessage, String> {
+        let date =
+            self.date.map(|text| parse_iso8601(&text).ok_or("`date` must be a time like 2026-01-31T12:00:00.04Z"));
+        let duration = self.duration.map(|seconds| {
+            let micros = (seconds >= 0.0).then(|| (seconds * 1e6).round() as u64);
+            micros.map(Duration::from_micros).ok_or("`duration` must not be negative")
+        });
+        let (format, payload) = match (self.data, self.base64) {
+            (data, _) if self.name == names::CAPTIONS => {
+                let text = data.and_then(|data| serde_json::from_str::<String>(data.get()).ok());
+                (MessageFormat::Text, text.ok_or("`data` of `captions` must be a string")?.into_bytes())
+            }
+            // KLV that was read has both, and can be posted again.
+            (_, Some(text)) => (MessageFormat::Binary, STANDARD.decode(text).map_err(|_| "`base64` is not Base64")?),
+            (Some(data), None) => (MessageFormat::Json, data.get().into()),
+            (None, None) => return Err("a message needs `data` or `base64`".to_owned()),
+        };
+        let content = MessageContent {
+            duration: duration.transpose()?,
+            language: self.language,
+            ..MessageContent::new(&self.name, format, payload)
+        };
+        Ok(PostedMessage { date: date.transpose()?, content })
+    }
+
+    /// Returns a message as one line of JSON.
+    pub fn line(TimedMessage { date, content }: &TimedMessage) -> String {
+        let MessageContent { name, duration, language, format, payload } = content;
+        let text = || String::from_utf8_lossy(payload);
+        let data = match format {
+            // JSON has line breaks only as white space. It is checked again, because it may come from a file or an edge.
+            MessageFormat::Json => RawValue::from_string(text().replace(['\r', '\n'], " ")).ok(),
+            MessageFormat::Text => to_raw_value(&text()).ok(),
+            MessageFormat::Binary => {
+                UasPosition::parse(payload).and_then(|it| to_raw_value(&PositionJson::of(it)).ok())
+            }
+        };
+        let json = Self {
+            name: name.clone(),
+            date: Some(date_text(*date)),
+            duration: duration.map(|duration| duration.as_secs_f64()),
+            language: language.clone(),
+            base64: (*format == MessageFormat::Binary || data.is_none()).then(|| STANDARD.encode(payload)),
+            data,
+        };
+        serde_json::to_string(&json).unwrap_or_default()
+    }
+}
+
+impl PositionJson {
+    fn of(position: UasPosition) -> Self {
+        Self {
+            time: position.time.map(date_text),
+            latitude: position.latitude,
+            longitude: position.longitude,
+            altitude: position.altitude,
+            heading: position.heading,
+            frame_center_latitude: position.centre_latitude,
+            frame_center_longitude: position.centre_longitude,
+        }
+    }
+}
+
+impl NameFilter {
+    /// Reads the parameter, which is a list with commas.
+    pub fn of_query(query: &str) -> Self {
+        Self(query_value(query, "name").filter(|list| !list.is_empty()))
+    }
+
+    /// Whether the client wants this message.
+    pub fn takes(&self, message: &TimedMessage) -> bool {
+        self.0.as_ref().is_none_or(|list| list.split(',').any(|name| name == message.content.name))
+    }
+}
+
+pub(super) fn date_text(date: WallClock) -> String {
+    rfc3339(from_unix_micros(date.unix_micros()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn echo(body: &str) -> Result<Vec<String>, String> {
+        let dated = |it: PostedMessage| TimedMessage { date: it.date.unwrap_or_default(), content: it.content };
+        Ok(MessageJson::parse_post(body)?.into_iter().map(|it| MessageJson::line(&dated(it))).collect())
+    }
+
+    #[test]
+    fn messages_return_as_posted() {
+        for line in [
+            r#"{"name":"a","date":"2027-01-02T03:04:05.000006Z","data":{"z":12345678901234567890123,"a":1.10}}"#,
+            r#"{"name":"a","date":"2027-01-02T03:04:05Z","data":null}"#,
+            r#"{"name":"a","date":"2027-01-02T03:04:05Z","base64":"AP8="}"#,
+            r#"{"name":"captions","date":"2027-01-02T03:04:05Z","duration":2.3,"language":"de","data":"<b>\n\nä"}"#,
+        ] {
+            assert_eq!(echo(line).unwrap(), [line]);
+            assert_eq!(echo(&format!("\u{feff} [{line},\r\n{line}]")).unwrap(), [line; 2]);
+        }
+    }
+
+    #[test]
+    fn payload_cannot_end_its_line() {
+        assert!(echo("{\"name\":\"a\",\"data\":[1,\r\n\n2]}").unwrap()[0].ends_with(r#""data":[1,   2]}"#));
+        let content = MessageContent::new("a", MessageFormat::Json, "1}\n\ndata: {");
+        let line = MessageJson::line(&TimedMessage { date: WallClock::default(), content });
+        assert!(line.contains("base64") && !line.contains("data"), "{line}");
+    }
+
+    #[test]
+    fn mistakes_are_named() {
+        for (body, word) in [
+            (r#"{"name":"a"}"#, "`data` or `base64`"),
+            (r#"{"data":1}"#, "`name`"),
+            (r#"{"name":"a","data":1,"time":3}"#, "`time`"),
+            (r#"{"name":"a","data":1,"date":"today"}"#, "`date`"),
+            (r#"{"name":"a","data":1,"duration":-1}"#, "`duration`"),
+            (r#"{"name":"a","base64":"!"}"#, "`base64`"),
+            (r#"{"name":"captions","data":{}}"#, "a string"),
+        ] {
+            let error = echo(body).unwrap_err();
+            assert!(error.contains(word), "{body}: {error}");
+        }
+    }
+}
