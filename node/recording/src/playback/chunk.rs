@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use axum::response::{IntoResponse as _, Response};
-use futures_util::future::{OptionFuture, join};
+use futures_util::future::{OptionFuture, join, try_join_all};
 use hyper::header::{CACHE_CONTROL, CONTENT_LENGTH, CONTENT_TYPE};
 use weft_proto::limits::MP4_HEADERS_BYTES_MAX;
 use weft_proto::mp4::{self, BoxHeader, Movie, TrackEntry};
@@ -12,8 +12,9 @@ use weft_serve::session::permit::Permit;
 
 use super::aac::{LeadIn, OutputTracks};
 use super::body::{DownloadSlot, MediaFiles, Piece};
+use super::data::read_block;
 use super::error::PlaybackError;
-use super::fragmented::fragment;
+use super::fragmented::{event_boxes, fragment};
 use super::query::PlaybackAudio;
 use super::state::PlaybackState;
 use super::timeline::read_movie;
@@ -34,6 +35,15 @@ pub(super) enum ChunkContent {
     Keyframes,
     /// Its MPEG-TS packets.
     Packets,
+}
+
+/// Where the content of a chunk is in its file.
+#[derive(Default)]
+pub(super) struct StoredChunk {
+    /// Its samples in each stored fragment.
+    pub(super) fragments: Vec<Vec<ClipSample>>,
+    /// The places of its messages.
+    blocks: Vec<Range<u64>>,
 }
 
 /// Reads the boxes of a chunk without their media.
@@ -68,11 +78,16 @@ pub(super) async fn respond(
             tracks.align(chunk.shift_micros.saturating_sub(movie.link.as_ref().map_or(0, |link| link.dts_micros)));
             let converts = content == ChunkContent::Fragments && tracks.converts();
             let lead_in = OptionFuture::from(converts.then(|| LeadIn::find(state, &permit.path, &segment, chunk)));
-            let (fragments, lead_in) = join(stored_fragments(&segment, movie, chunk), lead_in).await;
-            let mut fragments = fragments?;
+            let (stored, lead_in) = join(stored_chunk(&segment, movie, chunk), lead_in).await;
+            let StoredChunk { mut fragments, mut blocks } = stored?;
             if content == ChunkContent::Keyframes {
                 fragments = vec![keyframes(fragments.concat(), &tracks.entries)];
+                blocks.clear();
             }
+            let messages = try_join_all(blocks.into_iter().map(|range| read_block(&segment, range))).await?;
+            let shift = chunk.shift_micros.saturating_sub(segment.summary.start_micros);
+            let timed = messages.into_iter().flatten().map(|it| (it.date.unix_micros().saturating_add(shift), it));
+            let events = event_boxes(timed.filter(|(micros, _)| *micros >= 0).map(|(micros, it)| (it, micros)));
             if let Some(lead_in) = lead_in.flatten() {
                 // Their output belongs to the previous chunk.
                 lead_in.fragments.iter().for_each(|samples| drop(tracks.push(samples)));
@@ -80,7 +95,8 @@ pub(super) async fn respond(
             }
             let parts: Vec<_> = fragments.iter().map(|samples| tracks.push(samples)).collect();
             let numbered = (1..).zip(parts.into_iter().filter(|part| !part.samples.is_empty()));
-            (numbered.flat_map(|(number, part)| fragment(number, &tracks.entries, part)).collect(), "video/mp4")
+            let media = numbered.flat_map(|(number, part)| fragment(number, &tracks.entries, part));
+            (events.chain(media).collect(), "video/mp4")
         }
         ChunkContent::Packets => {
             // Each chunk must begin with the tables (RFC 8216 section 3.2).
@@ -109,15 +125,15 @@ fn keyframes(samples: Vec<ClipSample>, tracks: &[TrackEntry]) -> Vec<ClipSample>
     kept
 }
 
-/// Returns the chunk's samples in each stored fragment.
-pub(super) async fn stored_fragments(
+/// Finds what a chunk consists of.
+pub(super) async fn stored_chunk(
     segment: &LocatedSegment,
     mut movie: Movie,
     chunk: &Chunk,
-) -> Result<Vec<Vec<ClipSample>>, ArchiveError> {
+) -> Result<StoredChunk, ArchiveError> {
     let changed = || ArchiveError::Failed(format!("{} has changed since it was listed", segment.summary.file));
     let mut reader = BoxReader { segment, end: chunk.bytes.end, window: (0, Vec::new()) };
-    let (mut fragments, mut offset, mut moof) = (Vec::new(), chunk.bytes.start, None);
+    let (mut stored, mut offset, mut moof) = (StoredChunk::default(), chunk.bytes.start, None);
     while offset < chunk.bytes.end {
         let head = reader.read(offset..chunk.bytes.end.min(offset + BoxHeader::BYTES_MAX as u64)).await?;
         let head = BoxHeader::parse(&head).ok().flatten().filter(|head| head.length <= chunk.bytes.end - offset);
@@ -127,12 +143,16 @@ pub(super) async fn stored_fragments(
             moof = Some((offset, reader.read(content.clone()).await?));
         } else if let Some((start, moof)) = moof.take_if(|_| head.kind == *b"mdat") {
             let samples = movie.samples(&moof, start, &content).map_err(|_| changed())?;
+            let block = mp4::message_block_range(&samples, &content);
+            let first = samples.iter().map(|sample| sample.offset).min();
             let samples = chunk.select(&(start..content.end), samples, &movie.tracks);
-            fragments.push(samples.into_iter().map(|sample| ClipSample { segment: 0, sample }).collect());
+            // Two chunks may share a fragment. Its messages go with its first sample, so none comes after its frame.
+            stored.blocks.extend(samples.iter().any(|sample| Some(sample.offset) == first).then_some(block));
+            stored.fragments.push(samples.into_iter().map(|sample| ClipSample { segment: 0, sample }).collect());
         }
         offset = content.end;
     }
-    Ok(fragments)
+    Ok(stored)
 }
 
 impl BoxReader<'_> {

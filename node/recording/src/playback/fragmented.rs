@@ -1,12 +1,16 @@
 //! The response to `GET /get` with `format=fmp4`: fragments that are generated while the client downloads them.
 
+use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
+
 use axum::body::Body;
 use axum::response::{IntoResponse as _, Response};
 use bytes::Bytes;
 use futures_util::{TryStreamExt as _, stream};
 use hyper::header::{ACCEPT_RANGES, CONTENT_TYPE};
+use weft_proto::media::TimedMessage;
 use weft_proto::mp4::{self, TrackEntry};
 use weft_proto::recording::{Clip, Span};
+use weft_serve::data::MessageJson;
 use weft_serve::session::permit::Permit;
 
 use super::body::{DownloadSlot, MediaPart, Piece};
@@ -27,7 +31,8 @@ pub(super) async fn respond(
     permit: Permit,
 ) -> Result<Response, PlaybackError> {
     let slot = DownloadSlot::take(state)?;
-    let mut reader = ClipReader::open(state, span, Clip::fragmented, request.audio(&permit.path)?).await?;
+    let reader = ClipReader::open(state, span, Clip::fragmented, request.audio(&permit.path)?).await?;
+    let mut reader = reader.with_messages();
     let part = reader.next().await?.ok_or(PlaybackError::NoSegments)?;
     let headers = [(CONTENT_TYPE, "video/mp4"), (ACCEPT_RANGES, "none")];
     if request.is_head() {
@@ -35,6 +40,7 @@ pub(super) async fn respond(
         return Ok((headers, Body::from_stream(stream::empty::<Result<Bytes, ArchiveError>>())).into_response());
     }
     let mut first = vec![Piece::Generated(mp4::init_of(&reader.tracks.entries, Some(reader.duration_micros)))];
+    first.extend(event_boxes(reader.take_messages()));
     first.extend(fragment(1, &reader.tracks.entries, part));
     // Damage that is found before the headers are sent can still be reported as a gap.
     let mut sequence = 1;
@@ -56,6 +62,15 @@ pub(super) fn fragment(sequence: u32, tracks: &[TrackEntry], part: MediaPart) ->
     [head].into_iter().chain(part.pieces).collect()
 }
 
+/// Returns the `emsg` boxes of each message, which comes with its time in the response.
+pub(super) fn event_boxes(messages: impl IntoIterator<Item = (TimedMessage, i64)>) -> impl Iterator<Item = Piece> {
+    messages.into_iter().map(|(message, micros)| {
+        // The same in every response that has the message, so that a player can tell repetitions.
+        let id = BuildHasherDefault::<DefaultHasher>::new().hash_one(&message) as u32;
+        Piece::Generated(mp4::event_boxes(&message.content, &MessageJson::line(&message), id, micros))
+    })
+}
+
 async fn look_ahead(reader: &mut ClipReader, sequence: &mut u32, pieces: &mut Vec<Piece>) -> Result<(), ArchiveError> {
     let mut count = 0;
     while count < LOOKAHEAD_SAMPLES
@@ -63,6 +78,7 @@ async fn look_ahead(reader: &mut ClipReader, sequence: &mut u32, pieces: &mut Ve
     {
         *sequence = sequence.wrapping_add(1);
         count += part.samples.len();
+        pieces.extend(event_boxes(reader.take_messages()));
         pieces.extend(fragment(*sequence, &reader.tracks.entries, part));
     }
     Ok(())

@@ -12,6 +12,7 @@
 //! | `query`, `error` | Parse the parameters; report errors |
 //! | `timeline`, `list` | Find the spans of an interval; `GET /list` |
 //! | `fragmented`, `plain` | `GET /get` as fragmented and as plain MP4 |
+//! | `data` | `GET /data` |
 //! | `snapshot` | `GET /snapshot.jpg` |
 //! | `plan` | Lays out a plain MP4, so that any range of it can be served |
 //! | `playlist`, `chunk` | `GET /get` as HLS: the playlists; their media |
@@ -24,6 +25,7 @@ mod audit;
 mod body;
 mod chunk;
 mod clip_reader;
+mod data;
 mod error;
 mod fragmented;
 mod list;

@@ -36,7 +36,7 @@ use super::query::{DownloadFormat, PlaybackAudio};
 use super::session::PlaylistSession;
 use super::state::PlaybackState;
 use super::timeline::{EXPOSED_HEADERS, PathTimeline, date, interval_headers, name_missing};
-use super::{audit, fragmented, list, plain, query, snapshot};
+use super::{audit, data, fragmented, list, plain, query, snapshot};
 use crate::archive::{Archive, ArchiveError, LocatedSegment};
 use crate::holder::OverlapQuery;
 
@@ -111,6 +111,7 @@ impl PlaybackHandler {
             (&Method::GET | &Method::HEAD, route) => match route {
                 "/list" => self.list(request, false).await,
                 "/get" => self.get(request, self.permit(request).await?).await,
+                "/data" => self.data(request).await,
                 "/snapshot.jpg" => self.snapshot(request).await,
                 "/playlist.m3u8" => self.playlist(request, self.session(request).await?, PlaylistKind::Media).await,
                 "/init.mp4" => self.chunk(request, ChunkContent::Init).await,
@@ -119,7 +120,7 @@ impl PlaybackHandler {
                 "/chunk.ts" => self.chunk(request, ChunkContent::Packets).await,
                 _ => Err(PlaybackError::NoRoute),
             },
-            (_, "/list" | "/get") => Err(PlaybackError::WrongMethod),
+            (_, "/list" | "/get" | "/data") => Err(PlaybackError::WrongMethod),
             _ => Err(PlaybackError::NoRoute),
         }
     }
@@ -168,6 +169,17 @@ impl PlaybackHandler {
             Ok(response)
         })
         .await
+    }
+
+    async fn data(&self, request: &PlaybackRequest) -> Result<Response, PlaybackError> {
+        let permit = self.permit(request).await?;
+        self.check_known(&permit.path).await?;
+        let mut event = audit::chunk_event(request, &permit);
+        let outcome = data::respond(&self.state, request.query(), permit).await;
+        event.result = AuditResult::of(outcome.is_ok());
+        event.detail = "data".to_owned();
+        self.services.audit.record(&event);
+        outcome
     }
 
     async fn snapshot(&self, request: &PlaybackRequest) -> Result<Response, PlaybackError> {

@@ -23,7 +23,7 @@ use weft_config::record::RecordConfig;
 use weft_media::convert::{Conversions, choose_target};
 use weft_media::rendition::Renditions;
 use weft_proto::id::PathName;
-use weft_proto::media::{DateState, Kind, Track, Tracks};
+use weft_proto::media::{DateState, Kind, MessageAssembler, Track, Tracks};
 use weft_proto::recording::{RecordingEvent, RecordingSegmenter, stream_id};
 use weft_proto::time::{Now, WallClock};
 
@@ -181,7 +181,7 @@ impl Recorder {
         let needed = choose_target(AudioChoice::Automatic, subscription.tracks(), is_carried);
         let audio = needed.filter(|_| audio == AudioChoice::Original).map_or(audio, AudioChoice::Codec);
         let subscription = conversions.apply(subscription, audio, |_| true).await;
-        let mut subscription = subscription.with_covered_audio().with_spare_backlog(BACKLOG_MAX);
+        let mut subscription = subscription.with_covered_audio().with_messages().with_spare_backlog(BACKLOG_MAX);
         if self.config.enabled {
             self.report_state("started");
         }
@@ -417,9 +417,17 @@ impl Recorder {
     }
 
     fn push(&mut self, entry: &Entry, zero: WallClock, is_protected: bool) {
+        let is_writing = self.retry_at.is_none_or(|at| at <= Instant::now());
+        if entry.unit.is_message() {
+            // It is no footage, so it neither ends a gap nor extends a protection.
+            if is_writing {
+                self.segmenter.push(&entry.unit, &entry.tracks, zero, &mut self.events);
+            }
+            return;
+        }
         let date = zero.unix_micros().saturating_add(entry.dts_micros);
         self.gaps.observe(date);
-        if self.retry_at.is_none_or(|at| at <= Instant::now()) {
+        if is_writing {
             self.report_left_out(&entry.tracks);
             self.protected.observe(date, is_protected);
             self.segmenter.set_audio_absent_since(self.audio_absent_since);
@@ -549,7 +557,12 @@ impl Recorder {
             return;
         }
         let format = self.config.options.format;
-        let codecs = tracks.iter().map(|(_, track)| &track.codec);
+        let config = self.context.files.config.load_full();
+        let data_names = config.path(&self.path).map_or(&[][..], |(_, path)| &path.data_names);
+        let becomes_data = |track: &Track| {
+            MessageAssembler::name_of(track).is_some_and(|name| data_names.iter().any(|listed| listed == name))
+        };
+        let codecs = tracks.iter().filter(|(_, track)| !becomes_data(track)).map(|(_, track)| &track.codec);
         let names: Vec<_> = codecs.filter(|codec| !format.carries(codec)).map(|codec| codec.label()).collect();
         if !names.is_empty() && self.left_out.as_ref().is_none_or(|(_, told)| *told != names) {
             warn!(path = %self.path, codecs = names.join(", "), "not recorded: this `recordFormat` cannot carry them");

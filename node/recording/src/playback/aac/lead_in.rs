@@ -5,7 +5,7 @@ use weft_proto::recording::{Chunk, ClipSample};
 
 use crate::archive::LocatedSegment;
 use crate::holder::OverlapQuery;
-use crate::playback::chunk::stored_fragments;
+use crate::playback::chunk::stored_chunk;
 use crate::playback::scan;
 use crate::playback::state::PlaybackState;
 use crate::playback::timeline::read_movie;
@@ -40,7 +40,7 @@ impl LeadIn {
         let (bytes, micros) = index.covering(&micros);
         let shift_micros = chunk.shift_micros.saturating_sub(distance);
         let before = Chunk { file_micros: file.start_micros, bytes, micros, shift_micros };
-        let mut fragments = stored_fragments(&segment, read_movie(&segment).await.ok()?, &before).await.ok()?;
+        let mut fragments = stored_chunk(&segment, read_movie(&segment).await.ok()?, &before).await.ok()?.fragments;
         fragments.iter_mut().flatten().for_each(|sample| sample.segment = 1);
         Some(Self { segment, fragments })
     }

@@ -1,0 +1,162 @@
+//! `GET /data`: the timed data of an interval. It reads the boxes and the blocks of messages, and no media.
+
+use std::collections::{HashSet, VecDeque};
+use std::hash::{BuildHasher as _, RandomState};
+use std::ops::Range;
+
+use axum::response::{IntoResponse as _, Response};
+use bytes::Bytes;
+use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+use hyper::header::CONTENT_TYPE;
+use weft_cluster::stream::{MESSAGE_AGE_MAX, MESSAGE_LEAD_MAX};
+use weft_proto::limits::MESSAGE_BLOCK_BYTES_MAX;
+use weft_proto::media::TimedMessage;
+use weft_proto::mp4::{self, Movie};
+use weft_proto::recording::{GapPolicy, RecordingFormat};
+use weft_proto::time::WallClock;
+use weft_proto::wire::recording::StoredFragment;
+use weft_serve::data::{MessageJson, NameFilter};
+use weft_serve::session::permit::Permit;
+
+use super::body::DownloadSlot;
+use super::error::PlaybackError;
+use super::state::PlaybackState;
+use super::timeline::{PathTimeline, name_missing, read_movie};
+use super::{query, seek};
+use crate::archive::{ArchiveError, LocatedSegment};
+use crate::holder::OverlapQuery;
+use crate::limits::RECORDING_READ_BYTES_MAX;
+
+/// Hides the round trip to another node or a storage.
+const READS_AT_ONCE: usize = 16;
+
+/// The fragments that are looked up together.
+const FRAGMENTS_AT_ONCE: usize = 64;
+
+/// A message is stored with the part that is written next, whose frames may have waited this long for their audio.
+const PART_LAG_MICROS: i64 = 15_000_000;
+
+/// Walks through the files that may have messages of an interval.
+struct MessageReader {
+    /// The dates of the frames with which such messages can have been stored.
+    stored: Range<i64>,
+    /// Each with the offset at which to begin.
+    segments: VecDeque<(LocatedSegment, u64)>,
+    movie: Option<Movie>,
+    /// An original and its copy overlap where one takes over. These are the digests and dates of what the next file may
+    /// repeat: those of earlier files, and of this one.
+    earlier: HashSet<(u64, i64)>,
+    repeatable: Vec<(u64, i64)>,
+    hasher: RandomState,
+}
+
+/// Returns a response that streams a JSON list, in the order of arrival.
+pub(super) async fn respond(state: &PlaybackState, query: &str, permit: Permit) -> Result<Response, PlaybackError> {
+    let (wanted, names) = (query::list_interval(query)?, NameFilter::of_query(query));
+    let slot = DownloadSlot::take(state)?;
+    let stored = wanted.start.saturating_sub(MESSAGE_LEAD_MAX.as_micros() as i64 + PART_LAG_MICROS)
+        ..wanted.end.saturating_add(MESSAGE_AGE_MAX.as_micros() as i64 + PART_LAG_MICROS);
+    let timeline = PathTimeline::load(&state.archive, OverlapQuery::new(&permit.path, stored.clone())).await?;
+    let mut segments = VecDeque::new();
+    for placed in timeline.spans(GapPolicy::Skip).iter().flat_map(|span| span.layout().0) {
+        if placed.segment.format() == RecordingFormat::Fmp4 {
+            let micros = stored.start.saturating_sub(placed.segment.summary.start_micros);
+            let offset = match micros {
+                ..=0 => 0,
+                _ => seek::offset(&state.scans, &placed.segment, &read_movie(&placed.segment).await?, micros).await?,
+            };
+            segments.push_back((placed.segment, offset));
+        }
+    }
+    let reader = MessageReader::new(stored, segments);
+    let batches = stream::try_unfold(reader, async |mut reader| {
+        Ok::<_, ArchiveError>(reader.next().await?.map(|batch| (batch, reader)))
+    });
+    let mut separator = "";
+    let lines = batches.map_ok(move |batch| {
+        let mut text = String::new();
+        for message in batch.iter().filter(|it| wanted.contains(&it.date.unix_micros()) && names.takes(it)) {
+            text.extend([std::mem::replace(&mut separator, ","), "\n", &MessageJson::line(message)]);
+        }
+        Bytes::from(text)
+    });
+    let text = |text: &'static str| stream::iter([Ok(Bytes::from(text))]);
+    let body = slot.stream(permit, text("[").chain(lines).chain(text("\n]\n")));
+    Ok(name_missing(&timeline.missing, ([(CONTENT_TYPE, "application/json")], body).into_response()))
+}
+
+impl MessageReader {
+    fn new(stored: Range<i64>, segments: VecDeque<(LocatedSegment, u64)>) -> Self {
+        Self {
+            stored,
+            segments,
+            movie: None,
+            earlier: HashSet::new(),
+            repeatable: Vec::new(),
+            hasher: RandomState::new(),
+        }
+    }
+
+    /// The messages of the next fragments; `None` at the end.
+    async fn next(&mut self) -> Result<Option<Vec<TimedMessage>>, ArchiveError> {
+        let Some((segment, offset)) = self.segments.front_mut() else { return Ok(None) };
+        let movie = match &mut self.movie {
+            Some(movie) => movie,
+            none => none.insert(read_movie(segment).await?),
+        };
+        let fragments = segment.some_fragments(*offset, FRAGMENTS_AT_ONCE).await?;
+        let (mut ranges, mut is_over) = (Vec::new(), fragments.is_empty());
+        for StoredFragment { offset: start, moof, data } in &fragments {
+            let samples = movie.samples(moof, *start, data).unwrap_or_default();
+            let end = samples.first().map(|first| segment.summary.start_micros + movie.end_micros(first));
+            is_over = end.is_none_or(|end| end > self.stored.end);
+            if is_over {
+                break;
+            }
+            ranges.push(mp4::message_block_range(&samples, data));
+            *offset = data.end;
+        }
+        let segment = &*segment;
+        let blocks = stream::iter(ranges).map(|range| read_block(segment, range)).buffered(READS_AT_ONCE);
+        let mut messages: Vec<TimedMessage> = blocks.try_concat().await?;
+        messages.retain(|message| self.is_new(message));
+        if is_over {
+            self.segments.pop_front();
+            self.movie = None;
+            let repeated_from = self.repeated_from(0);
+            self.earlier.extend(self.repeatable.drain(..));
+            self.earlier.retain(|(_, date)| *date >= repeated_from);
+        }
+        Ok(Some(messages))
+    }
+
+    fn is_new(&mut self, TimedMessage { date, content }: &TimedMessage) -> bool {
+        let (digest, date) = (self.hasher.hash_one(content), date.unix_micros());
+        // The frames of a copy, and the publisher's messages with them, are dated a microsecond later.
+        if (-1..=1).any(|shift| self.earlier.contains(&(digest, date.saturating_add(shift)))) {
+            return false;
+        }
+        if date >= self.repeated_from(1) {
+            self.repeatable.push((digest, date));
+        }
+        true
+    }
+
+    /// The earliest date of a message in the segment at this place in the queue.
+    fn repeated_from(&self, index: usize) -> i64 {
+        let start = self.segments.get(index).map_or(i64::MAX, |(segment, _)| segment.summary.start_micros);
+        start.saturating_sub(MESSAGE_AGE_MAX.as_micros() as i64 + PART_LAG_MICROS)
+    }
+}
+
+/// Reads the messages in a fragment's [block](mp4::message_block_range).
+pub(super) async fn read_block(segment: &LocatedSegment, range: Range<u64>) -> Result<Vec<TimedMessage>, ArchiveError> {
+    let mut block = Vec::new();
+    // Anything larger is a track that another program has recorded, and that Weft cannot read.
+    if range.end - range.start <= MESSAGE_BLOCK_BYTES_MAX as u64 {
+        for start in range.clone().step_by(RECORDING_READ_BYTES_MAX as usize) {
+            block.extend(segment.read(start..range.end.min(start + RECORDING_READ_BYTES_MAX)).await?);
+        }
+    }
+    Ok(mp4::read_message_block(&block.into(), WallClock::from_unix_micros(segment.summary.start_micros)).collect())
+}
