@@ -8,6 +8,7 @@
 pub mod assets;
 mod body;
 mod camera;
+mod data;
 mod playback;
 mod port;
 mod request;

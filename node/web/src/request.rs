@@ -35,7 +35,7 @@ pub struct WebRequest {
     /// The request came through a trusted proxy.
     is_proxied: bool,
     /// Another port passed the request on, from an address where this server does not listen. Or a page of another
-    /// site wants to move a camera, which its visitor's address must not allow.
+    /// site wants to move a camera or post data, which its visitor's address must not allow.
     pub needs_login: bool,
     /// The request came over TLS.
     pub secure: bool,
@@ -73,7 +73,8 @@ impl WebRequest {
             peer,
             is_proxied,
             needs_login: http::needs_login(request)
-                || request.method() == Method::PUT && is_foreign_page(&rules.allow_origins, headers),
+                || matches!(*request.method(), Method::PUT | Method::POST)
+                    && is_foreign_page(&rules.allow_origins, headers),
             secure,
             port: http::port(request, secure),
             path: request.uri().path().into(),

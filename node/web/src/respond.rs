@@ -101,6 +101,6 @@ pub(crate) fn redirect(to: &str) -> Result<WebResponse, WebError> {
 
 /// The response to a CORS preflight request.
 pub(crate) fn preflight() -> WebResponse {
-    let methods = (ACCESS_CONTROL_ALLOW_METHODS, "OPTIONS, GET, HEAD, PUT, DELETE");
-    empty(StatusCode::NO_CONTENT, [methods, (ACCESS_CONTROL_ALLOW_HEADERS, "Authorization, Range")])
+    let methods = (ACCESS_CONTROL_ALLOW_METHODS, "OPTIONS, GET, HEAD, POST, PUT, DELETE");
+    empty(StatusCode::NO_CONTENT, [methods, (ACCESS_CONTROL_ALLOW_HEADERS, "Authorization, Content-Type, Range")])
 }

@@ -17,7 +17,7 @@ use crate::request::WebRequest;
 use crate::respond::{WebError, WebResponse, ok, preflight, redirect};
 use crate::snapshot::{self, SnapshotFile};
 use crate::stream::{self, StreamFormat};
-use crate::{camera, playback};
+use crate::{camera, data, playback};
 
 /// The routes that the API's port passes on for `<weft-player>`.
 pub static PLAYER: PlayerProtocol = PlayerProtocol { accepts: |path| WebRoute::of_media(path).is_some() };
@@ -25,8 +25,10 @@ pub static PLAYER: PlayerProtocol = PlayerProtocol { accepts: |path| WebRoute::o
 /// The target of a request. Names that are strings are validated with the permit.
 #[derive(Debug, PartialEq, Eq)]
 pub enum WebRoute {
-    /// `/PATH/stream.EXTENSION`.
+    /// `/PATH/stream.EXTENSION`, or `/PATH/data.sse`.
     Stream(PathName, StreamFormat),
+    /// `/PATH/data.json`.
+    Data(String),
     /// `/PATH/snapshot.EXTENSION`.
     Snapshot(String, SnapshotFile),
     /// `/PATH/.camera/VERB`.
@@ -59,8 +61,10 @@ impl WebRoute {
 
     fn of_media(url_path: &str) -> Option<Self> {
         let (folder, file) = url_path.strip_prefix('/')?.rsplit_once('/')?;
-        if let Some(format) = file.strip_prefix("stream.").and_then(StreamFormat::named) {
+        if let Some(format) = StreamFormat::of_file(file) {
             Some(Self::Stream(PathName::new(folder).ok()?, format))
+        } else if file == "data.json" {
+            Some(Self::Data(folder.to_owned()))
         } else if let Some(path) = folder.strip_suffix("/.camera") {
             Some(Self::Camera(path.to_owned(), file.to_owned()))
         } else {
@@ -108,6 +112,7 @@ impl WebPort {
             },
             _ if head.preflight => Ok(preflight()),
             WebRoute::Camera(path, verb) => camera::control(services, &head, &path, &verb).await,
+            WebRoute::Data(path) => data::post(services, &head, &path, request.into_body()).await,
             _ if !matches!(head.method, Method::GET | Method::HEAD) => Err(WebError::wrong_method()),
             WebRoute::Stream(path, format) => stream::answer(&self, &rules, &mut head, request, (path, format)).await,
             _ if let Some(url) = head.elsewhere(services) => redirect(&url),
@@ -155,6 +160,8 @@ mod tests {
             ("GET /cam/snapshot.jpg/snapshot.jpg", Some(Snapshot("cam/snapshot.jpg".into(), SnapshotFile::Jpeg))),
             ("PUT /whep/.camera/stop", Some(Camera("whep".into(), "stop".into()))),
             ("GET /cam/~playback/list?a=1", Some(Playback(Uri::from_static("/list?path=cam&a=1")))),
+            ("GET /cam/data.sse", Some(Stream(PathName::new("cam").unwrap(), StreamFormat::Events))),
+            ("POST /whep/data.json", Some(Data("whep".into()))),
             ("POST /cam/whep", Some(PeerConnection)),
             ("DELETE /cam/.talk/whip/1", Some(PeerConnection)),
             ("GET /weft-player.js", Some(Script)),

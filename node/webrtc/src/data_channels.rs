@@ -25,6 +25,9 @@ const PEER: SocketAddr = SocketAddr::new(std::net::IpAddr::V4(Ipv4Addr::new(192,
 /// Bytes buffered for a browser that is not reading. Further messages are dropped.
 const WAITING_BYTES_MAX: usize = 1 << 20;
 
+/// The longest message that browsers accept.
+const MESSAGE_BYTES_MAX: usize = 256 << 10;
+
 /// Channels that a browser may open.
 const STREAMS_MAX: u16 = 16;
 
@@ -119,15 +122,26 @@ impl DataChannels {
         Ok(())
     }
 
+    /// Whether messages can be sent.
+    pub(super) const fn is_connected(&self) -> bool {
+        self.is_connected
+    }
+
     /// Sends a message on a track's channel, or drops it if the buffer is full.
     pub(super) fn send(&mut self, track: TrackId, message: &Bytes, now: Instant) -> Result<()> {
         let Some((_, association)) = self.association.as_mut().filter(|_| self.is_connected) else { return Ok(()) };
         let Some(channel) = self.channels.iter().find(|channel| channel.track == track) else { return Ok(()) };
         let mut stream = association.stream(channel.stream)?;
-        if stream.buffered_amount()? + message.len() > WAITING_BYTES_MAX || message.is_empty() {
+        if stream.buffered_amount()? + message.len() > WAITING_BYTES_MAX
+            || !(1..=MESSAGE_BYTES_MAX).contains(&message.len())
+        {
             return Ok(());
         }
-        stream.write_chunk_with_ppi(now, message, PayloadProtocolIdentifier::Binary)?;
+        let kind = match track {
+            TrackId::MESSAGES => PayloadProtocolIdentifier::String,
+            _ => PayloadProtocolIdentifier::Binary,
+        };
+        stream.write_chunk_with_ppi(now, message, kind)?;
         Ok(())
     }
 
@@ -186,6 +200,7 @@ fn server_config() -> ServerConfig {
             .with_rto(RtoConfig::new(first, shortest, longest))
             .with_max_num_inbound_streams(STREAMS_MAX)
             .with_max_num_outbound_streams(STREAMS_MAX)
+            .with_max_message_size(MESSAGE_BYTES_MAX as u32)
             .with_max_receive_buffer_size(64 << 10),
     )
 }

@@ -36,6 +36,7 @@ mod session;
 mod session_request;
 mod source;
 mod tcp;
+mod timed_data;
 mod track_gatherer;
 mod transmit;
 mod turn_relay;

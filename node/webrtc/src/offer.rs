@@ -21,6 +21,7 @@ use weft_proto::webrtc::description::{DtlsSetup, IceCredentials, RemoteDescripti
 use weft_proto::webrtc::ice::LiteAgent;
 use weft_proto::webrtc::negotiate::{self, PublishTrack, ReadNegotiation, ReadTrack};
 use weft_proto::webrtc::screen::ScreenSize;
+use weft_serve::data::FrameDates;
 use weft_serve::http::ErrorCode;
 use weft_serve::session::datagram_loop::DatagramLoop;
 use weft_serve::session::permit::{Permit, Refusal, Role, standby_rank};
@@ -44,6 +45,7 @@ use super::respond::HttpError;
 use super::server::LocalServer;
 use super::session::{InitialActivity, Session, SessionParts};
 use super::session_request::new_secret;
+use super::timed_data::{self, TimedData};
 
 /// Maximum RTP packet size before encryption. Browsers use the same size, and it fits through any tunnel.
 pub(super) const PACKET_BYTES: usize = 1_200;
@@ -236,7 +238,15 @@ pub(super) async fn read(
     let reading = Reading::for_rtp(subscription, &local_server.worker);
     let mut player = Box::new(Player::new(reading, reader, (&agreed.negotiated, &agreed.data), reordered.clone()));
     let label = |id: &TrackId| Some((*id, tracks.get(*id)?.codec.label().to_lowercase()));
-    let data = agreed.data.iter().filter_map(label).collect();
+    let mut data: Vec<_> = agreed.data.iter().filter_map(label).collect();
+    if let Some(dates) = FrameDates::of_query(&head.query)
+        && negotiate::accept_data_section(offer, &mut agreed)
+    {
+        let messages = request.viewer.subscribe_beside(local_server.worker.gate()).await;
+        let messages = messages.map(|subscription| Reading::new(subscription, &local_server.worker));
+        player.timed_data = Some(Box::new(TimedData::new(messages, dates)));
+        data.push((TrackId::MESSAGES, timed_data::LABEL.to_owned()));
+    }
     let begin = |record: &Arc<SessionRecord<Details>>| {
         if let Some((current, video)) = current.zip(video) {
             let (local_server, joined) = (local_server.clone(), tracks);

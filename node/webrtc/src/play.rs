@@ -24,6 +24,7 @@ use super::pacer::Pacer;
 use super::registry::Details;
 use super::repair::KeyframeRepair;
 use super::send_queue::{QueuedUnit, SendOutcome, SendQueue};
+use super::timed_data::TimedData;
 use super::transmit::Transmitter;
 
 /// Maximum size of a metadata message; browsers accept 256 KB.
@@ -47,6 +48,8 @@ pub(super) struct Player {
     data: Vec<(TrackId, BytesMut)>,
     /// Complete messages for the data channels.
     messages: Vec<(TrackId, Bytes)>,
+    /// Set if the reader has asked for it.
+    pub(super) timed_data: Option<Box<TimedData>>,
     started: bool,
     reordered: BFramePolicy,
     /// Audio keeps flowing before `resume_at`.
@@ -91,6 +94,7 @@ impl Player {
             send_queue: SendQueue::new(outputs, Pacer::new(reports)),
             data: data.iter().map(|track| (*track, BytesMut::new())).collect(),
             messages: Vec::new(),
+            timed_data: None,
             started: false,
             reordered,
             audio_continues: false,
@@ -332,6 +336,11 @@ impl Player {
         let is_video = delivery.is_dependent();
         if is_video {
             self.is_repairing &= delivery.squeeze.is_some();
+            if let Some(timed_data) = &mut self.timed_data
+                && let Some(timestamp) = packed.packets().next().and_then(|packet| packet.get(4..)?.first_chunk())
+            {
+                timed_data.note_frame(delivery, u32::from_be_bytes(*timestamp).wrapping_add(shift));
+            }
         }
         let (random_access, only_here) = (delivery.entry.unit.random_access, is_video && self.is_repairing);
         let unit = QueuedUnit { track, packed, shift, random_access, is_video, only_here };

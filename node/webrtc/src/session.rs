@@ -316,6 +316,16 @@ impl DatagramSession for Session {
         if !self.dtls.is_established() {
             return Poll::Pending;
         }
+        if let Some(timed_data) = &mut player.timed_data
+            && self.channels.as_ref().is_some_and(|channels| channels.is_connected())
+            && let lines = timed_data.take(cx)
+            && !lines.is_empty()
+        {
+            self.with_channels(self.flow.now(), |channels, at| {
+                lines.iter().try_for_each(|line| channels.send(TrackId::MESSAGES, line, at))
+            });
+            return Poll::Ready(Ok(()));
+        }
         let (counters, flow) = (&self.record.counters, &self.flow);
         if player.poll_audio_feed(cx, (&mut self.dtls, &mut self.out), counters, || flow.now()) {
             return Poll::Ready(Ok(()));

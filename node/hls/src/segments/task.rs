@@ -10,11 +10,12 @@ use std::time::Duration;
 use tracing::{info, warn};
 use weft_cluster::Subscription;
 use weft_cluster::path::EndReason;
-use weft_cluster::stream::{DateQueue, Entry};
+use weft_cluster::stream::{DateQueue, Delivery, Entry};
 use weft_cluster::task::spawn_local;
-use weft_proto::hls::{Segmenter, SegmenterEvent, SegmenterInput};
+use weft_proto::hls::{Segmenter, SegmenterEvent, SegmenterInput, Variant};
 use weft_proto::media::marks::Zero;
-use weft_proto::media::{DateState, Marks};
+use weft_proto::media::{DateState, Marks, Payload};
+use weft_serve::data::live_event_boxes;
 use weft_serve::io::worker::{ReaderWaker, Worker};
 
 use super::aligned::AlignedVideo;
@@ -58,6 +59,9 @@ pub(super) async fn run(
 ) {
     // The segmenter omits covered audio, but must learn of a loss before it.
     let mut subscription = subscription.with_covered_audio();
+    if config.variant != Variant::Mpegts && aligned.is_none() {
+        subscription = subscription.with_messages();
+    }
     let segmenter = match aligned {
         Some(_) => Segmenter::new(config.variant, Vec::new(), usize::MAX),
         None => Segmenter::new(config.variant, muxer.renditions().to_vec(), config.segment_bytes_max),
@@ -169,7 +173,7 @@ async fn feed(
             merger.iter_mut().for_each(AudioMerger::discard);
             aligned.iter_mut().for_each(AlignedVideo::lost);
         }
-        let entries = dated(dates, batch.drain(..).map(|delivery| delivery.entry)).into_iter();
+        let entries = dated(dates, batch.drain(..).map(with_event_boxes)).into_iter();
         match merger {
             Some(merger) => {
                 merger.uses_capture_time = uses_capture_time;
@@ -198,6 +202,15 @@ async fn feed(
         }
         tokio::task::yield_now().await;
     }
+}
+
+/// Replaces the payload of a message with its boxes, as the segmenter expects.
+fn with_event_boxes(mut delivery: Delivery) -> Arc<Entry> {
+    if delivery.entry.unit.is_message() {
+        let boxes = live_event_boxes(&delivery.entry, None);
+        Arc::make_mut(&mut delivery.entry).unit.payload = Payload::from_frames(boxes);
+    }
+    delivery.entry
 }
 
 /// Holds the first entries of a path until its burst has been dated back, because a listed date cannot be changed.

@@ -15,6 +15,7 @@ use weft_proto::media::{Codec, Kind, Track, TrackId, Tracks};
 use weft_proto::query::parameter;
 use weft_proto::rtmp::tag::codec_support;
 use weft_proto::{opaque, ts};
+use weft_serve::data::FrameDates;
 use weft_serve::http::ErrorCode;
 use weft_serve::pull::labels;
 use weft_serve::session::registry::SessionRecord;
@@ -41,17 +42,23 @@ pub enum StreamFormat {
     Ts,
     Mp4,
     Mjpeg,
+    /// Timed data as server-sent events.
+    Events,
 }
 
 /// Turns a reader's units into bytes.
 pub(super) trait StreamWriter {
     /// Writes a unit. `joined` is the id that its track had when the reader joined.
     fn write(&mut self, delivery: &Delivery, joined: TrackId, out: &mut MuxedBatch);
+
+    /// Writes a message of timed data, if the format has a place for it.
+    fn write_message(&mut self, _: &Delivery, _: &mut MuxedBatch) {}
 }
 
 /// The codecs that a reader takes.
 pub(super) struct TrackChoice<'a> {
     format: StreamFormat,
+    query: &'a str,
     /// From `?codecs=`.
     named: Option<Vec<&'a str>>,
 }
@@ -75,7 +82,8 @@ pub(super) struct BodyKey {
 }
 
 impl StreamFormat {
-    pub(crate) fn named(extension: &str) -> Option<Self> {
+    pub(crate) fn of_file(file: &str) -> Option<Self> {
+        let Some(extension) = file.strip_prefix("stream.") else { return (file == "data.sse").then_some(Self::Events) };
         [Self::Flv, Self::Ts, Self::Mp4, Self::Mjpeg].into_iter().find(|format| format.name() == extension)
     }
 
@@ -85,6 +93,7 @@ impl StreamFormat {
             Self::Ts => "ts",
             Self::Mp4 => "mp4",
             Self::Mjpeg => "mjpeg",
+            Self::Events => "sse",
         }
     }
 
@@ -94,6 +103,7 @@ impl StreamFormat {
             Self::Ts => "video/mp2t",
             Self::Mp4 => "video/mp4",
             Self::Mjpeg => mjpeg::CONTENT_TYPE,
+            Self::Events => "text/event-stream",
         }
     }
 
@@ -107,6 +117,7 @@ impl StreamFormat {
             Self::Ts => ts::carries(codec),
             Self::Mp4 => codec_name(codec).is_some() && Variant::Fmp4.carries(codec),
             Self::Mjpeg => matches!(codec, Codec::Opaque(config) if opaque::is_jpeg(config)),
+            Self::Events => false,
         }
     }
 }
@@ -133,7 +144,7 @@ impl<'a> TrackChoice<'a> {
         if !named.iter().flatten().all(|name| CODEC_NAMES.split(", ").any(|known| known == *name)) {
             return Err(WebError::bad_request(format!("`codecs` must be a list of {CODEC_NAMES}")));
         }
-        Ok(Self { format, named })
+        Ok(Self { format, query, named })
     }
 
     pub(super) fn support(&self, Track { codec, .. }: &Track) -> CodecSupport {
@@ -194,11 +205,13 @@ impl<'a> TrackChoice<'a> {
             StreamFormat::Flv => Box::new(FlvWriter::new(key, &chosen, bodies)),
             StreamFormat::Mp4 => {
                 let is_vlc = record.status().user_agent.contains("LibVLC");
-                Box::new(Mp4Writer::new(key, &chosen, bodies, is_vlc))
+                Box::new(Mp4Writer::new(key, &chosen, bodies, is_vlc, FrameDates::of_query(self.query)))
             }
             StreamFormat::Mjpeg => Box::new(MjpegWriter::new(key, chosen[0], bodies)),
-            StreamFormat::Ts => Box::new(port.transport_streams.reader(subscription.stream())),
+            // Events have no tracks to choose.
+            StreamFormat::Ts | StreamFormat::Events => Box::new(port.transport_streams.reader(subscription.stream())),
         };
+        let subscription = if self.format == StreamFormat::Mp4 { subscription.with_messages() } else { subscription };
         Ok((subscription.relying_on(ids).tolerating(TrackTolerance::Parameters), writer))
     }
 }

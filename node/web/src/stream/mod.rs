@@ -1,8 +1,9 @@
-//! Endless responses and WebSockets that carry a stream: `PATH/stream.flv`, `.ts`, `.mp4` and `.mjpeg`.
+//! Endless responses and WebSockets that carry a stream: `PATH/stream.flv`, `.ts`, `.mp4` and `.mjpeg`, and `PATH/data.sse`.
 //!
 //! Each is an ordinary reader. `reader` follows the log and passes batches to the response, or to `websocket`. `format`
 //! chooses the tracks and the writer.
 
+mod events;
 mod flv;
 mod format;
 mod mjpeg;
@@ -27,8 +28,9 @@ use weft_serve::session::permit::Role;
 use weft_serve::session::registry::{Collection, CollectionKind, FieldType, RowFields, SessionKind, SessionRecord};
 use weft_serve::session::{HttpStreamDetails, Services};
 
-use self::format::TrackChoice;
+use self::events::EventWriter;
 pub(crate) use self::format::{SharedBodies, StreamFormat};
+use self::format::{StreamWriter, TrackChoice};
 use self::reader::{MuxedBatch, OpenStream, StreamReader};
 use self::websocket::WebSocketRequest;
 use crate::body::ResponseBody;
@@ -91,14 +93,23 @@ async fn open(
     record.set_user_agent(agent);
     record.grant(&permit);
 
-    let choice = TrackChoice::new(format, &head.query)?;
-    let library = ClientLibrary::from_user_agent(agent);
-    // Only browsers need pacing over TCP.
-    let join = library.join(if library == ClientLibrary::Other { format.burst_rate() } else { None });
     let viewer = services.viewer(&permit, record.info());
-    let subscription = viewer.subscribe((join, port.worker.gate()), |track| choice.support(track)).await?;
-    let left_out = choice.left_out(subscription.tracks());
-    let (subscription, writer) = choice.writer(subscription, port, &record)?;
+    let (subscription, writer, left_out) = if format == StreamFormat::Events {
+        if services.config.load().path(&permit.path).is_some_and(|(_, path)| path.data_names.is_empty()) {
+            return Err(WebError::bad_request("the path carries no timed data: list the names in its key `data`"));
+        }
+        let writer: Box<dyn StreamWriter> = Box::new(EventWriter::new(&head.query));
+        (viewer.subscribe_to_data(port.worker.gate()).await?, writer, Vec::new())
+    } else {
+        let choice = TrackChoice::new(format, &head.query)?;
+        let library = ClientLibrary::from_user_agent(agent);
+        // Only browsers need pacing over TCP.
+        let join = library.join(if library == ClientLibrary::Other { format.burst_rate() } else { None });
+        let subscription = viewer.subscribe((join, port.worker.gate()), |track| choice.support(track)).await?;
+        let left_out = choice.left_out(subscription.tracks());
+        let (subscription, writer) = choice.writer(subscription, port, &record)?;
+        (subscription, writer, left_out)
+    };
     let (sender, batches) = mpsc::channel::<MuxedBatch>(1);
     if head.method == Method::GET {
         let record = services.http_streams.add(record);

@@ -6,9 +6,10 @@
 use std::rc::Rc;
 
 use bytes::Bytes;
-use weft_cluster::stream::{Delivery, StreamKey};
+use weft_cluster::stream::{Delivery, StreamKey, TimeCompression};
 use weft_proto::media::{Kind, Payload, Track, TrackId, Unit};
 use weft_proto::mp4::{self, TrackRun};
+use weft_serve::data::{FrameDates, live_event_boxes};
 
 use super::format::{BodyCache, BodyKey, StreamWriter};
 use super::reader::MuxedBatch;
@@ -27,6 +28,10 @@ pub(super) struct Mp4Writer {
     last_dts: Option<i64>,
     /// The next fragment must give every track a time.
     dates_all_tracks: bool,
+    /// Set if the reader wants the dates of its frames.
+    frame_dates: Option<FrameDates>,
+    /// The compression of the last burst.
+    squeeze: Option<TimeCompression>,
 }
 
 impl Mp4Writer {
@@ -35,9 +40,19 @@ impl Mp4Writer {
         tracks: &[(TrackId, &Track)],
         bodies: Rc<BodyCache>,
         dates_all_tracks: bool,
+        frame_dates: Option<FrameDates>,
     ) -> Self {
         let tracks = tracks.iter().map(|(id, track)| (*id, (*track).clone())).collect();
-        Self { stream, bodies, tracks, is_described: false, last_dts: None, dates_all_tracks }
+        Self {
+            stream,
+            bodies,
+            tracks,
+            is_described: false,
+            last_dts: None,
+            dates_all_tracks,
+            frame_dates,
+            squeeze: None,
+        }
     }
 
     /// Does nothing until the parameters of all tracks are known.
@@ -78,6 +93,13 @@ impl StreamWriter for Mp4Writer {
             return;
         }
         let (number, pts, own_dts) = (index as u32 + 1, delivery.pts(rate), delivery.dts(rate));
+        self.squeeze = delivery.squeeze.or(self.squeeze);
+        // The first track is the video, if there is one.
+        if let Some(dates) = self.frame_dates.as_mut().filter(|_| index == 0) {
+            let micros = rate.to_micros(pts) + mp4::HEAD_START_MICROS;
+            let date = dates.date_if_new(delivery, micros);
+            out.pieces.extend(date.map(|date| mp4::date_box(&date, entry.position.seq as u32, micros)));
+        }
         let before = if is_video { self.last_dts.replace(own_dts) } else { None };
         let before = before.filter(|before| (0..=FRAME_MICROS_MAX).contains(&rate.to_micros(own_dts - before)));
         // A first frame needs a decoding time before that of the second, which is its own.
@@ -92,5 +114,12 @@ impl StreamWriter for Mp4Writer {
             if is_first { self.first_fragment(sequence, run) } else { mp4::fragment(sequence, &[run]) }
         };
         out.pieces.extend(if is_first { mux() } else { self.bodies.get_or_mux(key, mux) });
+    }
+
+    fn write_message(&mut self, delivery: &Delivery, out: &mut MuxedBatch) {
+        // No box may precede the initialisation segment.
+        if self.is_described {
+            out.pieces.extend(live_event_boxes(&delivery.entry, delivery.squeeze.or(self.squeeze)));
+        }
     }
 }

@@ -103,6 +103,10 @@ impl StreamReader {
         poll_fn(|cx| if self.reading.poll_readable(cx) { Poll::Ready(()) } else { Poll::Pending }).await;
         let (deliveries, mut batch) = (self.reading.read(), MuxedBatch::default());
         for delivery in &deliveries {
+            if delivery.entry.unit.is_message() {
+                self.writer.write_message(delivery, &mut batch);
+                continue;
+            }
             let (tracks, subscription) = (&delivery.entry.tracks, &self.reading.subscription);
             self.current.take_if(|(known, _)| !known.is_same_list(tracks));
             let (_, map) = self.current.get_or_insert_with(|| (tracks.clone(), subscription.map_tracks(tracks)));

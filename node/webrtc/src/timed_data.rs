@@ -1,0 +1,57 @@
+//! The channel `data` of a reader with `data=1`: the path's messages, and the dates of the frames, as JSON.
+//!
+//! The messages come from the requested path, so a change of the rendition neither loses nor repeats one.
+
+use std::collections::VecDeque;
+use std::task::Context;
+
+use bytes::Bytes;
+use serde_json::json;
+use weft_cluster::stream::Delivery;
+use weft_proto::time::ClockRate;
+use weft_serve::data::{FrameDates, MessageJson};
+use weft_serve::session::reading::Reading;
+
+/// The label of the channel.
+pub(super) const LABEL: &str = "data";
+
+/// The dates that wait for the channel to open. Each frame of a compressed burst has one.
+const WAITING_DATES_MAX: usize = 512;
+
+/// What a reader's channel has yet to send.
+pub(super) struct TimedData {
+    /// `None` if the path carries no messages.
+    messages: Option<Reading>,
+    frame_dates: FrameDates,
+    waiting_dates: VecDeque<Bytes>,
+}
+
+impl TimedData {
+    pub(super) const fn new(messages: Option<Reading>, frame_dates: FrameDates) -> Self {
+        Self { messages, frame_dates, waiting_dates: VecDeque::new() }
+    }
+
+    /// Notes a frame of video that is sent with this timestamp.
+    pub(super) fn note_frame(&mut self, delivery: &Delivery, rtp_timestamp: u32) {
+        if let Some(date) = self.frame_dates.date_if_new(delivery, ClockRate::VIDEO.to_micros(rtp_timestamp.into())) {
+            if self.waiting_dates.len() == WAITING_DATES_MAX {
+                self.waiting_dates.pop_front();
+            }
+            self.waiting_dates.push_back(json!({"rtpTimestamp": rtp_timestamp, "date": date}).to_string().into());
+        }
+    }
+
+    /// Returns what is new. Call it only while the channel is open; until then, the messages stay in the log.
+    pub(super) fn take(&mut self, cx: &Context<'_>) -> Vec<Bytes> {
+        let mut lines = Vec::from_iter(self.waiting_dates.drain(..));
+        if let Some(reading) = self.messages.as_mut().filter(|reading| reading.poll_readable(cx)) {
+            let batch = reading.read();
+            let messages = batch.iter().filter_map(|delivery| delivery.entry.message());
+            lines.extend(messages.map(|message| Bytes::from(MessageJson::line(&message))));
+            reading.recycle(batch);
+            // The next call registers for the units after these.
+            cx.waker().wake_by_ref();
+        }
+        lines
+    }
+}
