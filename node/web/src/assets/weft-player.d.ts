@@ -10,6 +10,19 @@ export type WeftPlayerCode =
   | 'tooManyViewers' | 'busy' | 'shuttingDown' | 'noResponse' | 'originRefused' | 'protocolOff'
   | 'insecure' | 'blockedByPolicy' | 'unplayable' | 'decodeFailed' | 'browserUnsupported' | 'error';
 
+/** A message of timed data. It is the `detail` of the event `data`. */
+export interface WeftMessage {
+  name: string;
+  /** RFC 3339. */
+  date: string;
+  /** In seconds. */
+  duration?: number;
+  language?: string;
+  data?: unknown;
+  /** A payload of bytes. */
+  base64?: string;
+}
+
 export interface WeftPlayerElement extends HTMLElement {
   /** The URL of a path on the HLS port. */
   src: string;
@@ -19,6 +32,10 @@ export interface WeftPlayerElement extends HTMLElement {
   smallRendition: string;
   noAudio: boolean;
   nodes: string;
+  /** Turns on `frameDate`, captions and the event `data`. */
+  timedData: boolean;
+  /** The seconds by which live video waits for late messages, up to 4. */
+  delay: string;
   /** The value of the header, such as `Bearer TOKEN`. */
   authorization: string;
 
@@ -32,6 +49,8 @@ export interface WeftPlayerElement extends HTMLElement {
   readonly transport: string;
   readonly video: HTMLVideoElement;
   readonly paused: boolean;
+  /** The date of the frame that is shown, in milliseconds since 1970. */
+  readonly frameDate: number | null;
 
   play(): void;
   pause(): void;

@@ -123,3 +123,16 @@ export function tracksWithSamples(/** @type {Uint8Array} */ bytes) {
   const fragments = [...boxes(bytes)].filter(([type]) => type === 'moof').flatMap(([, content]) => [...boxes(content)]);
   return new Set(fragments.filter(([type]) => type === 'traf').map(([, content]) => number(find(content, 'tfhd'), 4)));
 }
+
+/** The `emsg` boxes in parts of a segment, with their times in seconds. Weft writes only version 1. */
+export function eventBoxes(/** @type {Uint8Array} */ bytes) {
+  const decode = (/** @type {Uint8Array} */ text) => new TextDecoder().decode(text);
+  return [...boxes(bytes)].filter(([type, content]) => type === 'emsg' && content[0] === 1).map(([, content]) => {
+    const schemeEnd = content.indexOf(0, 24);
+    return {
+      scheme: decode(content.subarray(24, schemeEnd)),
+      time: (number(content, 8) * 2 ** 32 + number(content, 12)) / number(content, 4),
+      text: () => decode(content.subarray(content.indexOf(0, schemeEnd + 1) + 1)),
+    };
+  });
+}

@@ -101,7 +101,7 @@ export class HlsPlayback {
     for (const track of tracks) track.feeder = new Feeder(source, track.codecs, signal);
     const bursts = new BurstMeter();
     every(100, signal, () => {
-      const reserve = tracks[0].list.holdBack || tracks[0].list.target * 1.5;
+      const reserve = (tracks[0].list.holdBack || tracks[0].list.target * 1.5) + this.host.delay;
       const ranges = bufferedRanges(video);
       const burst = bursts.observe(ranges[ranges.length - 1]?.end ?? 0, performance.now() / 1000);
       steerLive(video, ranges, { reserve, skipFrom: reserve + 2 + burst, slowsDown: true });

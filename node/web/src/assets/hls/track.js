@@ -66,6 +66,7 @@ export class Track {
       const { url, segment, isPart } = await this.upcoming();
       if (segment.map && segment.map.pathname !== this.map) await this.change(feeder, segment);
       const bytes = new Uint8Array(await this.load(url));
+      this.player.host.data?.readMp4(bytes);
       blank(bytes, this.leftOut.map(({ id }) => id));
       const ahead = feeder.end;
       await (this.hasSwitched ? this.appendAfterSwitch(feeder, bytes) : feeder.append(bytes));
@@ -88,7 +89,7 @@ export class Track {
   begin() {
     const { segments, holdBack, target } = this.list;
     if (!segments.length) throw Trouble.of('beginning');
-    const wanted = holdBack || target * 1.5;
+    const wanted = (holdBack || target * 1.5) + this.player.host.delay;
     let length = 0;
     for (const segment of [...segments].reverse()) {
       for (let part = segment.parts.length - 1; part >= 0; part -= 1) {

@@ -5,6 +5,7 @@
 import { codecName, isVideoName } from '../common/codecs.js';
 import { Trouble } from '../common/trouble.js';
 import { every } from '../common/waiting.js';
+import { TimedData } from './data.js';
 import { FrameProgress } from './progress.js';
 
 /**
@@ -14,6 +15,7 @@ import { FrameProgress } from './progress.js';
  * @property {() => void} keepFrame to be called before the video's source changes
  * @property {(codecs: string[]) => void} leaveOut reports the codecs that will not be played, while others are
  * @property {(facts: StreamFacts) => void} report
+ * @property {TimedData | null} data takes timed data, if the page wants it
  *
  * @typedef {object} StreamFacts what a transport knows about the stream that it plays
  * @property {boolean} [hasVideo]
@@ -92,7 +94,11 @@ export function runAttempt(name, transport, display, parent, options) {
     };
     every(WATCH_INTERVAL, signal, watch);
     video.addEventListener('loadeddata', watch, { signal });
-    transport({ video, signal, report, leaveOut, keepFrame: () => display.keepFrame() }).then(() => end(Trouble.of('ended')), end);
+    const { onMessage } = display;
+    const roughDate = () => facts.date?.() ?? null;
+    const data = onMessage && new TimedData(video, { signal, isRecording: Boolean(options.isRecording), roughDate }, onMessage);
+    display.data = data;
+    transport({ video, signal, report, leaveOut, data, keepFrame: () => display.keepFrame() }).then(() => end(Trouble.of('ended')), end);
   });
 }
 

@@ -1,8 +1,9 @@
 // @ts-check
 // The player's video and its state: whether it plays, who has paused it, and how old its picture is.
 
-/** @import { WeftPlayerState } from '../weft-player.js' */
+/** @import { WeftMessage, WeftPlayerState } from '../weft-player.js' */
 /** @import { StreamFacts } from './attempt.js' */
+/** @import { TimedData } from './data.js' */
 import { element } from '../common/dom.js';
 import { Trouble } from '../common/trouble.js';
 
@@ -20,6 +21,10 @@ export class Display {
   trouble = null;
   /** @type {StreamFacts} */
   facts = {};
+  /** Gets each message of timed data, if the page wants them. @type {((message: WeftMessage) => void) | null} */
+  onMessage = null;
+  /** @type {TimedData | null} */
+  data = null;
   /** When the picture last moved, by the wall clock, which also runs while the machine sleeps. @type {number | null} */
   movedAt = null;
   /** Whether the viewer wants no playback. Any other pause is undone. */

@@ -29,9 +29,12 @@ const SETTLE_DELAY = 500;
 /** Milliseconds between two requests to a full node for another rendition. */
 const ADMISSION_INTERVAL = 3000;
 
+/** The longest delay in seconds, which is the most that browsers hold WebRTC back. */
+const DELAY_MAX = 4;
+
 /** The attributes that are properties too: those with text, and those that are only present or absent. */
-const TEXT_ATTRIBUTES = { src: 'src', transports: 'transports', smallRendition: 'small-rendition', nodes: 'nodes' };
-const FLAG_ATTRIBUTES = { controls: 'controls', noAudio: 'no-audio' };
+const TEXT_ATTRIBUTES = { src: 'src', transports: 'transports', smallRendition: 'small-rendition', nodes: 'nodes', delay: 'delay' };
+const FLAG_ATTRIBUTES = { controls: 'controls', noAudio: 'no-audio', timedData: 'timed-data' };
 
 /** @typedef {Omit<import('../weft-player.js').WeftPlayerElement, keyof typeof TEXT_ATTRIBUTES | keyof typeof FLAG_ATTRIBUTES>} DeclaredPlayer */
 
@@ -81,6 +84,8 @@ export class WeftPlayer extends HTMLElement {
   get video() { return this.#display.video; }
 
   get paused() { return this.#display.isPaused; }
+
+  get frameDate() { return this.#display.data?.frameDate ?? null; }
 
   /** For Weft's own pages, as are `facts`, `playRecording` and the event `draw`. */
   get trouble() {
@@ -192,6 +197,8 @@ export class WeftPlayer extends HTMLElement {
       display.isPaused = false;
     }
     this.#subject = subject;
+    display.data = null;
+    display.onMessage = this.hasAttribute('timed-data') ? (detail) => this.dispatchEvent(new CustomEvent('data', { detail })) : null;
     const attempt = recording ? () => runAttempt('recording', recording, display, signal, { isRecording: true, acceptsAudioOnly: true })
       : request && liveRounds(request, display, signal);
     if (!attempt) return display.show('stopped', null);
@@ -250,6 +257,8 @@ export class WeftPlayer extends HTMLElement {
       transports: (this.getAttribute('transports') || DEFAULT_TRANSPORTS).toLowerCase().split(/[\s,]+/).filter(Boolean),
       rendition: (isSmall && this.getAttribute('small-rendition')) || '',
       wantsAudio: !this.hasAttribute('no-audio'),
+      wantsData: this.hasAttribute('timed-data'),
+      delay: Math.min(Math.max(Number(this.getAttribute('delay')) || 0, 0), DELAY_MAX),
       hasLoginForm: this.hasAttribute('data-page'),
       nodes: this.getAttribute('nodes')?.split(',').filter(Boolean) ?? null,
     };

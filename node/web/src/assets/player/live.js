@@ -21,6 +21,8 @@ import { playMjpeg, playSocket } from './socket.js';
  * @property {string[]} transports
  * @property {string} rendition preferred to the original
  * @property {boolean} wantsAudio
+ * @property {boolean} wantsData
+ * @property {number} delay the seconds for which frames wait for their messages
  * @property {boolean} hasLoginForm a refusal then shows the form at once, although another protocol might be allowed
  * @property {string[] | null} nodes other nodes for WebRTC; null to stay on this one
  *

@@ -94,18 +94,26 @@ export class SocketFlow {
   }
 }
 
-/** Holds messages while the feeder is busy. */
+/** Holds messages for the player's delay, and while the feeder is busy. */
 class SocketInbox {
   /** @type {(ArrayBuffer | string)[]} */
   #queue = [];
   #bytes = 0;
   #wake = () => {};
 
+  constructor(/** @type {number} */ delay) {
+    this.delay = delay;
+  }
+
   push(/** @type {ArrayBuffer | string} */ data) {
-    this.#queue.push(data);
     this.#bytes += typeof data === 'string' ? 0 : data.byteLength;
     if (this.#bytes > SOCKET_BACKLOG_MAX) throw Trouble.of('still');
-    this.#wake();
+    const enqueue = () => {
+      this.#queue.push(data);
+      this.#wake();
+    };
+    if (this.delay) setTimeout(enqueue, this.delay * 1000);
+    else enqueue();
   }
 
   /** Returns a media type, or all media up to the next one. */
@@ -157,10 +165,15 @@ export async function playSocket(/** @type {LiveHost} */ host) {
     const url = host.url('stream.mp4');
     const taken = Object.entries(SOCKET_CODECS).filter(([, codec]) => (wantsAudio || isVideo(codec)) && canFeed(codec));
     url.searchParams.set('codecs', taken.map(([name]) => name).join());
+    if (host.wantsData) url.searchParams.set('data', '1');
     const connection = childOf(host.signal);
     const own = { ...host, leaveOut, signal: connection.signal };
-    const inbox = new SocketInbox();
-    const fault = await Promise.race([readSocket(own, url, (data) => inbox.push(data)), feedSocket(own, inbox)]);
+    const inbox = new SocketInbox(host.delay);
+    const receive = (/** @type {ArrayBuffer | string} */ data) => {
+      if (typeof data !== 'string') host.data?.readMp4(new Uint8Array(data));
+      inbox.push(data);
+    };
+    const fault = await Promise.race([readSocket(own, url, receive), feedSocket(own, inbox)]);
     connection.abort();
     if (fault === 'lagging') continue;
     if (!wantsAudio) throw Trouble.of('still');

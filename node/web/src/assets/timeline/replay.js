@@ -174,6 +174,7 @@ export class Replay {
       // File dates jitter against the stream's timestamps, and following that would be audible.
       const offset = (chunk.zero - origin) / SECOND;
       if (Math.abs(offset - feeder.buffer.timestampOffset) > 0.05) feeder.buffer.timestampOffset = offset;
+      host.data?.readMp4(media, feeder.buffer.timestampOffset);
       blank(media, leftOut);
       await feeder.append(media, video.currentTime);
       this.#skipGap();

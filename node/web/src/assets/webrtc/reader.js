@@ -11,7 +11,7 @@
 //         element: document.getElementById('video'),  // limits the rendition to this element's size
 //         onTracks: (stream) => { document.getElementById('video').srcObject = stream; },
 //         onTrack: (event) => {},                     // alternatively, one RTCTrackEvent per track
-//         onData: (data, label) => {},                // data channel messages (KLV), as ArrayBuffers
+//         onData: (data, label) => {},                // KLV as ArrayBuffers; with ?data=1, timed data as JSON
 //         onLeftOut: (codecs) => {},                  // the stream's codecs that this browser does not support
 //         onError: (message) => {},                   // a message to show to the user
 //         onState: (state, message) => {},            // connecting, connected, playing, quiet, waiting, failed, closed
@@ -120,7 +120,7 @@ const hiddenCodecs = () => {
  * @property {Element} [element]
  * @property {(stream: MediaStream) => void} [onTracks]
  * @property {(event: RTCTrackEvent) => void} [onTrack]
- * @property {(data: ArrayBuffer, label: string) => void} [onData]
+ * @property {(data: ArrayBuffer | string, label: string) => void} [onData]
  * @property {(event: RTCDataChannelEvent) => void} [onDataChannel]
  * @property {(stats: any[]) => void} [onStats]
  */

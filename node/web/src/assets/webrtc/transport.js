@@ -12,9 +12,11 @@ import { WeftReader } from './reader.js';
 const VIDEO_WAIT = 1000;
 
 /** @type {(host: LiveHost) => Promise<unknown>} */
-export const playWebRtc = ({ video, signal, url, headers, nodes, memory, leaveOut, keepFrame, report }) => new Promise((_, fail) => {
+export const playWebRtc = ({ video, signal, url, headers, nodes, memory, leaveOut, keepFrame, report, data, wantsData, delay }) => new Promise((_, fail) => {
   if (!window.RTCPeerConnection) throw Trouble.of('incapable');
-  const { href } = url('whep');
+  const whep = url('whep');
+  if (wantsData) whep.searchParams.set('data', '1');
+  const { href } = whep;
   const [endpoint, ...others] = memory.get(href) ?? [href, ...nodes ?? []];
   let stream = new MediaStream();
   let frames = 0;
@@ -39,7 +41,12 @@ export const playWebRtc = ({ video, signal, url, headers, nodes, memory, leaveOu
     },
     onRoundFailed: fail,
     onTracks(next) { stream = next; },
-    onTrack: ({ track }) => (track.muted ? track.addEventListener('unmute', trackAdded) : trackAdded()),
+    onTrack({ track, receiver }) {
+      if (delay) receiver.jitterBufferTarget = delay * 1000;
+      if (track.muted) track.addEventListener('unmute', trackAdded);
+      else trackAdded();
+    },
+    onData: (line, label) => label === 'data' && data?.readChannel(String(line)),
     onStats(stats) { frames = sum(stats, 'inbound-rtp', [hasVideo() ? 'framesDecoded' : 'packetsReceived']); },
     onState(state) {
       if (state !== 'waiting') return;
@@ -53,5 +60,6 @@ export const playWebRtc = ({ video, signal, url, headers, nodes, memory, leaveOu
     reader.close();
   });
   report({ session: reader, frames: () => frames });
-  keepLipSync(() => reader.connection, () => !video.paused && !video.muted, signal).catch(fail);
+  // With a delay, both tracks have the time to meet.
+  if (!delay) keepLipSync(() => reader.connection, () => !video.paused && !video.muted, signal).catch(fail);
 });

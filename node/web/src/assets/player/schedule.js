@@ -1,0 +1,56 @@
+// @ts-check
+// Holds messages of timed data until their frames are shown, and knows the dates of those frames. Times are the transport's,
+// in seconds. Dates are in milliseconds.
+
+/** @import { WeftMessage } from '../weft-player.js' */
+
+/** Less than any frame, and more than all rounding. */
+const TOLERANCE = 0.002;
+
+/** Seconds for which passed messages and dates are kept. A recording may seek back within its buffer. */
+const KEPT_SECONDS = 120;
+
+/** Unlike `Date.parse`, it keeps the microseconds. */
+export function parseDate(/** @type {string} */ text) {
+  return Date.parse(text.replace(/\.\d+/, '')) + Number(/\.\d+/.exec(text)?.[0] ?? 0) * 1000;
+}
+
+export class MessageSchedule {
+  /** In order of time. @type {{ time: number, message: WeftMessage, isShown: boolean }[]} */
+  #messages = [];
+  /** In order of arrival. @type {{ time: number, date: number }[]} */
+  #dates = [];
+
+  /** @type {(time: number, message: WeftMessage) => void} */
+  add(time, message) {
+    let at = this.#messages.length;
+    while (at > 0 && this.#messages[at - 1].time > time) at -= 1;
+    this.#messages.splice(at, 0, { time, message, isShown: false });
+  }
+
+  /** @type {(time: number, date: number) => void} */
+  addDate(time, date) {
+    this.#dates.push({ time, date });
+    while (this.#dates[1] && this.#dates[1].time < time - KEPT_SECONDS) this.#dates.shift();
+  }
+
+  /** The date of a time, counted from the last one that is known before it. */
+  dateAt(/** @type {number} */ time) {
+    let at = this.#dates.length - 1;
+    while (at > 0 && this.#dates[at].time > time + TOLERANCE) at -= 1;
+    return at < 0 ? null : this.#dates[at].date + (time - this.#dates[at].time) * 1000;
+  }
+
+  /** Returns the messages up to a time that have not been shown, including those that have come too late. */
+  take(/** @type {number} */ time) {
+    const due = this.#messages.filter((one) => !one.isShown && one.time <= time + TOLERANCE);
+    for (const one of due) one.isShown = true;
+    while (this.#messages[0]?.time < time - KEPT_SECONDS) this.#messages.shift();
+    return due.map(({ message }) => message);
+  }
+
+  /** Skips the messages before a time, and lets the later ones be shown again. */
+  seek(/** @type {number} */ time) {
+    for (const one of this.#messages) one.isShown = one.time < time - TOLERANCE;
+  }
+}
