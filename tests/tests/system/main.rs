@@ -8,6 +8,7 @@ mod auth;
 mod cameras;
 mod chaos;
 mod cluster;
+mod data;
 mod docs;
 mod failover;
 mod forwarding;

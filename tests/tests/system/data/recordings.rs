@@ -1,0 +1,98 @@
+//! Timed data in recordings: `GET /data`, exports, and other programs that read the files.
+
+use std::net::SocketAddr;
+use std::path::Path;
+use std::process::Command;
+
+use serde_json::Value;
+use weft_tests::cluster::{Cluster, Setup};
+use weft_tests::deadline::Deadline;
+use weft_tests::{http, tools};
+
+use super::{Drone, EventReader, boxes, numbers, post, setup};
+use crate::recording::{files, playback_address};
+
+const RECORD: &str = "record: yes, recordPath: 'r/%path/%Y-%m-%d_%H-%M-%S-%f'";
+
+fn recorded(playback: SocketAddr, query: &str) -> Vec<Value> {
+    let response = http::get(playback, &format!("/data?path=cam&{query}")).unwrap();
+    assert_eq!(response.status, 200, "{}", response.body);
+    serde_json::from_str(&response.body).unwrap()
+}
+
+/// The frames that ffmpeg decodes without an error.
+fn count_frames(input: &Path) -> usize {
+    let mut ffmpeg = Command::new(tools::ffmpeg());
+    ffmpeg.args(["-loglevel", "error", "-xerror", "-i"]).arg(input).args(["-f", "framecrc", "-"]);
+    tools::run(&mut ffmpeg).lines().filter(|line| line.starts_with("0,")).count()
+}
+
+#[test]
+fn recording_has_the_messages_as_sent() {
+    let _limit = Deadline::seconds(120);
+    let folder = tempfile::tempdir().unwrap();
+    let (playback, playback_keys) = playback_address();
+    let drone = Drone::start();
+    let keys = format!("{}, {RECORD}, recordSegmentDuration: 2s, recordCopies: 2", drone.keys());
+    let mut cluster = Cluster::with(&[setup("a", &keys), setup("b", &keys).with(&playback_keys), setup("c", &keys)]);
+    cluster.wait_readable("cam");
+    let copies = |cluster: &Cluster| {
+        cluster.nodes[1..].iter().flat_map(|node| files(&node.data().with_file_name("r/cam"))).count()
+    };
+    cluster.wait("a copy", |cluster| copies(cluster) > 1);
+
+    // A detector describes frames that have passed.
+    let mut reader = EventReader::start(cluster.nodes[0].hls_address(), "");
+    let frames = reader.wait("three seconds", |all| all.len() >= 30);
+    for (number, frame) in (0..).zip(&frames) {
+        let mut message = boxes(number);
+        message["date"] = frame["date"].clone();
+        assert_eq!(post(cluster.nodes[2].hls_address(), &message).status, 204);
+    }
+    let live = reader.wait("later frames", |all| all.len() >= 2 * frames.len() + 40);
+    let named = |all: &[Value], name: &str| Vec::from_iter(all.iter().filter(|it| it["name"] == name).cloned());
+    let date = |index: usize| frames[index]["date"].as_str().unwrap();
+    let interval = format!("start={}&end={}", date(5), date(25));
+    cluster.wait("the messages", |_| numbers(&recorded(playback, &interval)).len() == 20);
+    let stored = recorded(playback, &interval);
+    assert_eq!(named(&stored, "boxes"), named(&live, "boxes")[5..25]);
+    assert_eq!(named(&stored, "klv"), frames[5..25]);
+    assert_eq!(recorded(playback, &format!("{interval}&name=captions")), [] as [Value; 0]);
+
+    let export = folder.path().join("export.mp4");
+    let url = format!("http://{playback}/get?path=cam&start={}&duration=2", date(5));
+    tools::run(Command::new("curl").args(["--silent", "--fail", "--noproxy", "*", &url, "--output"]).arg(&export));
+    let bytes = std::fs::read(&export).unwrap();
+    let count = |text: &str| bytes.windows(text.len()).filter(|window| *window == text.as_bytes()).count();
+    assert_eq!(count("urn:misb:KLV:bin:1910.1"), 20);
+    assert!(count_frames(&export) >= 20);
+
+    cluster.nodes[0].kill();
+    cluster.wait("the copy to serve them", |_| named(&recorded(playback, ""), "boxes") == named(&live, "boxes"));
+}
+
+#[test]
+fn long_other_programs_play_an_unclosed_file_with_data() {
+    let old = tools::last_release();
+    let _limit = Deadline::seconds(120);
+    let drone = Drone::start();
+    let (playback, playback_keys) = playback_address();
+    let mut cluster = Cluster::with(&[setup("a", &format!("{}, {RECORD}", drone.keys())).with(&playback_keys)]);
+    cluster.wait_readable("cam");
+    cluster.wait("four seconds", |_| recorded(playback, "").len() >= 40);
+    cluster.nodes[0].kill();
+    let root = cluster.nodes[0].data().with_file_name("r");
+    let frames = files(&root.join("cam")).iter().map(|file| count_frames(file)).sum::<usize>();
+    assert!(frames >= 35, "{frames}");
+
+    let (playback, playback_keys) = playback_address();
+    let keys = format!("recordPath: '{}/%path/%Y-%m-%d_%H-%M-%S-%f'", root.display());
+    let setup = Setup::new("old").with(&playback_keys).with_path("cam", &keys);
+    let mut last_release = Cluster::configure(weft_tests::cluster::Timers::Real, &[setup]);
+    last_release.nodes[0].set_program(Some(old));
+    last_release.nodes[0].start();
+    last_release.wait_formed();
+    let spans = http::get(playback, "/list?path=cam").unwrap().json();
+    assert_eq!(spans.as_array().map(Vec::len), Some(1), "{spans}");
+    assert_eq!(count_frames(Path::new(spans[0]["url"].as_str().unwrap())), frames);
+}
