@@ -129,15 +129,23 @@ fn long_key_is_refused_beside_the_last_release() {
     let _limit = Deadline::seconds(120);
     let users = USERS.lines().take(2).collect::<Vec<_>>().join("\n");
     let mut cluster = Cluster::configure(Timers::Real, &["a", "b", "c"].map(|name| Setup::new(name).with(&users)));
-    cluster.nodes[2].set_program(Some(old));
-    cluster.nodes.iter_mut().for_each(|node| node.start());
+    for node in &mut cluster.nodes {
+        node.set_program(Some(old.clone()));
+        node.start();
+    }
     cluster.wait_formed();
+    let upgrade = |cluster: &mut Cluster, index: usize| {
+        cluster.nodes[index].terminate();
+        cluster.nodes[index].set_program(None);
+        cluster.nodes[index].start();
+        cluster.wait_formed();
+    };
+    upgrade(&mut cluster, 0);
+    upgrade(&mut cluster, 1);
     let add =
         |cluster: &Cluster| cluster.nodes[0].send("POST", "/v3/config/paths/add/cam", &json!({"data": ["boxes"]}));
     let refusal = add(&cluster);
     assert!(refusal.status == 400 && refusal.body.contains("upgrade c"), "{}", refusal.body);
-    cluster.nodes[2].terminate();
-    cluster.nodes[2].set_program(None);
-    cluster.nodes[2].start();
+    upgrade(&mut cluster, 2);
     cluster.wait("the key to be accepted", |cluster| add(cluster).status == 200);
 }
