@@ -1,18 +1,15 @@
 //! Walks through the fragments of a span, and finds the samples of an interval in them.
 
 use std::collections::VecDeque;
-use std::ops::Range;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use weft_proto::media::TimedMessage;
-use weft_proto::mp4::{self, Movie, Sample, TrackEntry};
+use weft_proto::mp4::{Movie, Sample, TrackEntry};
 use weft_proto::recording::{Clip, ClipSample, PlacedSegment, Span};
 use weft_proto::wire::recording::StoredFragment;
 
 use super::aac::OutputTracks;
 use super::body::{MediaFiles, MediaPart};
-use super::data::read_block;
 use super::query::PlaybackAudio;
 use super::scan::ScanCache;
 use super::seek;
@@ -41,8 +38,6 @@ pub(super) struct ClipReader {
     pub(super) keyframe_date: Option<i64>,
     /// Until then, the date of each keyframe by its segment and offset. A clip changes the times of its first frames.
     keyframes: Vec<((usize, u64), i64)>,
-    /// The messages that have been passed, each with its time in the clip. `None` unless they are wanted.
-    messages: Option<Vec<(TimedMessage, i64)>>,
 }
 
 /// The read position in one segment.
@@ -56,8 +51,6 @@ struct SegmentCursor {
     /// The number of fragments to read next. It doubles, so that a short clip reads little beyond its end.
     batch: usize,
     is_over: bool,
-    /// Where the last fragment may have messages.
-    block: Range<u64>,
 }
 
 impl ClipReader {
@@ -81,18 +74,7 @@ impl ClipReader {
             scans: state.scans.clone(),
             keyframe_date: None,
             keyframes: Vec::new(),
-            messages: None,
         })
-    }
-
-    /// Also reads timed data, for [`Self::take_messages`].
-    pub(super) fn with_messages(self) -> Self {
-        Self { messages: Some(Vec::new()), ..self }
-    }
-
-    /// The messages of the clip that were stored with the samples so far, each with its time in the clip.
-    pub(super) fn take_messages(&mut self) -> Vec<(TimedMessage, i64)> {
-        self.messages.as_mut().map(std::mem::take).unwrap_or_default()
     }
 
     /// After the last sample: the date up to which a recording that is still growing will not change. `None` if that
@@ -126,26 +108,12 @@ impl ClipReader {
             let Some(samples) = self.next_fragment().await? else { break };
             let index = self.opened - 1;
             self.note_keyframes(index, &samples);
-            self.read_messages(index).await?;
             let selected = self.clip.select(index, self.segments[index].shift_micros, samples);
             if !selected.is_empty() {
                 return Ok(Some(selected));
             }
         }
         Ok(Some(self.clip.finish()).filter(|rest| !rest.is_empty()))
-    }
-
-    async fn read_messages(&mut self, index: usize) -> Result<(), ArchiveError> {
-        let Some((messages, cursor)) = self.messages.as_mut().zip(self.cursor.as_ref()) else { return Ok(()) };
-        let placed = &self.segments[index];
-        let shift = placed.shift_micros.saturating_sub(placed.segment.summary.start_micros);
-        for message in read_block(&cursor.segment, cursor.block.clone()).await? {
-            let micros = message.date.unix_micros().saturating_add(shift);
-            if (placed.floor_micros.unwrap_or(0)..self.duration_micros).contains(&micros) {
-                messages.push((message, micros));
-            }
-        }
-        Ok(())
     }
 
     fn note_keyframes(&mut self, segment: usize, samples: &[Sample]) {
@@ -199,7 +167,6 @@ impl SegmentCursor {
             end_micros: 0,
             batch: FIRST_BATCH,
             is_over: false,
-            block: 0..0,
         })
     }
 
@@ -224,7 +191,6 @@ impl SegmentCursor {
                 && let Ok(samples) = self.movie.samples(&moof, offset, &data)
             {
                 self.offset = data.end;
-                self.block = mp4::message_block_range(&samples, &data);
                 self.end_micros = samples.iter().map(|it| self.movie.end_micros(it)).fold(self.end_micros, i64::max);
                 return Ok(Some(samples));
             }

@@ -9,10 +9,11 @@ use bytes::Bytes;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use hyper::header::CONTENT_TYPE;
 use weft_cluster::stream::{MESSAGE_AGE_MAX, MESSAGE_LEAD_MAX};
+use weft_proto::id::PathName;
 use weft_proto::limits::MESSAGE_BLOCK_BYTES_MAX;
 use weft_proto::media::TimedMessage;
 use weft_proto::mp4::{self, Movie};
-use weft_proto::recording::{GapPolicy, RecordingFormat};
+use weft_proto::recording::{GapPolicy, PlacedSegment, RecordingFormat};
 use weft_proto::time::WallClock;
 use weft_proto::wire::recording::StoredFragment;
 use weft_serve::data::{MessageJson, NameFilter};
@@ -36,9 +37,13 @@ const FRAGMENTS_AT_ONCE: usize = 64;
 /// A message is stored with the part that is written next, whose frames may have waited this long for their audio.
 const PART_LAG_MICROS: i64 = 15_000_000;
 
+/// How far before and after the frame of its date a message can be stored.
+const EARLY_MICROS_MAX: i64 = MESSAGE_LEAD_MAX.as_micros() as i64 + PART_LAG_MICROS;
+const LATE_MICROS_MAX: i64 = MESSAGE_AGE_MAX.as_micros() as i64 + PART_LAG_MICROS;
+
 /// Walks through the files that may have messages of an interval.
-struct MessageReader {
-    /// The dates of the frames with which such messages can have been stored.
+pub(super) struct MessageReader {
+    /// The dates of the frames with which such messages can have been stored, as far as they are unread.
     stored: Range<i64>,
     /// Each with the offset at which to begin.
     segments: VecDeque<(LocatedSegment, u64)>,
@@ -54,21 +59,7 @@ struct MessageReader {
 pub(super) async fn respond(state: &PlaybackState, query: &str, permit: Permit) -> Result<Response, PlaybackError> {
     let (wanted, names) = (query::list_interval(query)?, NameFilter::of_query(query));
     let slot = DownloadSlot::take(state)?;
-    let stored = wanted.start.saturating_sub(MESSAGE_LEAD_MAX.as_micros() as i64 + PART_LAG_MICROS)
-        ..wanted.end.saturating_add(MESSAGE_AGE_MAX.as_micros() as i64 + PART_LAG_MICROS);
-    let timeline = PathTimeline::load(&state.archive, OverlapQuery::new(&permit.path, stored.clone())).await?;
-    let mut segments = VecDeque::new();
-    for placed in timeline.spans(GapPolicy::Skip).iter().flat_map(|span| span.layout().0) {
-        if placed.segment.format() == RecordingFormat::Fmp4 {
-            let micros = stored.start.saturating_sub(placed.segment.summary.start_micros);
-            let offset = match micros {
-                ..=0 => 0,
-                _ => seek::offset(&state.scans, &placed.segment, &read_movie(&placed.segment).await?, micros).await?,
-            };
-            segments.push_back((placed.segment, offset));
-        }
-    }
-    let reader = MessageReader::new(stored, segments);
+    let (reader, timeline) = MessageReader::open(state, &permit.path, &wanted).await?;
     let batches = stream::try_unfold(reader, async |mut reader| {
         Ok::<_, ArchiveError>(reader.next().await?.map(|batch| (batch, reader)))
     });
@@ -86,19 +77,42 @@ pub(super) async fn respond(state: &PlaybackState, query: &str, permit: Permit) 
 }
 
 impl MessageReader {
-    fn new(stored: Range<i64>, segments: VecDeque<(LocatedSegment, u64)>) -> Self {
-        Self {
+    /// Prepares to read at least the messages with these dates. Also returns the timeline that it has looked up.
+    pub(super) async fn open(
+        state: &PlaybackState,
+        path: &PathName,
+        wanted: &Range<i64>,
+    ) -> Result<(Self, PathTimeline), ArchiveError> {
+        let stored = wanted.start.saturating_sub(EARLY_MICROS_MAX)..wanted.end.saturating_add(LATE_MICROS_MAX);
+        let timeline = PathTimeline::load(&state.archive, OverlapQuery::new(path, stored.clone())).await?;
+        let mut segments = VecDeque::new();
+        for PlacedSegment { segment, .. } in timeline.spans(GapPolicy::Skip).iter().flat_map(|span| span.layout().0) {
+            if segment.format() == RecordingFormat::Fmp4 {
+                let offset = match stored.start.saturating_sub(segment.summary.start_micros) {
+                    ..=0 => 0,
+                    micros => seek::offset(&state.scans, &segment, &read_movie(&segment).await?, micros).await?,
+                };
+                segments.push_back((segment, offset));
+            }
+        }
+        let reader = Self {
             stored,
             segments,
             movie: None,
             earlier: HashSet::new(),
             repeatable: Vec::new(),
             hasher: RandomState::new(),
-        }
+        };
+        Ok((reader, timeline))
+    }
+
+    /// The date before which all messages have been returned.
+    pub(super) const fn complete_before(&self) -> i64 {
+        self.stored.start.saturating_sub(LATE_MICROS_MAX)
     }
 
     /// The messages of the next fragments; `None` at the end.
-    async fn next(&mut self) -> Result<Option<Vec<TimedMessage>>, ArchiveError> {
+    pub(super) async fn next(&mut self) -> Result<Option<Vec<TimedMessage>>, ArchiveError> {
         let Some((segment, offset)) = self.segments.front_mut() else { return Ok(None) };
         let movie = match &mut self.movie {
             Some(movie) => movie,
@@ -115,6 +129,7 @@ impl MessageReader {
             }
             ranges.push(mp4::message_block_range(&samples, data));
             *offset = data.end;
+            self.stored.start = end.unwrap_or(self.stored.start);
         }
         let segment = &*segment;
         let blocks = stream::iter(ranges).map(|range| read_block(segment, range)).buffered(READS_AT_ONCE);
@@ -145,7 +160,7 @@ impl MessageReader {
     /// The earliest date of a message in the segment at this place in the queue.
     fn repeated_from(&self, index: usize) -> i64 {
         let start = self.segments.get(index).map_or(i64::MAX, |(segment, _)| segment.summary.start_micros);
-        start.saturating_sub(MESSAGE_AGE_MAX.as_micros() as i64 + PART_LAG_MICROS)
+        start.saturating_sub(LATE_MICROS_MAX)
     }
 }
 

@@ -14,6 +14,7 @@ use weft_serve::data::MessageJson;
 use weft_serve::session::permit::Permit;
 
 use super::body::{DownloadSlot, MediaPart, Piece};
+use super::clip_messages::ClipMessages;
 use super::clip_reader::ClipReader;
 use super::error::PlaybackError;
 use super::request::PlaybackRequest;
@@ -23,6 +24,14 @@ use crate::archive::{ArchiveError, LocatedSegment};
 /// The samples that are looked up before their media is read: about a minute of video with audio.
 const LOOKAHEAD_SAMPLES: usize = 4096;
 
+/// The state of one download.
+struct FragmentedExport {
+    reader: ClipReader,
+    messages: ClipMessages,
+    /// The number of the last fragment.
+    sequence: u32,
+}
+
 /// Finds the first samples, and returns a response that streams the span.
 pub(super) async fn respond(
     state: &PlaybackState,
@@ -31,26 +40,29 @@ pub(super) async fn respond(
     permit: Permit,
 ) -> Result<Response, PlaybackError> {
     let slot = DownloadSlot::take(state)?;
-    let reader = ClipReader::open(state, span, Clip::fragmented, request.audio(&permit.path)?).await?;
-    let mut reader = reader.with_messages();
+    let mut reader = ClipReader::open(state, span, Clip::fragmented, request.audio(&permit.path)?).await?;
     let part = reader.next().await?.ok_or(PlaybackError::NoSegments)?;
     let headers = [(CONTENT_TYPE, "video/mp4"), (ACCEPT_RANGES, "none")];
     if request.is_head() {
         // A stream has no length, whereas an empty body would be announced as one of zero bytes.
         return Ok((headers, Body::from_stream(stream::empty::<Result<Bytes, ArchiveError>>())).into_response());
     }
+    // Finding messages takes a second pass over the fragments, which most paths have no use for.
+    let messages = match request.may_have_data(&permit.path) {
+        true => ClipMessages::open(state, &permit.path, span).await?,
+        false => ClipMessages::default(),
+    };
     let mut first = vec![Piece::Generated(mp4::init_of(&reader.tracks.entries, Some(reader.duration_micros)))];
-    first.extend(event_boxes(reader.take_messages()));
-    first.extend(fragment(1, &reader.tracks.entries, part));
-    // Damage that is found before the headers are sent can still be reported as a gap.
-    let mut sequence = 1;
-    look_ahead(&mut reader, &mut sequence, &mut first).await?;
     let files = reader.files();
-    let content = stream::try_unfold((reader, sequence, first), |(mut reader, mut sequence, mut pieces)| async move {
+    let mut export = FragmentedExport { reader, messages, sequence: 0 };
+    export.add(part, &mut first).await?;
+    // Damage that is found before the headers are sent can still be reported as a gap.
+    export.look_ahead(&mut first).await?;
+    let content = stream::try_unfold((export, first), |(mut export, mut pieces)| async move {
         if pieces.is_empty() {
-            look_ahead(&mut reader, &mut sequence, &mut pieces).await?;
+            export.look_ahead(&mut pieces).await?;
         }
-        Ok::<_, ArchiveError>((!pieces.is_empty()).then(|| (pieces, (reader, sequence, Vec::new()))))
+        Ok::<_, ArchiveError>((!pieces.is_empty()).then(|| (pieces, (export, Vec::new()))))
     });
     let body = slot.stream(permit, content.map_ok(move |pieces| files.clone().read(pieces)).try_flatten());
     Ok((headers, body).into_response())
@@ -71,15 +83,25 @@ pub(super) fn event_boxes(messages: impl IntoIterator<Item = (TimedMessage, i64)
     })
 }
 
-async fn look_ahead(reader: &mut ClipReader, sequence: &mut u32, pieces: &mut Vec<Piece>) -> Result<(), ArchiveError> {
-    let mut count = 0;
-    while count < LOOKAHEAD_SAMPLES
-        && let Some(part) = reader.next().await?
-    {
-        *sequence = sequence.wrapping_add(1);
-        count += part.samples.len();
-        pieces.extend(event_boxes(reader.take_messages()));
-        pieces.extend(fragment(*sequence, &reader.tracks.entries, part));
+impl FragmentedExport {
+    async fn look_ahead(&mut self, pieces: &mut Vec<Piece>) -> Result<(), ArchiveError> {
+        let mut count = 0;
+        while count < LOOKAHEAD_SAMPLES {
+            let Some(part) = self.reader.next().await? else {
+                pieces.extend(event_boxes(self.messages.until(i64::MAX).await?));
+                break;
+            };
+            count += part.samples.len();
+            self.add(part, pieces).await?;
+        }
+        Ok(())
     }
-    Ok(())
+
+    async fn add(&mut self, part: MediaPart, pieces: &mut Vec<Piece>) -> Result<(), ArchiveError> {
+        let tracks = &self.reader.tracks.entries;
+        self.sequence = self.sequence.wrapping_add(1);
+        pieces.extend(event_boxes(self.messages.before(&part.samples, tracks).await?));
+        pieces.extend(fragment(self.sequence, tracks, part));
+        Ok(())
+    }
 }

@@ -24,6 +24,7 @@ mod aac;
 mod audit;
 mod body;
 mod chunk;
+mod clip_messages;
 mod clip_reader;
 mod data;
 mod error;

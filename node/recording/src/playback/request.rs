@@ -314,6 +314,11 @@ impl PlaybackRequest {
         Ok(if converts { wanted } else { PlaybackAudio::Original })
     }
 
+    /// Whether the path carries timed data, or has been removed and may have done so.
+    pub(super) fn may_have_data(&self, path: &PathName) -> bool {
+        self.config.path(path).is_none_or(|(_, path)| !path.data_names.is_empty())
+    }
+
     pub(super) fn is_head(&self) -> bool {
         self.head.method == Method::HEAD
     }

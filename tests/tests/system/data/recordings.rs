@@ -66,6 +66,7 @@ fn recording_has_the_messages_as_sent() {
     let count = |text: &str| bytes.windows(text.len()).filter(|window| *window == text.as_bytes()).count();
     assert_eq!(count("urn:misb:KLV:bin:1910.1"), 20);
     assert!(count_frames(&export) >= 20);
+    assert_eq!(count(r#"{"name":"boxes""#), 20, "these were posted after the export's end");
 
     cluster.nodes[0].kill();
     cluster.wait("the copy to serve them", |_| named(&recorded(playback, ""), "boxes") == named(&live, "boxes"));
