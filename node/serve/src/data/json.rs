@@ -7,6 +7,7 @@ use base64::engine::general_purpose::STANDARD;
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::value::{RawValue, to_raw_value};
 use weft_base::clock::{from_unix_micros, rfc3339};
+use weft_cluster::limits::{MESSAGE_BYTES_PER_SECOND_MAX, MESSAGES_PER_SECOND_MAX};
 use weft_cluster::stream::PostedMessage;
 use weft_proto::media::message::names;
 use weft_proto::media::{MessageContent, MessageFormat, TimedMessage};
@@ -16,7 +17,7 @@ use weft_proto::time::{WallClock, parse_iso8601};
 
 /// A message as it is posted and read.
 #[derive(Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
+#[serde(deny_unknown_fields, expecting = "an object with `name` and `data`")]
 pub struct MessageJson {
     name: String,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -63,7 +64,14 @@ impl MessageJson {
             true => serde_json::from_str(body),
             false => serde_json::from_str(body).map(|one: Self| vec![one]),
         };
-        list.map_err(|error| format!("invalid message: {error}"))?.into_iter().map(Self::into_posted).collect()
+        let list: Vec<Self> = list.map_err(|error| format!("invalid message: {error}"))?;
+        let post: Vec<_> = list.into_iter().map(Self::into_posted).collect::<Result<_, _>>()?;
+        // The limit of the rate would refuse it too, but with a status that invites another try.
+        let bytes: usize = post.iter().map(|message| message.content.payload.len()).sum();
+        if post.len() > MESSAGES_PER_SECOND_MAX || bytes > MESSAGE_BYTES_PER_SECOND_MAX {
+            return Err(format!("a list has at most {MESSAGES_PER_SECOND_MAX} messages and 256 KB"));
+        }
+        Ok(post)
     }
 
     fn into_posted(self) -> Result<PostedMessage, String> {
@@ -74,11 +82,14 @@ impl MessageJson {
             micros.map(Duration::from_micros).ok_or("`duration` must not be negative")
         });
         let (format, payload) = match (self.data, self.base64) {
+            // KLV that was read has both, and can be posted again.
+            (Some(_), Some(_)) if self.name != names::KLV => {
+                return Err("a message has `data` or `base64`, but not both".to_owned());
+            }
             (data, _) if self.name == names::CAPTIONS => {
                 let text = data.and_then(|data| serde_json::from_str::<String>(data.get()).ok());
                 (MessageFormat::Text, text.ok_or("`data` of `captions` must be a string")?.into_bytes())
             }
-            // KLV that was read has both, and can be posted again.
             (_, Some(text)) => (MessageFormat::Binary, STANDARD.decode(text).map_err(|_| "`base64` is not Base64")?),
             (Some(data), None) => (MessageFormat::Json, data.get().into()),
             (None, None) => return Err("a message needs `data` or `base64`".to_owned()),
@@ -179,6 +190,8 @@ mod tests {
     fn mistakes_are_named() {
         for (body, word) in [
             (r#"{"name":"a"}"#, "`data` or `base64`"),
+            (r#"{"name":"a","data":1,"base64":"AA=="}"#, "not both"),
+            ("null", "an object"),
             (r#"{"data":1}"#, "`name`"),
             (r#"{"name":"a","data":1,"time":3}"#, "`time`"),
             (r#"{"name":"a","data":1,"date":"today"}"#, "`date`"),

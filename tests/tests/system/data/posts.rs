@@ -62,7 +62,7 @@ fn bad_posts_are_refused_with_their_cause() {
         (json!({"name": "boxes", "data": 1, "language": "a b"}), 400, "`language`"),
         (large(70_000), 400, "64 KB"),
         (large(600_000), 413, "512 KB"),
-        (Value::from_iter((0..201).map(boxes)), 429, "200 messages"),
+        (Value::from_iter((0..201).map(boxes)), 400, "200 messages"),
         (json!("text"), 400, "invalid message"),
     ] {
         let body = if body.is_object() { json!([boxes(7), body]) } else { body };
@@ -74,6 +74,7 @@ fn bad_posts_are_refused_with_their_cause() {
     assert_eq!(http::get(hls, "/plain/data.sse").unwrap().status, 400);
     assert_eq!(post(hls, &json!([large(65_000), large(65_000), boxes(0)])).status, 204);
     expect_all(std::slice::from_mut(&mut reader), 1);
+    cluster.wait("the limit of the rate", |_| post(hls, &Value::from_iter((0..200).map(boxes))).status == 429);
 }
 
 #[test]
