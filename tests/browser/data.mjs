@@ -1,6 +1,6 @@
 // Checks that players pair timed data with its frames.
 //
-//     node data.mjs HLS_PORT_URL PLAYBACK_URL FOLDER_FOR_SCREENSHOTS
+//     node data.mjs HLS_PORT_URL PLAYBACK_URL API_URL FOLDER_FOR_SCREENSHOTS
 //
 // Each frame of `cam` shows its number as eight bars, and the last byte of its KLV is that number.
 
@@ -9,8 +9,8 @@ import { readFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import { openConsole } from './steps.mjs';
 
-const [hls, playback, folder] = process.argv.slice(2);
-const { page, until, run } = await openConsole(folder, 'data');
+const [hls, playback, api, folder] = process.argv.slice(2);
+const { page, until, go, shot, run } = await openConsole(folder, 'data');
 const HLS_JS = readFileSync(new URL('node_modules/hls.js/dist/hls.min.js', import.meta.url));
 
 /** A busy browser drops a frame now and then, so only this many in a row must match. */
@@ -41,7 +41,7 @@ await page.evaluateOnNewDocument(() => {
   };
   window.notePairs = (player) =>
     player.addEventListener('data', ({ detail: { name, date, data, base64 } }) => {
-      const number = name === 'klv' ? atob(base64).charCodeAt(19) : data.number;
+      const number = name === 'klv' ? atob(base64).charCodeAt(19) : Number(data[0]?.label);
       window.pairs.push({
         name,
         number,
@@ -68,7 +68,8 @@ async function detect() {
     for (const { date, base64 } of lines
       .filter((line) => line.startsWith('data: '))
       .map((line) => JSON.parse(line.slice(6)))) {
-      await post({ name: 'boxes', date, data: { number: atob(base64).charCodeAt(19) } });
+      const label = String(atob(base64).charCodeAt(19));
+      await post({ name: 'boxes', date, data: [{ x: 0.25, y: 0.25, width: 0.5, height: 0.5, label }] });
     }
   }
 }
@@ -134,6 +135,22 @@ async function playWithHlsJs(url) {
 
 const recordingStart = async () => (await (await fetch(`${playback}/list?path=cam`)).json())[0].start;
 
+/** Waits until the console's player pairs boxes with frames, and the left edge of one is drawn. */
+async function expectDrawnBoxes(hash) {
+  await page.goto('about:blank');
+  await page.goto(`${api}/console/`);
+  await go(hash);
+  await page.waitForSelector('canvas.boxes');
+  await page.evaluate(() => window.notePairs(document.querySelector('.camera weft-player')));
+  await expectPairs('boxes');
+  await until(() => {
+    const canvas = document.querySelector('canvas.boxes');
+    const alpha = (x) => canvas.getContext('2d').getImageData(x * canvas.width, canvas.height / 2, 1, 1).data[3];
+    return alpha(0.25) > 0 && alpha(0.5) === 0;
+  });
+  await shot('console');
+}
+
 await run({
   WebRTC: () => playWithElement('webrtc'),
   WebSocket: () => playWithElement('websocket'),
@@ -141,4 +158,9 @@ await run({
   'hls.js': () => playWithHlsJs(`${hls}/cam/index.m3u8`),
   'hls.js in a replay': async () =>
     playWithHlsJs(`${playback}/get?path=cam&start=${await recordingStart()}&duration=20&format=hls`),
+  'the console': () => expectDrawnBoxes('path?path=cam'),
+  "the console's timeline": async () => {
+    const at = new Date(Date.parse(await recordingStart()) + 10000).toISOString();
+    await expectDrawnBoxes(`path?path=cam&at=${at}`);
+  },
 });

@@ -77,6 +77,8 @@ struct ViewerPathView {
     offline_since: Option<Timestamp>,
     /// The codecs.
     tracks: Vec<String>,
+    /// The names of its timed data.
+    data_names: Vec<String>,
     /// The `state` of its `recordState`.
     recording: String,
     /// How long new recordings stay on the disks; 0 is for ever.
@@ -260,6 +262,7 @@ async fn describe(
         ready: state["ready"] == true,
         offline_since: None,
         tracks: serde_json::from_value(state["tracks"].clone()).unwrap_or_default(),
+        data_names: in_force.config.path(path).map(|(_, config)| config.data_names.clone()).unwrap_or_default(),
         recording: state["recordState"]["state"].as_str().unwrap_or_default().to_owned(),
         retention_seconds: in_force.config.record(path).delete_after.unwrap_or_default().as_secs(),
         small_rendition: smaller.map(|rendition| rendition.name),

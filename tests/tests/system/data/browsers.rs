@@ -17,7 +17,8 @@ fn messages_meet_their_frames_in_browser() {
     let cluster = Cluster::with(&[setup("a", &keys), setup("b", &keys).with(&playback_keys)]);
     cluster.wait_readable("cam");
     let mut command = script("data.mjs");
-    command.args([cluster.nodes[1].hls_address(), playback].map(|address| format!("http://{address}")));
+    let addresses = [cluster.nodes[1].hls_address(), playback, cluster.nodes[1].api_address()];
+    command.args(addresses.map(|address| format!("http://{address}")));
     command.arg(tools::target().join("screenshots"));
     finish_script(command, 220);
 }

@@ -17,6 +17,7 @@ const FILES: &[(&str, &str)] = files!(
     "shell/actions.js" "shell/api.js" "shell/change.js" "shell/connection.js" "shell/differences.js" "shell/dom.js"
     "shell/fields.js" "shell/format.js" "shell/lists.js" "shell/loaded.js" "shell/main.js" "shell/menu.js"
     "shell/other-nodes.js" "shell/review.js" "shell/revocable.js" "shell/route.js" "shell/titles.js"
+    "cameras/boxes.js"
     "cameras/camera.js" "cameras/camera-form.js" "cameras/camera-trial.js" "cameras/cameras.js" "cameras/discovery.js"
     "cameras/forwards.js" "cameras/path-form.js" "cameras/path-name.js" "cameras/sub-stream.js" "cameras/thumbnails.js"
     "cameras/tiles.js" "cameras/wall.js"

@@ -61,7 +61,7 @@ export interface Frame {
 export interface Camera {
   name: string; title: string; actions: string[]; linkActions: string[]; ready: boolean; tracks: string[]; recording: string; smallRendition: string | null;
   kind?: 'camera' | 'rendition' | 'footage'; original?: string | null; formerNames?: string[]; retentionSeconds?: number; offlineSince?: string | null;
-  hasFootage?: boolean;
+  hasFootage?: boolean; dataNames?: string[];
   problems?: { code: string; title: string; since: string; cause: string | null }[];
 }
 

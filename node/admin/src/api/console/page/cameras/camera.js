@@ -6,6 +6,7 @@
 /** @import { Camera, Child, RecordingStatus, Viewer } from '../types.js' */
 import { reporting } from '../shell/actions.js';
 import { authorizationHeader, credentials, get, nodeUrl } from '../shell/api.js';
+import { boxesOf } from './boxes.js';
 import { editCamera } from './camera-form.js';
 import { liveSource, problemNote, recordingMark } from './cameras.js';
 import { alert, badge, h, redraw } from '../shell/dom.js';
@@ -27,11 +28,16 @@ const ADDRESS_INTERVAL = 1000;
 /** Milliseconds between two requests for the state of the disks. */
 const STATUS_INTERVAL = 60000;
 
+/** Seconds by which the picture waits for a detector's boxes. */
+const BOXES_DELAY = '0.5';
+
 /** The open timeline, and the `at` that this page has last read or written. @type {{ timeline: Timeline, path: string, at: string, timer: number } | null} */
 let open = null;
 
 /** The timeline changes it too, so it is not redrawn. @type {WeftPlayer | null} */
 let player = null;
+/** @type {HTMLCanvasElement | null} */
+let boxes = null;
 
 /** @type {Loaded<Viewer>} */
 const others = new Loaded();
@@ -53,6 +59,7 @@ export function cameraPage(viewer, state, moreActions) {
   const isGone = camera.kind === 'footage';
   const isManaged = isAdministrator && !isGone;
   player ??= /** @type {WeftPlayer} */ (h('weft-player', { controls: true }));
+  boxes ??= boxesOf(player);
   const timeline = camera.actions.includes('playback') ? timelineOf(camera, viewer, player) : null;
   const isReplaying = Boolean(timeline?.replay.isActive);
   const hasTimeline = timeline !== null && !timeline.root.hidden;
@@ -83,9 +90,13 @@ function picture(camera, player, timeline) {
   const showsLive = mayWatch && !(camera.kind === 'footage' && hasTimeline);
   player.authorization = authorizationHeader();
   for (const [name, value] of Object.entries(liveSource(camera))) player.setAttribute(name, showsLive ? value : '');
-  if (timeline?.replay.isActive) return slot('player');
+  const hasBoxes = camera.dataNames?.includes('boxes') ?? false;
+  player.toggleAttribute('timed-data', Boolean(camera.dataNames?.length));
+  player.setAttribute('delay', hasBoxes ? BOXES_DELAY : '');
+  const video = [slot('player'), hasBoxes && slot('boxes')];
+  if (timeline?.replay.isActive) return video;
   const note = problemNote(camera);
-  if (showsLive) return [slot('player'), !camera.ready && note];
+  if (showsLive) return [video, !camera.ready && note];
   if (!timeline) return h('div.screen', {}, 'You lack the permission to watch this path.');
   return h('div.screen', {}, mayWatch && 'No camera has this name now. ', hasTimeline ? 'Choose a time on the timeline.' : 'There are no recordings.');
 }
@@ -150,9 +161,9 @@ export function togglePause() {
   return Boolean(open?.timeline.replay.isActive);
 }
 
-/** Puts the player and the timeline into their slots, after a draw. */
+/** Puts the player, its boxes and the timeline into their slots, after a draw. */
 export function mountCamera() {
-  for (const [name, content] of Object.entries({ player, timeline: open?.timeline.root })) {
+  for (const [name, content] of Object.entries({ player, boxes, timeline: open?.timeline.root })) {
     const slot = document.querySelector(`[data-slot=${name}]`);
     if (slot && content && content.parentNode !== slot) slot.replaceChildren(content);
   }
@@ -163,5 +174,6 @@ export function closeCamera() {
   open?.timeline.close();
   open = null;
   player = null;
+  boxes = null;
   for (const loaded of [others, status, protection]) loaded.clear();
 }
