@@ -110,6 +110,22 @@ class Tutorials(unittest.TestCase):
         page.watch(server, "https://www.example.com:8443/show.html")
         self.assertEqual(page.steps, [])
 
+    def test_draw_detections(self) -> None:
+        page = Tutorial("draw-detections")
+        node = self.machine("node")
+        node.env["PATH"] = f"{ROOT}/tests/.venv/bin:{node.env['PATH']}"
+        add_address(node, "192.0.2.1")
+        page.step(node, "weft config check")
+        page.step(node, "weft")
+        node.run("grep 'RTMP listening' background.log")
+        page.step(node, "ffmpeg")
+        node.run("curl --silent --fail -o still.jpg http://127.0.0.1:8888/cam/snapshot.jpg")
+        page.step(node, "python3 detector.py")
+        page.step(node, "http.server")
+        node.run("curl --silent --fail http://127.0.0.1:8000/")
+        node.run(f"node '{ROOT}/tests/browser/detections.mjs' '{ROOT}/target/screenshots' http://127.0.0.1:8000/")
+        self.assertEqual(page.steps, [])
+
     def test_add_a_shop(self) -> None:
         page = Tutorial("add-a-shop")
         office = self.machine("office")
