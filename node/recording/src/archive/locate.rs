@@ -18,6 +18,7 @@ use super::{Archive, ArchiveError, ArchiveScope, Gathered};
 use crate::bucket::Claim;
 use crate::files::END_SLACK_MICROS;
 use crate::holder::{HolderResult, OverlapQuery, SEGMENT_MARGIN_MICROS};
+use crate::limits::RECORDING_READ_BYTES_MAX;
 
 /// A recorder writes a frame within this time and one part.
 const GROWING_FOR: Duration = Duration::from_secs(10);
@@ -184,7 +185,16 @@ impl LocatedSegment {
         self.fragments(offset).await
     }
 
-    /// Reads at most [`RECORDING_READ_BYTES_MAX`](crate::limits::RECORDING_READ_BYTES_MAX).
+    /// Reads a range of any length, in as many requests as that takes.
+    pub(crate) async fn read_whole(&self, range: Range<u64>) -> HolderResult<Vec<u8>> {
+        let mut bytes = Vec::new();
+        for start in range.clone().step_by(RECORDING_READ_BYTES_MAX as usize) {
+            bytes.extend(self.read(start..range.end.min(start + RECORDING_READ_BYTES_MAX)).await?);
+        }
+        Ok(bytes)
+    }
+
+    /// Reads at most [`RECORDING_READ_BYTES_MAX`].
     pub(crate) async fn read(&self, range: Range<u64>) -> HolderResult<Vec<u8>> {
         if let Some((read_ahead, index)) = self.read_ahead()
             && let Some(bytes) = read_ahead.read(*index, &range).await

@@ -19,7 +19,6 @@ use super::query::PlaybackAudio;
 use super::state::PlaybackState;
 use super::timeline::read_movie;
 use crate::archive::{ArchiveError, Gathered, LocatedSegment};
-use crate::limits::RECORDING_READ_BYTES_MAX;
 
 /// The size of a read at the start of a box. It usually holds a whole `moof` and the header of its `mdat`.
 const BOX_READ_BYTES: u64 = 4096;
@@ -161,10 +160,8 @@ impl BoxReader<'_> {
         let (offset, bytes) = &mut self.window;
         if range.start < *offset || range.end > *offset + bytes.len() as u64 {
             let end = self.end.min(range.start + BOX_READ_BYTES).max(range.end);
-            (*offset, *bytes) = (range.start, Vec::new());
-            for start in (range.start..end).step_by(RECORDING_READ_BYTES_MAX as usize) {
-                bytes.extend(self.segment.read(start..end.min(start + RECORDING_READ_BYTES_MAX)).await?);
-            }
+            *bytes = self.segment.read_whole(range.start..end).await?;
+            *offset = range.start;
         }
         Ok(bytes[(range.start - *offset) as usize..(range.end - *offset) as usize].to_vec())
     }

@@ -26,7 +26,6 @@ use super::timeline::{PathTimeline, name_missing, read_movie};
 use super::{query, seek};
 use crate::archive::{ArchiveError, LocatedSegment};
 use crate::holder::OverlapQuery;
-use crate::limits::RECORDING_READ_BYTES_MAX;
 
 /// Hides the round trip to another node or a storage.
 const READS_AT_ONCE: usize = 16;
@@ -166,12 +165,10 @@ impl MessageReader {
 
 /// Reads the messages in a fragment's [block](mp4::message_block_range).
 pub(super) async fn read_block(segment: &LocatedSegment, range: Range<u64>) -> Result<Vec<TimedMessage>, ArchiveError> {
-    let mut block = Vec::new();
     // Anything larger is a track that another program has recorded, and that Weft cannot read.
-    if range.end - range.start <= MESSAGE_BLOCK_BYTES_MAX as u64 {
-        for start in range.clone().step_by(RECORDING_READ_BYTES_MAX as usize) {
-            block.extend(segment.read(start..range.end.min(start + RECORDING_READ_BYTES_MAX)).await?);
-        }
+    if range.end - range.start > MESSAGE_BLOCK_BYTES_MAX as u64 {
+        return Ok(Vec::new());
     }
+    let block = segment.read_whole(range).await?;
     Ok(mp4::read_message_block(&block.into(), WallClock::from_unix_micros(segment.summary.start_micros)).collect())
 }
