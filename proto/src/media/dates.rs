@@ -71,6 +71,12 @@ pub enum DateState {
 }
 
 impl UnitDate {
+    /// The date of a path time.
+    pub const fn at(self, path_micros: i64) -> WallClock {
+        let zero = self.zero;
+        WallClock::from_unix_micros(zero.unix_micros().saturating_add(path_micros))
+    }
+
     /// The path time that has this date.
     pub const fn path_micros(self, date: WallClock) -> i64 {
         let zero = self.zero;

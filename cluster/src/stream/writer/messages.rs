@@ -2,7 +2,7 @@
 
 use weft_proto::id::Position;
 use weft_proto::media::{MessageAssembler, MessageContent, TimedMessage, Unit, UnitDate};
-use weft_proto::time::{Now, WallClock};
+use weft_proto::time::Now;
 
 use super::super::entry::Entry;
 use super::super::messages::{MESSAGE_LEAD_MAX, PostError, PostedMessage};
@@ -29,7 +29,7 @@ impl Writer {
         let newest = session.and_then(|session| session.messages.newest);
         let (newest, micros) = newest.zip(self.latest_micros).ok_or(PostError::NoPublisher)?;
         // By the path's own dates, because those may be a camera's.
-        let present = date_at(newest.date, micros.saturating_add(now.since(newest.arrived).as_micros() as i64));
+        let present = newest.date.at(micros.saturating_add(now.since(newest.arrived).as_micros() as i64));
         self.gate.admit_post(post, present, now)?;
         let dated =
             post.iter().map(|it| TimedMessage { date: it.date.unwrap_or(present), content: it.content.clone() });
@@ -56,7 +56,7 @@ impl Writer {
     }
 
     fn stamp_message(&mut self, content: MessageContent, micros: i64, now: Now) -> Option<Entry> {
-        let date = date_at(self.session.as_ref()?.messages.newest?.date, micros);
+        let date = self.session.as_ref()?.messages.newest?.date.at(micros);
         self.gate.admit_own(&content, now).then_some(())?;
         self.place_message(&TimedMessage { date, content }, (micros, true), now)
     }
@@ -84,9 +84,4 @@ impl Writer {
         self.next_seq += 1;
         Some(entry)
     }
-}
-
-const fn date_at(date: UnitDate, micros: i64) -> WallClock {
-    let zero = date.zero;
-    WallClock::from_unix_micros(zero.unix_micros().saturating_add(micros))
 }

@@ -2,7 +2,6 @@
 
 use weft_cluster::stream::Delivery;
 use weft_proto::query::parameter;
-use weft_proto::time::WallClock;
 
 use super::json::date_text;
 
@@ -25,14 +24,13 @@ impl FrameDates {
     /// Returns the date of a frame, unless the client can derive it. `own_micros` is its time as the client sees it.
     pub fn date_if_new(&mut self, Delivery { entry, .. }: &Delivery, own_micros: i64) -> Option<String> {
         let rate = entry.tracks.get(entry.unit.track)?.clock_rate;
-        let zero = entry.date.zero;
-        let date = zero.unix_micros().saturating_add(rate.to_micros(entry.unit.pts));
-        let own_zero = date.saturating_sub(own_micros);
+        let date = entry.date.at(rate.to_micros(entry.unit.pts));
+        let own_zero = date.unix_micros().saturating_sub(own_micros);
         // Each keyframe has one, so that a client needs to keep only the recent dates.
         if !entry.group_start && self.zero_micros.is_some_and(|known| known.abs_diff(own_zero) <= ERROR_MICROS_MAX) {
             return None;
         }
         self.zero_micros = Some(own_zero);
-        Some(date_text(WallClock::from_unix_micros(date)))
+        Some(date_text(date))
     }
 }
