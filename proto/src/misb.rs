@@ -5,7 +5,7 @@ use crate::time::WallClock;
 /// The universal label of the set.
 const KEY: &[u8] = b"\x06\x0e\x2b\x34\x02\x0b\x01\x01\x0e\x01\x03\x01\x01\0\0\0";
 
-/// What one packet says. Angles are in degrees, and the altitude is in metres above mean sea level.
+/// The values of one packet. Angles are in degrees, and the altitude is in metres above mean sea level.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct UasPosition {
     /// The drone's own clock.

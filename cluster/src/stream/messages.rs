@@ -22,7 +22,7 @@ const RATE_WINDOW: Duration = Duration::from_secs(5);
 pub struct PostedMessage {
     /// `None` means now.
     pub date: Option<WallClock>,
-    /// What it says.
+    /// Its name and payload.
     pub content: MessageContent,
 }
 
@@ -50,7 +50,7 @@ pub struct MessageRate {
     pub name: String,
     /// The messages since the path came to this node.
     pub messages: u64,
-    /// Those of the publisher that exceeded the path's limits.
+    /// The publisher's messages that exceeded the path's limits.
     pub dropped: u64,
     /// The recent rate of messages.
     pub messages_per_second: f64,

@@ -18,7 +18,7 @@ pub(super) const LABEL: &str = "data";
 /// The dates that wait for the channel to open. Each frame of a compressed burst has one.
 const WAITING_DATES_MAX: usize = 512;
 
-/// What a reader's channel has yet to send.
+/// The messages and dates that are waiting for a reader's channel.
 pub(super) struct TimedData {
     /// `None` if the path carries no messages.
     messages: Option<Reading>,

@@ -45,7 +45,7 @@ pub(super) static MESSAGE_TRACK: Track = Track {
 pub struct TimedMessage {
     /// The moment that it describes.
     pub date: WallClock,
-    /// What it says.
+    /// Its name and payload.
     pub content: MessageContent,
 }
 
@@ -154,7 +154,10 @@ impl TimedMessage {
 
     /// Reads the message in a unit, if it has one. `zero` is the date of path time zero for the reader's frames.
     pub fn of_unit(unit: &Unit, zero: WallClock) -> Option<Self> {
-        let frame = unit.payload.frames().next().filter(|_| unit.is_message())?;
+        if !unit.is_message() {
+            return None;
+        }
+        let frame = unit.payload.frames().next()?;
         let mut message = Self::decode(&mut frame.to_bytes())?;
         if unit.marker {
             message.date = WallClock::from_unix_micros(zero.unix_micros().saturating_add(unit.pts));

@@ -28,7 +28,8 @@ impl MessageAssembler {
     /// Takes a unit of a track with this [name](Self::name_of), and returns the message that it completes.
     pub fn push(&mut self, name: &str, unit: &Unit) -> Option<MessageContent> {
         let earlier = self.open.iter().position(|(track, ..)| *track == unit.track).map(|at| self.open.swap_remove(at));
-        // Some cameras stamp each packet of a document anew, whereas another timestamp of KLV means that an end was lost.
+        // In KLV, a new timestamp means that the previous message has lost its end. ONVIF is exempt, because some
+        // cameras give each packet of a document its own timestamp.
         let earlier = earlier.filter(|(_, pts, _)| name != names::KLV || *pts == unit.pts);
         let mut bytes = earlier.map_or_else(Vec::new, |(.., bytes)| bytes);
         if bytes.len() <= MESSAGE_BYTES_MAX {

@@ -8,7 +8,7 @@ use super::super::entry::Entry;
 use super::super::messages::{MESSAGE_LEAD_MAX, PostError, PostedMessage};
 use super::Writer;
 
-/// What messages need to know about the present publisher.
+/// The state of the present publisher that is needed to date and assemble messages.
 #[derive(Debug, Default)]
 pub(super) struct PublisherMessages {
     /// `None` before its first entry, which must be media, because that may begin an epoch.
@@ -49,7 +49,10 @@ impl Writer {
     pub(super) fn message_after(&mut self, entry: &Entry) -> Option<Entry> {
         let messages = &mut self.session.as_mut()?.messages;
         messages.newest = Some(NewestUnit { date: entry.date, arrived: entry.arrived });
-        let track = entry.tracks.get(entry.unit.track).filter(|_| !self.gate.is_empty())?;
+        if self.gate.is_empty() {
+            return None;
+        }
+        let track = entry.tracks.get(entry.unit.track)?;
         let name = MessageAssembler::name_of(track).filter(|name| self.gate.carries(name))?;
         let content = messages.assembler.push(name, &entry.unit)?;
         self.stamp_message(content, track.clock_rate.to_micros(entry.unit.pts), entry.arrived)
@@ -57,7 +60,9 @@ impl Writer {
 
     fn stamp_message(&mut self, content: MessageContent, micros: i64, now: Now) -> Option<Entry> {
         let date = self.session.as_ref()?.messages.newest?.date.at(micros);
-        self.gate.admit_own(&content, now).then_some(())?;
+        if !self.gate.admit_own(&content, now) {
+            return None;
+        }
         self.place_message(&TimedMessage { date, content }, (micros, true), now)
     }
 

@@ -16,7 +16,7 @@ pub(super) struct ClipMessages {
     reader: Option<MessageReader>,
     segments: Vec<PlacedSegment<LocatedSegment>>,
     duration_micros: i64,
-    /// Those that have been read ahead, each with its time in the clip.
+    /// The messages that have been read ahead, each with its time in the clip.
     pending: Vec<(TimedMessage, i64)>,
 }
 

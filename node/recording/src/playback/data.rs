@@ -56,7 +56,8 @@ pub(super) struct MessageReader {
 
 /// Returns a response that streams a JSON list, in the order of arrival.
 pub(super) async fn respond(state: &PlaybackState, query: &str, permit: Permit) -> Result<Response, PlaybackError> {
-    let (wanted, names) = (query::list_interval(query)?, NameFilter::of_query(query));
+    let wanted = query::list_interval(query)?;
+    let names = NameFilter::of_query(query);
     let slot = DownloadSlot::take(state)?;
     let (reader, timeline) = MessageReader::open(state, &permit.path, &wanted).await?;
     let batches = stream::try_unfold(reader, async |mut reader| {
@@ -118,7 +119,8 @@ impl MessageReader {
             none => none.insert(read_movie(segment).await?),
         };
         let fragments = segment.some_fragments(*offset, FRAGMENTS_AT_ONCE).await?;
-        let (mut ranges, mut is_over) = (Vec::new(), fragments.is_empty());
+        let mut ranges = Vec::new();
+        let mut is_over = fragments.is_empty();
         for StoredFragment { offset: start, moof, data } in &fragments {
             let samples = movie.samples(moof, *start, data).unwrap_or_default();
             let end = samples.first().map(|first| segment.summary.start_micros + movie.end_micros(first));
@@ -145,7 +147,8 @@ impl MessageReader {
     }
 
     fn is_new(&mut self, TimedMessage { date, content }: &TimedMessage) -> bool {
-        let (digest, date) = (self.hasher.hash_one(content), date.unix_micros());
+        let digest = self.hasher.hash_one(content);
+        let date = date.unix_micros();
         // The frames of a copy, and the publisher's messages with them, are dated a microsecond later.
         if (-1..=1).any(|shift| self.earlier.contains(&(digest, date.saturating_add(shift)))) {
             return false;

@@ -27,7 +27,7 @@ pub(super) struct PostPiece {
     is_last: bool,
 }
 
-/// What a piece has led to.
+/// The result of adding a piece.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Assembly {
     Whole(String),
@@ -41,7 +41,9 @@ pub(super) struct OpenPosts(HashMap<Uuid, (Instant, String)>);
 
 /// Returns the pieces, which must be sent one after another.
 pub(super) fn split(body: &str) -> Vec<PostPiece> {
-    let (post, mut pieces, mut offset) = (Uuid::new_v4(), Vec::new(), 0);
+    let post = Uuid::new_v4();
+    let mut pieces = Vec::new();
+    let mut offset = 0;
     while offset < body.len() {
         let end = body.floor_char_boundary(offset + PIECE_BYTES);
         pieces.push(PostPiece { post, offset, text: body[offset..end].to_owned(), is_last: end == body.len() });

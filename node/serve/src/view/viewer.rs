@@ -59,9 +59,9 @@ impl Viewer<'_> {
 
     /// Subscribes to the path's timed data, for which no relay needs to carry video.
     pub async fn subscribe_to_data(&self, waker: &Arc<WorkerWaker>) -> Result<Subscription, SubscribeError> {
-        let (fabric, path) = (&self.services.fabric, &self.permit.path);
+        let path = &self.permit.path;
         let handle = self.register(path, VideoSet::NONE).await?;
-        fabric.await_publisher(path).await?;
+        self.services.fabric.await_publisher(path).await?;
         self.read_data(handle, waker)
     }
 

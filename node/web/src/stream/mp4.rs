@@ -95,7 +95,9 @@ impl StreamWriter for Mp4Writer {
         let (number, pts, own_dts) = (index as u32 + 1, delivery.pts(rate), delivery.dts(rate));
         self.squeeze = delivery.squeeze.or(self.squeeze);
         // The first track is the video, if there is one.
-        if let Some(dates) = self.frame_dates.as_mut().filter(|_| index == 0) {
+        if index == 0
+            && let Some(dates) = &mut self.frame_dates
+        {
             let micros = rate.to_micros(pts) + mp4::HEAD_START_MICROS;
             let date = dates.date_if_new(delivery, micros);
             out.pieces.extend(date.map(|date| mp4::date_box(&date, entry.position.seq as u32, micros)));

@@ -7,7 +7,7 @@ use crate::rtmp::amf0::{AmfError, AmfReader, Value};
 pub struct Cue {
     /// Its time on the publisher's timeline.
     pub micros: i64,
-    /// What it says.
+    /// The cue point or caption.
     pub content: CueContent,
 }
 

@@ -304,7 +304,9 @@ impl Receiver {
         let name = reader.value()?;
         let name = name.as_str().unwrap_or_default();
         if name != "onMetaData" {
-            if let Some(content) = CueContent::read(name, &mut reader)?.filter(|_| self.cues.len() < CUES_HELD_MAX) {
+            if let Some(content) = CueContent::read(name, &mut reader)?
+                && self.cues.len() < CUES_HELD_MAX
+            {
                 // A wrong timestamp here must not affect those of the media.
                 let mut unwrapper = self.unwrapper;
                 let micros = unwrapper.millis(timestamp).saturating_mul(1_000);
