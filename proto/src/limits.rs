@@ -9,6 +9,9 @@ pub const TRACKS_MAX: usize = 32;
 /// Maximum payload of a message of timed data, in bytes.
 pub const MESSAGE_BYTES_MAX: usize = 64 << 10;
 
+/// Maximum messages of SEI user data that are extracted from one frame. Further ones are dropped.
+pub const SEI_MESSAGES_PER_FRAME_MAX: usize = 64;
+
 /// Maximum size of the messages in one part of a recording, in bytes.
 pub const MESSAGE_BLOCK_BYTES_MAX: usize = 32 << 20;
 

@@ -137,6 +137,7 @@ fn proto_dependencies_are_sans_io() {
         "base64",
         "bincode",
         "bytes",
+        "cea608-types",
         "crc32fast",
         "hmac",
         "md-5",

@@ -155,7 +155,10 @@ mod tests {
     #[test]
     fn urls_map_to_routes() {
         for (request, route) in [
-            ("GET /a/b/stream.ts", Some(Stream(PathName::new("a/b").unwrap(), StreamFormat::Ts))),
+            (
+                "GET /a/b/stream.ts",
+                Some(Stream(PathName::new("a/b").unwrap(), StreamFormat::Media(stream::Container::Ts))),
+            ),
             ("GET /cam/snapshot.mp4", Some(Snapshot("cam".into(), SnapshotFile::Mp4))),
             ("GET /cam/snapshot.jpg/snapshot.jpg", Some(Snapshot("cam/snapshot.jpg".into(), SnapshotFile::Jpeg))),
             ("PUT /whep/.camera/stop", Some(Camera("whep".into(), "stop".into()))),

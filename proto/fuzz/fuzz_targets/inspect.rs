@@ -1,12 +1,13 @@
-//! Feeds arbitrary frames to the inspector, DTS estimator, caption detection, packetizer and `codec_props`.
+//! Feeds arbitrary frames to the inspector, DTS estimator, captions and SEI, packetizer and `codec_props`.
 #![no_main]
 
 use arbitrary::Arbitrary;
 use bytes::Bytes;
 use libfuzzer_sys::fuzz_target;
-use weft_proto::bitstream::{Captions, DtsEstimator, Inspector, codec_props};
+use weft_proto::bitstream::{Captions, DtsEstimator, EmbeddedExtractor, Inspector, codec_props};
 use weft_proto::media::*;
 use weft_proto::rtp::pack::{PAYLOAD_BYTES_MIN, PacketSink, pack};
+use weft_proto::time::WallClock;
 
 #[derive(Arbitrary, Debug)]
 struct Input {
@@ -24,6 +25,7 @@ fn run(input: Input) {
     let max = usize::from(input.payload_bytes_max);
     let mut inspector = Inspector::new(codec(input.codec, input.signalled));
     let mut estimator = DtsEstimator::new(inspector.codec());
+    let mut extractor = EmbeddedExtractor::default();
     for (pts, frames) in input.units {
         let Some(inspected) = inspector.inspect(payload(frames)) else { continue };
         assert!(!inspected.payload.is_empty());
@@ -43,6 +45,7 @@ fn run(input: Input) {
             payload: inspected.payload,
         };
         Captions::of(inspector.codec(), &unit);
+        extractor.push(inspector.codec(), &unit, WallClock::default());
         // These codecs cannot be fragmented, so their packets may exceed the limit.
         let whole = matches!(inspector.codec(), Codec::Opus(_) | Codec::Opaque(_));
         let most = if whole { usize::from(u16::MAX) } else { max.max(PAYLOAD_BYTES_MIN) };

@@ -1,7 +1,6 @@
 //! Detects closed captions embedded in video (ANSI/CTA-708, carried per ATSC A/53 part 4). Does not decode them.
 
-use super::nal::{RbspBytes, sei_number, trimmed};
-use super::{h264, h265};
+use super::sei::{UserData, visit_user_data};
 use crate::media::{Codec, Unit};
 
 /// The kinds of captions present in a frame.
@@ -15,32 +14,19 @@ pub struct Captions {
     pub digital: bool,
 }
 
-/// Payload type `user_data_registered_itu_t_t35` (ITU-T H.264 section D.1.6).
-const REGISTERED: usize = 4;
-
-/// ATSC's country and provider codes, "GA94", and the type code for caption data.
-const ATSC_CAPTIONS: [u8; 8] = [0xb5, 0, 0x31, b'G', b'A', b'9', b'4', 3];
+/// Two null characters with their parity bits.
+const PADDING: [u8; 2] = [0x80, 0x80];
 
 impl Captions {
     /// Detects the captions in a video unit.
     pub fn of(codec: &Codec, unit: &Unit) -> Self {
-        let head = match codec {
-            Codec::H264(_) => 1,
-            Codec::H265(_) => 2,
-            _ => return Self::default(),
-        };
         let mut found = Self::default();
-        for frame in unit.payload.frames() {
-            let first = frame.get(0).unwrap_or_default();
-            let is_sei = match head {
-                1 => h264::nal_type(first) == h264::nal::SEI,
-                _ => h265::nal_type(first) == h265::nal::PREFIX_SEI,
-            };
-            if is_sei {
-                let bytes = frame.slices().concat();
-                found = found.and(Self::read(bytes.get(head..).unwrap_or_default()));
-            }
-        }
+        visit_user_data(codec, unit, |item| match item {
+            UserData::Line21 { field: 0, .. } => found.first = true,
+            UserData::Line21 { pair, .. } => found.second |= pair != PADDING,
+            UserData::Digital => found.digital = true,
+            UserData::Unregistered { .. } => {}
+        });
         found
     }
 
@@ -52,44 +38,6 @@ impl Captions {
             digital: self.digital || other.digital,
         }
     }
-
-    /// Scans an SEI NAL unit. `body` excludes the NAL header.
-    fn read(body: &[u8]) -> Self {
-        let mut found = Self::default();
-        let mut bytes = RbspBytes::new(trimmed(body));
-        while let (Some(kind), Some(size)) = (sei_number(&mut bytes), sei_number(&mut bytes)) {
-            if size > bytes.remaining() {
-                break;
-            }
-            let message = bytes.by_ref().take(size);
-            if kind == REGISTERED {
-                found = found.and(Self::read_registered(message));
-            } else {
-                message.for_each(drop);
-            }
-        }
-        found
-    }
-
-    fn read_registered(message: impl Iterator<Item = u8>) -> Self {
-        const VALID: u8 = 4;
-        /// Two null characters with their parity bits.
-        const PADDING: [u8; 2] = [0x80, 0x80];
-        let message: Vec<u8> = message.collect();
-        let Some([flags, _, triples @ ..]) = message.strip_prefix(&ATSC_CAPTIONS) else { return Self::default() };
-        let mut found = Self::default();
-        for triple in triples.as_chunks::<3>().0.iter().take(usize::from(flags & 0x1f)) {
-            if triple[0] & VALID == 0 {
-                continue;
-            }
-            match triple[0] & 3 {
-                0 => found.first = true,
-                1 => found.second |= triple[1..] != PADDING,
-                _ => found.digital = true,
-            }
-        }
-        found
-    }
 }
 
 #[cfg(test)]
@@ -97,6 +45,7 @@ mod tests {
     use bytes::Bytes;
 
     use super::*;
+    use crate::bitstream::sei::ATSC_CAPTIONS;
     use crate::media::{H264Config, H265Config, Payload, TrackId};
 
     fn unit(nal: &[u8]) -> Unit {

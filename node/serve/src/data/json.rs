@@ -148,7 +148,12 @@ impl NameFilter {
 
     /// Whether the client wants this message.
     pub fn takes(&self, message: &TimedMessage) -> bool {
-        self.0.as_ref().is_none_or(|list| list.split(',').any(|name| name == message.content.name))
+        self.0.is_none() || self.lists(&message.content.name)
+    }
+
+    /// Whether the client has asked for this name explicitly.
+    pub fn lists(&self, wanted: &str) -> bool {
+        self.0.as_ref().is_some_and(|list| list.split(',').any(|name| name == wanted))
     }
 }
 

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use weft_cluster::stream::{Entry, TimeCompression};
 use weft_proto::mp4;
 
-pub use self::frame_dates::FrameDates;
+pub use self::frame_dates::{FrameDates, frame_date};
 pub use self::json::{MessageJson, NameFilter};
 pub use self::pieces::POST_BYTES_MAX;
 pub use self::posts::{DataPosts, PostFailure};

@@ -35,15 +35,22 @@ const CODEC_NAMES: &str = "h264, h265, av1, vp9, aac, mp3, opus, flac, ac3";
 /// The rate of a new MP4 reader's first group, in bytes per second. Some players buffer only 2 MB while they append.
 const MP4_BURST_RATE: u32 = 8_000_000;
 
-/// A container.
+/// What an endless response carries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum StreamFormat {
+    /// Video and audio.
+    Media(Container),
+    /// Timed data as server-sent events.
+    Events,
+}
+
+/// A container of video and audio.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Container {
     Flv,
     Ts,
     Mp4,
     Mjpeg,
-    /// Timed data as server-sent events.
-    Events,
 }
 
 /// Turns a reader's units into bytes.
@@ -57,7 +64,7 @@ pub(super) trait StreamWriter {
 
 /// The codecs that a reader takes.
 pub(super) struct TrackChoice<'a> {
-    format: StreamFormat,
+    format: Container,
     query: &'a str,
     /// From `?codecs=`.
     named: Option<Vec<&'a str>>,
@@ -84,31 +91,41 @@ pub(super) struct BodyKey {
 impl StreamFormat {
     pub(crate) fn of_file(file: &str) -> Option<Self> {
         let Some(extension) = file.strip_prefix("stream.") else { return (file == "data.sse").then_some(Self::Events) };
-        [Self::Flv, Self::Ts, Self::Mp4, Self::Mjpeg].into_iter().find(|format| format.name() == extension)
+        Container::ALL.into_iter().find(|container| container.name() == extension).map(Self::Media)
     }
 
     pub(super) const fn name(self) -> &'static str {
         match self {
-            Self::Flv => "flv",
-            Self::Ts => "ts",
-            Self::Mp4 => "mp4",
-            Self::Mjpeg => "mjpeg",
+            Self::Media(container) => container.name(),
             Self::Events => "sse",
         }
     }
 
     pub(super) const fn content_type(self) -> &'static str {
         match self {
-            Self::Flv => "video/x-flv",
-            Self::Ts => "video/mp2t",
-            Self::Mp4 => "video/mp4",
-            Self::Mjpeg => mjpeg::CONTENT_TYPE,
+            Self::Media(Container::Flv) => "video/x-flv",
+            Self::Media(Container::Ts) => "video/mp2t",
+            Self::Media(Container::Mp4) => "video/mp4",
+            Self::Media(Container::Mjpeg) => mjpeg::CONTENT_TYPE,
             Self::Events => "text/event-stream",
         }
     }
 
     pub(super) fn burst_rate(self) -> Option<u32> {
-        (self == Self::Mp4).then_some(MP4_BURST_RATE)
+        (self == Self::Media(Container::Mp4)).then_some(MP4_BURST_RATE)
+    }
+}
+
+impl Container {
+    const ALL: [Self; 4] = [Self::Flv, Self::Ts, Self::Mp4, Self::Mjpeg];
+
+    const fn name(self) -> &'static str {
+        match self {
+            Self::Flv => "flv",
+            Self::Ts => "ts",
+            Self::Mp4 => "mp4",
+            Self::Mjpeg => "mjpeg",
+        }
     }
 
     fn carries(self, codec: &Codec) -> bool {
@@ -117,7 +134,6 @@ impl StreamFormat {
             Self::Ts => ts::carries(codec),
             Self::Mp4 => codec_name(codec).is_some() && Variant::Fmp4.carries(codec),
             Self::Mjpeg => matches!(codec, Codec::Opaque(config) if opaque::is_jpeg(config)),
-            Self::Events => false,
         }
     }
 }
@@ -138,7 +154,7 @@ const fn codec_name(codec: &Codec) -> Option<&'static str> {
 }
 
 impl<'a> TrackChoice<'a> {
-    pub(super) fn new(format: StreamFormat, query: &'a str) -> Result<Self, WebError> {
+    pub(super) fn new(format: Container, query: &'a str) -> Result<Self, WebError> {
         let names = |list: &'a str| list.split(',').flat_map(|part| part.split("%2C")).collect::<Vec<_>>();
         let named = parameter(query, "codecs").map(names);
         if !named.iter().flatten().all(|name| CODEC_NAMES.split(", ").any(|known| known == *name)) {
@@ -154,7 +170,7 @@ impl<'a> TrackChoice<'a> {
             Some(named) if !named.contains(&name) => CodecSupport::No,
             Some(_) if name == "h264" && !is_common_h264(codec) => CodecSupport::Doubtful,
             // Some players of FLV know H.265, and few know any further codec.
-            None if self.format == StreamFormat::Flv => match name {
+            None if self.format == Container::Flv => match name {
                 "h264" | "aac" | "mp3" => CodecSupport::Yes,
                 "h265" => CodecSupport::Doubtful,
                 _ => CodecSupport::No,
@@ -186,7 +202,7 @@ impl<'a> TrackChoice<'a> {
         let taken = || tracks.iter().filter(|(_, track)| self.accepts(track));
         let first = |kind| taken().find(|(_, track)| track.kind() == kind);
         let chosen: Vec<(TrackId, &Track)> = match self.format {
-            StreamFormat::Ts => taken().collect(),
+            Container::Ts => taken().collect(),
             _ => [Kind::Video, Kind::Audio].into_iter().filter_map(first).collect(),
         };
         let ids: Vec<TrackId> = chosen.iter().map(|(id, _)| *id).collect();
@@ -194,7 +210,7 @@ impl<'a> TrackChoice<'a> {
         if chosen.is_empty() {
             let left_out = labels(&tracks);
             let why = format!("stream.{} carries none of the codecs ({left_out})", self.format.name());
-            let why = if self.format == StreamFormat::Mjpeg { why } else { with_transcode_hint(why, &tracks) };
+            let why = if self.format == Container::Mjpeg { why } else { with_transcode_hint(why, &tracks) };
             return Err(WebError { code: ErrorCode::NoCodec, left_out, ..WebError::bad_request(why) });
         } else if hint.is_some() {
             let (path, session) = (subscription.stream().path(), record.id);
@@ -202,16 +218,15 @@ impl<'a> TrackChoice<'a> {
         }
         let (key, bodies) = (subscription.key(), port.bodies.get());
         let writer: Box<dyn StreamWriter> = match self.format {
-            StreamFormat::Flv => Box::new(FlvWriter::new(key, &chosen, bodies)),
-            StreamFormat::Mp4 => {
+            Container::Flv => Box::new(FlvWriter::new(key, &chosen, bodies)),
+            Container::Mp4 => {
                 let is_vlc = record.status().user_agent.contains("LibVLC");
                 Box::new(Mp4Writer::new(key, &chosen, bodies, is_vlc, FrameDates::of_query(self.query)))
             }
-            StreamFormat::Mjpeg => Box::new(MjpegWriter::new(key, chosen[0], bodies)),
-            // Events have no tracks to choose.
-            StreamFormat::Ts | StreamFormat::Events => Box::new(port.transport_streams.reader(subscription.stream())),
+            Container::Mjpeg => Box::new(MjpegWriter::new(key, chosen[0], bodies)),
+            Container::Ts => Box::new(port.transport_streams.reader(subscription.stream())),
         };
-        let subscription = if self.format == StreamFormat::Mp4 { subscription.with_messages() } else { subscription };
+        let subscription = if self.format == Container::Mp4 { subscription.with_messages() } else { subscription };
         Ok((subscription.relying_on(ids).tolerating(TrackTolerance::Parameters), writer))
     }
 }

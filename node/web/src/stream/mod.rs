@@ -28,9 +28,8 @@ use weft_serve::session::permit::Role;
 use weft_serve::session::registry::{Collection, CollectionKind, FieldType, RowFields, SessionKind, SessionRecord};
 use weft_serve::session::{HttpStreamDetails, Services};
 
-use self::events::EventWriter;
-pub(crate) use self::format::{SharedBodies, StreamFormat};
-use self::format::{StreamWriter, TrackChoice};
+use self::format::TrackChoice;
+pub(crate) use self::format::{Container, SharedBodies, StreamFormat};
 use self::reader::{MuxedBatch, OpenStream, StreamReader};
 use self::websocket::WebSocketRequest;
 use crate::body::ResponseBody;
@@ -64,7 +63,9 @@ pub(crate) async fn answer(
         }));
     }
     // Safari probes a file with this range, and cannot play one without an end.
-    if format == StreamFormat::Mp4 && request.headers().get(RANGE).is_some_and(|range| range == "bytes=0-1") {
+    if format == StreamFormat::Media(Container::Mp4)
+        && request.headers().get(RANGE).is_some_and(|range| range == "bytes=0-1")
+    {
         let mark = if head.query.is_empty() { "" } else { "?" };
         return redirect(&format!("index.m3u8{mark}{}", head.query));
     }
@@ -94,14 +95,8 @@ async fn open(
     record.grant(&permit);
 
     let viewer = services.viewer(&permit, record.info());
-    let (subscription, writer, left_out) = if format == StreamFormat::Events {
-        if services.config.load().path(&permit.path).is_some_and(|(_, path)| path.data_names.is_empty()) {
-            return Err(WebError::bad_request("the path carries no timed data: list the names in its key `data`"));
-        }
-        let writer: Box<dyn StreamWriter> = Box::new(EventWriter::new(&head.query));
-        (viewer.subscribe_to_data(port.worker.gate()).await?, writer, Vec::new())
-    } else {
-        let choice = TrackChoice::new(format, &head.query)?;
+    let (subscription, writer, left_out) = if let StreamFormat::Media(container) = format {
+        let choice = TrackChoice::new(container, &head.query)?;
         let library = ClientLibrary::from_user_agent(agent);
         // Only browsers need pacing over TCP.
         let join = library.join(if library == ClientLibrary::Other { format.burst_rate() } else { None });
@@ -109,6 +104,9 @@ async fn open(
         let left_out = choice.left_out(subscription.tracks());
         let (subscription, writer) = choice.writer(subscription, port, &record)?;
         (subscription, writer, left_out)
+    } else {
+        let (subscription, writer) = events::open(port, &viewer, &permit.path, &head.query).await?;
+        (subscription, writer, Vec::new())
     };
     let (sender, batches) = mpsc::channel::<MuxedBatch>(1);
     if head.method == Method::GET {

@@ -54,6 +54,8 @@ pub mod nal {
     pub const FILLER: u8 = 38;
     /// Supplemental enhancement information before the picture.
     pub const PREFIX_SEI: u8 = 39;
+    /// Supplemental enhancement information that follows the slices.
+    pub const SUFFIX_SEI: u8 = 40;
     /// The first of the types reserved for RTP packetization (RFC 7798 section 4.4).
     pub const RTP: u8 = 48;
 }
