@@ -62,6 +62,8 @@ pub(super) struct HeaderRewrite {
     pub(super) random_access: bool,
     /// Packets that are slightly smaller than this are padded to it. Zero pads none.
     pub(super) padded_bytes: u16,
+    /// The unit's date as an NTP time, if the reader has negotiated `abs-capture-time`.
+    pub(super) capture_time: [u8; 8],
 }
 
 /// A retransmitted packet.
@@ -140,6 +142,11 @@ impl OutboundTrack {
     /// Whether packets carry transport-wide sequence numbers for feedback.
     pub(super) const fn has_twcc(&self) -> bool {
         self.format.extensions.transport_sequence.is_some()
+    }
+
+    /// Whether packets carry the date of their unit.
+    pub(super) const fn has_capture_time(&self) -> bool {
+        self.format.extensions.capture_time.is_some()
     }
 
     /// Whether the reader supports NACK.
@@ -237,6 +244,10 @@ impl OutboundTrack {
         if let Some(id) = self.format.extensions.playout_delay.filter(|_| rewrite.random_access) {
             block.playout_delay(id, Duration::ZERO, PLAYOUT_DELAY_MAX);
         }
+        // Every packet has it, so that those of a frame keep one size, and leave in one send.
+        if let Some(id) = self.format.extensions.capture_time {
+            block.push(id, &rewrite.capture_time);
+        }
         let block = block.finish();
         if !block.is_empty() {
             Header::set_extension(&mut head);
@@ -266,8 +277,13 @@ mod tests {
     use super::*;
 
     const TRANSPORT_ID: u8 = 3;
-    const REWRITE: HeaderRewrite =
-        HeaderRewrite { shift: 7, transport_sequence: 500, random_access: true, padded_bytes: 0 };
+    const REWRITE: HeaderRewrite = HeaderRewrite {
+        shift: 7,
+        transport_sequence: 500,
+        random_access: true,
+        padded_bytes: 0,
+        capture_time: *b"NTP time",
+    };
 
     /// A new track whose sequence numbers start at 0x7f80.
     fn output(rtx_payload_type: Option<u8>, nack: bool) -> OutboundTrack {
@@ -314,6 +330,18 @@ mod tests {
             assert_eq!(read.payload, [&n.to_be_bytes()[..], b"media"].concat());
             let numbers: Vec<_> = extensions(&plain).map(|(id, value)| (id, transport_sequence(value))).collect();
             assert_eq!(numbers, [(TRANSPORT_ID, Some(500 + n))]);
+        }
+    }
+
+    #[test]
+    fn every_packet_has_the_capture_time() {
+        let (mut here, mut there) = agreed();
+        let mut out = Transmitter::new(None, Arc::default());
+        let mut output = output(None, true);
+        output.format.extensions.capture_time = Some(9);
+        for packet in sent(&mut output, &unit(2), &mut here, &mut out) {
+            let plain = there.open_rtp(&packet).unwrap();
+            assert_eq!(extensions(&plain).last(), Some((9, &REWRITE.capture_time[..])));
         }
     }
 

@@ -11,8 +11,9 @@ use weft_media::egress::rtp_reader::{RtpReader, SequencedUnit};
 use weft_proto::media::{Codec, TrackId};
 use weft_proto::rtp::rtcp::TransportFeedback;
 use weft_proto::rtp::{RtcpItem, rtcp};
-use weft_proto::time::Now;
+use weft_proto::time::{Now, NtpTime};
 use weft_proto::webrtc::negotiate::ReadTrack;
+use weft_serve::data::frame_date;
 use weft_serve::session::reading::Reading;
 use weft_serve::session::registry::{SessionCounters, SessionRecord};
 
@@ -343,7 +344,9 @@ impl Player {
             }
         }
         let (random_access, only_here) = (delivery.entry.unit.random_access, is_video && self.is_repairing);
-        let unit = QueuedUnit { track, packed, shift, random_access, is_video, only_here };
+        let wants_date = self.send_queue.output(track).is_some_and(OutboundTrack::has_capture_time);
+        let capture_time = if wants_date { frame_date(&delivery.entry).map(NtpTime::from_wall) } else { None };
+        let unit = QueuedUnit { track, packed, shift, random_access, is_video, only_here, capture_time };
         let left = self.send_queue.send(unit, (dtls, out), now);
         self.count(left, counters, now);
     }

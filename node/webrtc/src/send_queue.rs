@@ -10,7 +10,7 @@ use std::sync::Arc;
 use weft_media::egress::rtp::PackedUnit;
 use weft_proto::media::TrackId;
 use weft_proto::rtp::rtcp;
-use weft_proto::time::Now;
+use weft_proto::time::{Now, NtpTime};
 
 use super::dtls::DtlsTransport;
 use super::outbound_track::{HeaderRewrite, OutboundTrack, Retransmission};
@@ -50,6 +50,8 @@ pub(super) struct QueuedUnit {
     pub(super) is_video: bool,
     /// Only this reader keeps its packets.
     pub(super) only_here: bool,
+    /// Its date, if the reader wants that.
+    pub(super) capture_time: Option<NtpTime>,
 }
 
 /// A summary of the packets sent.
@@ -149,8 +151,14 @@ impl SendQueue {
         let (transport_sequence, has_twcc) = (self.transport_sequence, output.has_twcc());
         let largest = self.saves_sends.then(|| unit.packed.packets().map(<[u8]>::len).max()).flatten();
         let padded_bytes = largest.unwrap_or(0) as u16;
-        let rewrite =
-            HeaderRewrite { shift: unit.shift, transport_sequence, random_access: unit.random_access, padded_bytes };
+        let capture_time = unit.capture_time.map_or(0, |time| time.0).to_be_bytes();
+        let rewrite = HeaderRewrite {
+            shift: unit.shift,
+            transport_sequence,
+            random_access: unit.random_access,
+            padded_bytes,
+            capture_time,
+        };
         let (mut bytes, pacer, packets, is_begin) = (0, &mut self.pacer, part.len(), part.start == 0);
         if is_begin {
             output.keep(&unit.packed, unit.only_here);
@@ -286,7 +294,15 @@ mod tests {
         };
         let packed = PackedUnit::of(&(0..packets).map(packet).collect::<Vec<_>>());
         let is_video = track == 1;
-        QueuedUnit { track: TrackId(track), packed, shift: 0, random_access: is_video, is_video, only_here: false }
+        QueuedUnit {
+            track: TrackId(track),
+            packed,
+            shift: 0,
+            random_access: is_video,
+            is_video,
+            only_here: false,
+            capture_time: None,
+        }
     }
 
     fn at(millis: u64) -> Now {

@@ -8,7 +8,7 @@ pub use super::codecs::chosen_for;
 use super::codecs::taken_as;
 use super::description::{ExtMap, MediaSection, PayloadParams, RemoteDescription, SectionKind};
 use crate::media::{Kind, Track, TrackId, Tracks};
-use crate::rtp::extension::{MID, PLAYOUT_DELAY, REPAIRED_RID, RID, TRANSPORT_SEQUENCE};
+use crate::rtp::extension::{ABS_CAPTURE_TIME, MID, PLAYOUT_DELAY, REPAIRED_RID, RID, TRANSPORT_SEQUENCE};
 
 /// The supported RTCP feedback types.
 const FEEDBACK: [&str; 5] = ["nack", "nack pli", "ccm fir", "transport-cc", "goog-remb"];
@@ -98,6 +98,8 @@ pub struct ExtensionIds {
     pub repaired_rid: Option<u8>,
     /// [`PLAYOUT_DELAY`].
     pub playout_delay: Option<u8>,
+    /// [`ABS_CAPTURE_TIME`].
+    pub capture_time: Option<u8>,
 }
 
 /// Negotiates sending `tracks` to a reader.
@@ -107,8 +109,11 @@ pub fn reading(offer: &RemoteDescription, tracks: &Tracks) -> ReadNegotiation {
         ReadNegotiation { sections: Vec::new(), negotiated: Vec::new(), left_out: Vec::new(), data: Vec::new() };
     // A limit on the playout delay applies to video alone, which could then not wait for late audio.
     let has_audio = tracks.iter().any(|(_, track)| track.kind() == Kind::Audio && is_receivable(offer, track));
-    let extensions: &[&str] =
-        if has_audio { &[TRANSPORT_SEQUENCE, MID] } else { &[TRANSPORT_SEQUENCE, MID, PLAYOUT_DELAY] };
+    let extensions: &[&str] = if has_audio {
+        &[TRANSPORT_SEQUENCE, MID, ABS_CAPTURE_TIME]
+    } else {
+        &[TRANSPORT_SEQUENCE, MID, ABS_CAPTURE_TIME, PLAYOUT_DELAY]
+    };
     for (index, section) in offer.sections.iter().enumerate() {
         let found = is_wanted(section, section.receives).then(|| {
             left.iter().enumerate().find_map(|(at, id)| {
@@ -235,6 +240,7 @@ fn agree(section: &MediaSection, mut payload: PayloadParams, wanted: &[&str]) ->
             rid: numbered(RID),
             repaired_rid: numbered(REPAIRED_RID),
             playout_delay: numbered(PLAYOUT_DELAY),
+            capture_time: numbered(ABS_CAPTURE_TIME),
         },
         mid: section.mid.clone(),
     };

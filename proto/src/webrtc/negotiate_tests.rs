@@ -71,6 +71,17 @@ fn playout_delay_is_limited_only_without_audio() {
 }
 
 #[test]
+fn capture_time_is_answered_only_if_offered() {
+    let offered = format!("{VIDEO}a=extmap:9 {ABS_CAPTURE_TIME}\r\n");
+    for (section, id) in [(offered.as_str(), Some(9)), (VIDEO, None)] {
+        let agreed = read(&[section], vec![h264(0x42)]);
+        assert_eq!(agreed.negotiated[0].format.extensions.capture_time, id);
+        let answered = &agreed.sections[0].media.as_ref().unwrap().extensions;
+        assert_eq!(answered.iter().find(|it| it.uri == ABS_CAPTURE_TIME).map(|it| it.id), id);
+    }
+}
+
+#[test]
 fn h264_needs_matching_mode_not_profile() {
     let agreed = read(&[VIDEO], vec![h264(0x4d)]);
     assert_eq!(agreed.negotiated[0].format.payload_type, 99);
