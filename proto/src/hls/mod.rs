@@ -31,6 +31,7 @@ mod apple;
 mod browser;
 mod file;
 mod group;
+mod language_names;
 mod mark_delay;
 #[cfg(test)]
 mod mark_delay_tests;

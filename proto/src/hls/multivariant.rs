@@ -1,5 +1,6 @@
 //! The multivariant playlist (section 4.4.6).
 
+use super::language_names::language_name;
 use super::rendition::{Rendition, Variant};
 use super::template::PlaylistTemplate;
 use super::window::{Segment, Window};
@@ -155,14 +156,14 @@ pub(super) fn render(
         }
     }
     for group in &groups {
-        put_audio_group(&mut text, group, audio.iter().filter(|alternative| alternative.info.family() == Some(group)));
+        put_audio_group(&mut text, group, &audio);
     }
     let muxed = all().find(|one| {
         matches!(one.rendition, Rendition::Main | Rendition::Converted) && one.info.tags != TrackTags::default()
     });
     if let Some(AudioAlternative { rendition, info }) = muxed {
         // Without a URI, the audio is in the variant's own segments.
-        let names = audio_names(rendition, info.tags);
+        let names = audio_names(&numbered_label(rendition, info.tags), info.tags);
         text.line(format_args!("#EXT-X-MEDIA:TYPE=AUDIO,GROUP-ID=\"{MUXED}\",{names},DEFAULT=YES,AUTOSELECT=YES"));
     }
     let captions = CaptionChannel::all(captions);
@@ -247,15 +248,24 @@ fn put_caption_channel(text: &mut PlaylistTemplate, name: &str, id: &str) {
     ));
 }
 
-fn put_audio_group<'a>(
-    text: &mut PlaylistTemplate,
-    group: &str,
-    audio: impl Iterator<Item = &'a AudioAlternative<'a>>,
-) {
-    for (index, AudioAlternative { rendition, info }) in audio.enumerate() {
+fn put_audio_group(text: &mut PlaylistTemplate, group: &str, all: &[AudioAlternative<'_>]) {
+    let has_choice = all.iter().any(|one| one.info.tags != all[0].info.tags);
+    let mut labels = Vec::new();
+    let members = all.iter().filter(|one| one.info.family() == Some(group));
+    for (index, AudioAlternative { rendition, info }) in members.enumerate() {
         let default = if index == 0 { "YES" } else { "NO" };
         let channels = info.channels.map_or_else(String::new, |channels| format!("CHANNELS=\"{channels}\","));
-        let names = audio_names(*rendition, info.tags);
+        let mut label = match &info.tags.language {
+            Some(language) if has_choice => language_name(language).to_owned(),
+            _ => numbered_label(*rendition, info.tags),
+        };
+        // A name must be unique in its group.
+        let own = (label.clone(), info.tags.role);
+        if labels.contains(&own) {
+            label = format!("{label} {}", index + 1);
+        }
+        labels.push(own);
+        let names = audio_names(&label, info.tags);
         text.tag(
             format_args!(
                 "#EXT-X-MEDIA:TYPE=AUDIO,GROUP-ID=\"{group}\",{names},DEFAULT={default},AUTOSELECT=YES,{channels}"
@@ -266,16 +276,20 @@ fn put_audio_group<'a>(
     }
 }
 
-/// The attributes by which viewers and players choose. A name must be unique, so it keeps the rendition's.
-fn audio_names(rendition: Rendition, TrackTags { language, role, .. }: TrackTags) -> String {
+/// The label of audio that has no language, or no alternative.
+fn numbered_label(rendition: Rendition, tags: TrackTags) -> String {
+    tags.language.map_or_else(|| rendition.to_string(), |language| format!("{rendition} {language}"))
+}
+
+/// The attributes by which viewers and players choose.
+fn audio_names(label: &str, TrackTags { language, role, .. }: TrackTags) -> String {
     let (purpose, characteristic) = match role {
         AudioRole::Main => ("", None),
         AudioRole::CleanEffects => (" without speech", None),
         AudioRole::HearingImpaired => (" clear speech", Some("enhances-speech-intelligibility")),
         AudioRole::Description => (" description", Some("describes-video")),
     };
-    let code = language.map(|language| format!(" {language}")).unwrap_or_default();
-    let mut names = format!("NAME=\"{rendition}{code}{purpose}\"");
+    let mut names = format!("NAME=\"{label}{purpose}\"");
     // Apple's rule 8.10 requires the attribute.
     let code = language.map_or_else(|| "und".to_owned(), |language| language.shortest().to_string());
     names.extend([",LANGUAGE=\"", &code, "\""]);

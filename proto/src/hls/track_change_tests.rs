@@ -64,11 +64,15 @@ fn playlist_names_languages_and_descriptions() {
             .fill("")
     };
     let two = playlist(&[("ger", AudioRole::Main), ("eng", AudioRole::Description)]);
-    assert!(two.contains(r#"NAME="audio1 ger",LANGUAGE="de",DEFAULT=YES"#), "{two}");
+    assert!(two.contains(r#"NAME="Deutsch",LANGUAGE="de",DEFAULT=YES"#), "{two}");
     assert!(
         two.contains(r#"LANGUAGE="en",CHARACTERISTICS="public.accessibility.describes-video",DEFAULT=NO"#),
         "{two}"
     );
+    let twins = playlist(&[("qaa", AudioRole::Main), ("spa", AudioRole::Main), ("spa", AudioRole::Main)]);
+    for name in ["qaa", "Español", "Español 3"] {
+        assert!(twins.contains(&format!("NAME=\"{name}\"")), "{twins}");
+    }
     let one = playlist(&[("fra", AudioRole::Main)]);
     assert!(
         one.contains(r#"GROUP-ID="muxed",NAME="main fra",LANGUAGE="fr""#) && one.contains(r#"AUDIO="muxed""#),
