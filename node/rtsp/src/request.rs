@@ -233,7 +233,7 @@ impl Session {
             let shared = ReadTarget { requested: target.path().clone(), rendition: None };
             if is_multicast && own_tracks != local.server.services.reader_tracks(&shared, "", &tracks)? {
                 return Err(Refusal::Unsupported(
-                    "multicast is shared, so use `readerAudio` instead of `?audio=`".into(),
+                    "multicast is shared, so it has all languages; use `readerAudio` instead of `?audio=`".into(),
                 ));
             }
             let joins = is_multicast && index.is_ok();

@@ -28,7 +28,8 @@ use weft_serve::session::permit::{Permit, Refusal, Role, standby_rank};
 use weft_serve::session::reading::Reading;
 use weft_serve::session::registry::SessionRecord;
 use weft_serve::view::{
-    Catalog, ReadTarget, RenditionState, TRANSCODE_HINT, Viewer, choose, hint_if_without_video, with_transcode_hint,
+    Catalog, ReadTarget, RenditionState, TRANSCODE_HINT, Viewer, choose, hint_if_without_video, offered_languages,
+    with_transcode_hint,
 };
 
 use super::CNAME;
@@ -83,6 +84,8 @@ pub(super) struct OpenedSession {
     pub(super) entity_tag: String,
     /// Human-readable names of the stream's codecs that this client does not support; empty if it supports all.
     pub(super) left_out: String,
+    /// The audio languages among which a reader can choose.
+    pub(super) languages: Vec<String>,
 }
 
 /// Handles a publisher's offer.
@@ -227,6 +230,7 @@ pub(super) async fn read(
     let PlayableStream { subscription, mut agreed, reordered } = stream;
     let subscription = request.viewer.list(subscription, &target);
     let tracks = subscription.tracks().clone();
+    let languages = offered_languages(&subscription);
     let left_out = labels(agreed.left_out.iter().filter_map(|id| tracks.get(*id)));
     if !left_out.is_empty() {
         let hint = hint_if_without_video(&tracks, |id, _| !agreed.left_out.contains(&id));
@@ -257,7 +261,7 @@ pub(super) async fn read(
         InitialActivity::Reading(player, data)
     };
     let opened = open(local_server, record, local, offer, &agreed.sections, begin)?;
-    Ok(OpenedSession { left_out, ..opened })
+    Ok(OpenedSession { left_out, languages, ..opened })
 }
 
 /// Refuses a stream with B-frames unless the client accepts them. Browsers display frames in decoding order.
@@ -368,7 +372,7 @@ fn open(
         dtls: DtlsTransport::new(server.certificate.clone(), offer.transport.fingerprint, is_client),
     });
     spawn_local(DatagramLoop::new(session).run());
-    Ok(OpenedSession { record, answer, entity_tag, left_out: String::new() })
+    Ok(OpenedSession { record, answer, entity_tag, left_out: String::new(), languages: Vec::new() })
 }
 
 /// The error for a session that would exceed the limits.

@@ -27,7 +27,7 @@ use super::offer::{self, OpenedSession};
 use super::page;
 use super::registry::{KIND, fits};
 use super::respond::{
-    HttpError, HttpResponse, finish, link_alternate, link_ice_servers, located, nothing, ok, preflight,
+    HttpError, HttpResponse, add_languages, finish, link_alternate, link_ice_servers, located, nothing, ok, preflight,
 };
 use super::server::{LocalServer, WebrtcServer};
 use super::session_request::{FRAGMENT, GONE, SessionAction, SessionUrl};
@@ -284,7 +284,7 @@ impl RequestHead {
         {
             return Ok(located(StatusCode::TEMPORARY_REDIRECT, &to));
         }
-        let OpenedSession { record, answer, entity_tag, left_out } = opened?;
+        let OpenedSession { record, answer, entity_tag, left_out, languages } = opened?;
         let mut response = ok(SDP, Body::from(answer));
         *response.status_mut() = StatusCode::CREATED;
         let headers = response.headers_mut();
@@ -302,6 +302,7 @@ impl RequestHead {
             );
         }
         http::add_left_out(headers, &left_out);
+        add_languages(headers, &languages);
         link_ice_servers(headers, &server.settings.load().ice_servers);
         if let Some(elsewhere) = self.elsewhere(&server.services.fabric) {
             link_alternate(headers, &elsewhere);

@@ -186,11 +186,20 @@ impl From<HttpError> for HttpResponse {
     }
 }
 
+/// Adds the header `Weft-Languages`, unless there are none.
+pub(super) fn add_languages(headers: &mut HeaderMap, languages: &[String]) {
+    if !languages.is_empty()
+        && let Ok(value) = HeaderValue::from_str(&languages.join(", "))
+    {
+        headers.insert(HeaderName::from_static("weft-languages"), value);
+    }
+}
+
 /// Adds the common response headers, including the ones that CORS exposes.
 pub(super) fn finish(headers: &mut HeaderMap, allowed: &[String], origin: Option<&HeaderValue>) {
     if http::finish(headers, allowed, origin) {
         let exposed = HeaderValue::from_static(
-            "Accept-Patch, ETag, ID, Link, Location, Retry-After, Weft-Date, Weft-Error, Weft-Left-Out",
+            "Accept-Patch, ETag, ID, Link, Location, Retry-After, Weft-Date, Weft-Error, Weft-Languages, Weft-Left-Out",
         );
         headers.insert(ACCESS_CONTROL_EXPOSE_HEADERS, exposed);
     }

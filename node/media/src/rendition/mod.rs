@@ -16,11 +16,11 @@ use parking_lot::Mutex;
 use weft_cluster::stream::{Join, StreamKey, WorkerWaker};
 use weft_cluster::{Clock, Fabric, ReaderHandle, SubscribeError, Subscription};
 use weft_proto::id::PathName;
-use weft_proto::media::{Tracks, VideoSet};
+use weft_proto::media::{Language, Tracks, VideoSet};
 
 pub use self::measure::{StreamMeasure, VideoMeasure};
-use self::selection::{Selection, TrackFilter};
-pub use self::selection::{selected_tracks, tracks_without_audio};
+use self::selection::{Selection, TrackFilter, audio_tags};
+pub use self::selection::{selected_tracks, tracks_in_language, tracks_without_audio};
 
 /// The renditions that are read on this node.
 #[derive(Debug)]
@@ -79,6 +79,17 @@ impl Renditions {
     pub fn remove_audio(&self, subscription: Subscription) -> Option<Subscription> {
         let tracks = tracks_without_audio(subscription.tracks())?;
         Some(self.filter(subscription, TrackFilter::NoAudio, tracks))
+    }
+
+    /// Leaves a new subscription only the audio in one language. If it has none in that, the first track's remains.
+    pub fn select_language(&self, subscription: Subscription, wanted: Option<Language>) -> Subscription {
+        let tracks = tracks_in_language(subscription.tracks(), wanted);
+        if tracks.len() == subscription.tracks().len() {
+            return subscription;
+        }
+        // The stream's own code names the selection, so that readers cannot start one for each code that they invent.
+        let language = audio_tags(&tracks, wanted).and_then(|tags| tags.language);
+        self.filter(subscription, TrackFilter::Language(language), tracks)
     }
 
     fn filter(&self, subscription: Subscription, filter: TrackFilter, tracks: Tracks) -> Subscription {

@@ -6,7 +6,7 @@ use tokio::task::AbortHandle;
 use weft_cluster::Clock;
 use weft_cluster::stream::{Derivation, Entry, Stream, Transform};
 use weft_cluster::task::spawn;
-use weft_proto::media::{Kind, TrackId, Tracks, Unit, VideoSet};
+use weft_proto::media::{Kind, Language, TrackId, TrackTags, Tracks, Unit, VideoSet};
 
 /// A running selection. Dropping it stops its task.
 #[derive(Debug)]
@@ -22,21 +22,30 @@ pub(super) enum TrackFilter {
     Video(u8),
     /// All but audio.
     NoAudio,
+    /// The audio in this language, or else in that of the first audio track, and all tracks of other kinds.
+    Language(Option<Language>),
 }
 
 struct TrackSelector {
     filter: TrackFilter,
-    /// The source's latest track list, and the result for it.
-    lists: Option<(Tracks, Tracks)>,
+    latest: Option<SelectedTracks>,
     /// The publisher and the track that have had a keyframe.
     started: Option<(u32, TrackId)>,
+}
+
+/// The result of a filter for one list of tracks.
+struct SelectedTracks {
+    source: Tracks,
+    /// The ids that the remaining tracks have in `source`.
+    kept: Vec<TrackId>,
+    result: Tracks,
 }
 
 impl Selection {
     /// Copies the source's backlog, which is only references, and follows it on the current thread.
     pub(super) fn start(source: &Arc<Stream>, filter: TrackFilter, clock: Clock) -> Self {
         let (mut derivation, mut selector) =
-            (Derivation::new(source), TrackSelector { filter, lists: None, started: None });
+            (Derivation::new(source), TrackSelector { filter, latest: None, started: None });
         while derivation.step(clock.now(), &mut selector) {}
         let output = derivation.output().clone();
         let task = spawn(async move {
@@ -64,15 +73,20 @@ impl Transform for TrackSelector {
         if self.starts_group(entry) {
             self.started = own;
         }
-        let position = self.filter.kept(&entry.tracks).position(|id| id == entry.unit.track);
-        let awaits_keyframe = self.filter != TrackFilter::NoAudio && entry.is_dependent() && self.started != own;
+        self.latest.take_if(|latest| !latest.source.is_same_list(&entry.tracks));
+        let selected = self.latest.get_or_insert_with(|| SelectedTracks {
+            source: entry.tracks.clone(),
+            kept: self.filter.kept(&entry.tracks).collect(),
+            // If no track remains, no unit refers to the list.
+            result: self.filter.apply(&entry.tracks).unwrap_or_else(|| entry.tracks.clone()),
+        });
+        let position = selected.kept.iter().position(|id| *id == entry.unit.track);
+        let selects_video = matches!(self.filter, TrackFilter::Video(_));
+        let awaits_keyframe = selects_video && entry.is_dependent() && self.started != own;
         if !awaits_keyframe && let Some(position) = position {
             out.push(Unit { track: TrackId(position as u8), ..entry.unit.clone() });
         }
-        self.lists.take_if(|(source, _)| !source.is_same_list(&entry.tracks));
-        // If no track remains, no unit refers to the list.
-        let selected = || self.filter.apply(&entry.tracks).unwrap_or_else(|| entry.tracks.clone());
-        self.lists.get_or_insert_with(|| (entry.tracks.clone(), selected())).1.clone()
+        selected.result.clone()
     }
 
     fn starts_group(&self, entry: &Entry) -> bool {
@@ -100,17 +114,31 @@ pub fn tracks_without_audio(tracks: &Tracks) -> Option<Tracks> {
     TrackFilter::NoAudio.apply(tracks)
 }
 
+/// The tracks that remain for a reader who wants this language.
+pub fn tracks_in_language(tracks: &Tracks, language: Option<Language>) -> Tracks {
+    TrackFilter::Language(language).apply(tracks).expect("an audio track or all tracks remain")
+}
+
+/// The tags of the audio that a reader of this language gets. Several codecs may have them.
+pub(super) fn audio_tags(tracks: &Tracks, wanted: Option<Language>) -> Option<TrackTags> {
+    let all = || tracks.iter().filter(|(_, track)| track.kind() == Kind::Audio).map(|(id, _)| tracks.tags(id));
+    let is_wanted =
+        |tags: &TrackTags| tags.language.zip(wanted).is_some_and(|(own, wanted)| own.shortest() == wanted.shortest());
+    // The programme's audio comes before a description of it.
+    all().filter(is_wanted).min_by_key(|tags| tags.role).or_else(|| all().next())
+}
+
 impl TrackFilter {
     fn apply(self, tracks: &Tracks) -> Option<Tracks> {
         Tracks::tagged(self.kept(tracks).filter_map(|id| Some((tracks.get(id)?.clone(), tracks.tags(id))))).ok()
     }
 
     fn kept(self, tracks: &Tracks) -> impl Iterator<Item = TrackId> {
-        let (removed_kind, exception) = match self {
-            Self::Video(position) => (Kind::Video, tracks.video_at_most(position)),
-            Self::NoAudio => (Kind::Audio, None),
+        let is_kept = move |id: TrackId, kind: Kind| match self {
+            Self::Video(position) => kind != Kind::Video || Some(id) == tracks.video_at_most(position),
+            Self::NoAudio => kind != Kind::Audio,
+            Self::Language(language) => kind != Kind::Audio || Some(tracks.tags(id)) == audio_tags(tracks, language),
         };
-        let kept = tracks.iter().filter(move |(id, track)| track.kind() != removed_kind || Some(*id) == exception);
-        kept.map(|(id, _)| id)
+        tracks.iter().filter(move |(id, track)| is_kept(*id, track.kind())).map(|(id, _)| id)
     }
 }

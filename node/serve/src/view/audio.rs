@@ -1,9 +1,10 @@
-//! Decides which audio a reader gets: the original, a conversion, or none.
+//! Decides which audio a reader gets: which language, and the original, a conversion, or none.
 
 use weft_cluster::Subscription;
 use weft_config::audio::AudioChoice;
-use weft_media::rendition::tracks_without_audio;
-use weft_proto::media::{Track, Tracks};
+use weft_media::convert::audio_tracks;
+use weft_media::rendition::{tracks_in_language, tracks_without_audio};
+use weft_proto::media::{Language, Track, Tracks};
 use weft_proto::query::parameter;
 
 use super::catalog::ReadTarget;
@@ -30,6 +31,10 @@ impl Services {
         if self.omits_audio(target, query) {
             return self.renditions.remove_audio(subscription).ok_or_else(only_audio);
         }
+        let subscription = match language_tag(query) {
+            Some(tag) => self.renditions.select_language(subscription, Language::named(tag)),
+            None => subscription,
+        };
         Ok(self.conversions.adapt(subscription, query, accepts).await)
     }
 
@@ -39,10 +44,80 @@ impl Services {
         if self.omits_audio(target, query) {
             return tracks_without_audio(&tracks).ok_or_else(only_audio);
         }
+        let tracks = match language_tag(query) {
+            Some(tag) => tracks_in_language(&tracks, Language::named(tag)),
+            None => tracks,
+        };
         Ok(self.conversions.tracks(target.path(), query, &tracks))
     }
 }
 
+/// The languages among which a reader could choose, in the order of their tracks. Empty unless there are several.
+pub fn offered_languages(subscription: &Subscription) -> Vec<String> {
+    let has_audio = audio_tracks(subscription.tracks()).next().is_some();
+    match subscription.handle().stream().tracks() {
+        Some(published) if has_audio => languages_of(&published),
+        _ => Vec::new(),
+    }
+}
+
+fn languages_of(tracks: &Tracks) -> Vec<String> {
+    let mut tags: Vec<String> = Vec::new();
+    for language in audio_tracks(tracks).filter_map(|(id, _)| tracks.tags(id).language) {
+        if !tags.iter().any(|tag| tag == language.shortest()) {
+            tags.push(language.shortest().to_owned());
+        }
+    }
+    if tags.len() > 1 { tags } else { Vec::new() }
+}
+
+/// Reads `?language=`, without a region such as that of `pt-BR`, because tracks have none.
+fn language_tag(query: &str) -> Option<&str> {
+    parameter(query, "language")?.split('-').next().filter(|tag| !tag.is_empty())
+}
+
 pub(crate) fn only_audio() -> Refusal {
     Refusal::Unsupported("the stream has only audio, and `readerAudio` or `?audio=` is `none`".into())
+}
+
+#[cfg(test)]
+mod tests {
+    use weft_config::audio::AudioTarget;
+    use weft_proto::media::{AudioRole, TrackTags};
+
+    use super::super::catalog::output_track;
+    use super::*;
+
+    /// Video, and audio for each word. A star marks a description.
+    fn tracks(words: &str) -> Tracks {
+        let audio = words.split(' ').map(|word| {
+            let role = if word.ends_with('*') { AudioRole::Description } else { AudioRole::Main };
+            let language = Language::named(word.trim_end_matches('*'));
+            (AudioTarget::Aac.track(), TrackTags { language, role, ..TrackTags::default() })
+        });
+        Tracks::tagged([(output_track(), TrackTags::default())].into_iter().chain(audio)).unwrap()
+    }
+
+    #[test]
+    fn language_selects_its_tracks() {
+        for (published, query, expected) in [
+            ("eng spa", "language=es", "spa"),
+            ("eng ger", "language=DEU", "ger"),
+            ("eng por", "language=pt-BR", "por"),
+            ("eng spa* spa spa", "language=es", "spa spa"),
+            ("eng spa*", "language=es", "spa*"),
+            ("eng spa", "language=fr", "eng"),
+            ("und spa", "language=nonsense", "und"),
+        ] {
+            let language = Language::named(language_tag(query).unwrap());
+            assert_eq!(tracks_in_language(&tracks(published), language), tracks(expected), "{published} {query}");
+        }
+        assert_eq!(language_tag("language="), None);
+    }
+
+    #[test]
+    fn only_a_choice_is_offered() {
+        assert_eq!(languages_of(&tracks("eng und ger deu qaa")), ["en", "de", "qaa"]);
+        assert_eq!(languages_of(&tracks("eng eng* und")), [""; 0]);
+    }
 }

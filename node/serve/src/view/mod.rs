@@ -11,6 +11,7 @@ mod hint;
 mod tests;
 mod viewer;
 
+pub use self::audio::offered_languages;
 pub use self::catalog::{Catalog, ReadTarget, RenditionState, VideoCost};
 pub use self::hint::{TRANSCODE_HINT, hint_if_without_video, with_transcode_hint};
 pub use self::viewer::Viewer;

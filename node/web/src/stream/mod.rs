@@ -27,6 +27,7 @@ use weft_proto::id::PathName;
 use weft_serve::session::permit::Role;
 use weft_serve::session::registry::{Collection, CollectionKind, FieldType, RowFields, SessionKind, SessionRecord};
 use weft_serve::session::{HttpStreamDetails, Services};
+use weft_serve::view::offered_languages;
 
 use self::format::TrackChoice;
 pub(crate) use self::format::{Container, SharedBodies, StreamFormat};
@@ -108,6 +109,7 @@ async fn open(
         let (subscription, writer) = events::open(port, &viewer, &permit.path, &head.query).await?;
         (subscription, writer, Vec::new())
     };
+    let languages = offered_languages(&subscription);
     let (sender, batches) = mpsc::channel::<MuxedBatch>(1);
     if head.method == Method::GET {
         let record = services.http_streams.add(record);
@@ -115,7 +117,7 @@ async fn open(
         record.attach_hooks(services);
         spawn_local(StreamReader::new(port.clone(), record, subscription, format, writer).run(sender));
     }
-    Ok(OpenStream { batches, left_out })
+    Ok(OpenStream { batches, left_out, languages })
 }
 
 /// The API's list of the readers of streams. The API's own port serves them too.

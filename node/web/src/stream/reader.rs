@@ -35,6 +35,8 @@ pub(super) struct OpenStream {
     pub(super) batches: mpsc::Receiver<MuxedBatch>,
     /// The codecs of which the client gets neither the track nor another of its kind.
     pub(super) left_out: Vec<&'static str>,
+    /// The audio languages among which it can choose.
+    pub(super) languages: Vec<String>,
 }
 
 pub(super) struct StreamReader {

@@ -111,9 +111,13 @@ async fn begin(
     has_subprotocol: bool,
 ) -> io::Result<()> {
     match opened {
-        Ok(OpenStream { batches, left_out }) => {
+        Ok(OpenStream { batches, left_out, languages }) => {
             if has_subprotocol {
-                send_text(&mut socket, &json!({"type": "leftOut", "value": left_out})).await?;
+                let mut result = json!({"type": "leftOut", "value": left_out});
+                if !languages.is_empty() {
+                    result["languages"] = json!(languages);
+                }
+                send_text(&mut socket, &result).await?;
             }
             serve(socket, batches).await
         }
