@@ -8,6 +8,15 @@ pub(crate) const RECORDING_READS_MAX: usize = 16;
 /// Maximum size of one read from a recording, and of the fragment headers that are fetched together.
 pub(crate) const RECORDING_READ_BYTES_MAX: u64 = 1 << 20;
 
+/// Blocks of messages in one read: over an hour in parts of 1 s.
+pub(crate) const RECORDING_READ_RANGES_MAX: usize = 4096;
+
+/// Size of the object that joins a stored segment's messages. A segment with more has none, and is read block by block.
+pub(crate) const RECORDING_JOINED_MESSAGES_BYTES_MAX: u64 = 64 << 20;
+
+/// The longest possible segment: twice the highest `recordSegmentDuration`, and the wait for a keyframe.
+pub(crate) const SEGMENT_MICROS_MAX: i64 = 49 * 3_600_000_000;
+
 /// Files kept open for running downloads. Beyond that, the one that was read longest ago is closed.
 pub(crate) const RECORDING_HELD_FILES_MAX: usize = 128;
 

@@ -1,10 +1,9 @@
 //! Gathers the gaps that the nodes have noted for a camera, and leaves out what another holder has after all.
 
 use std::ops::Range;
-use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use weft_base::query::{self, Caller, Callers, PeerQuery, QueryRouter};
+use weft_base::query::{Caller, Callers, PeerQuery, QueryRouter};
 use weft_cluster::ownership::State;
 use weft_proto::id::PathName;
 
@@ -13,8 +12,6 @@ use crate::files::END_SLACK_MICROS;
 use crate::holder::OverlapQuery;
 use crate::intervals::{overlap, subtract};
 use crate::local::{FootageGap, GAP_MICROS_MIN, GapCause, RECONNECT_MICROS};
-
-const QUERY_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Asks for the gaps under one name.
 #[derive(Serialize, Deserialize)]
@@ -69,13 +66,8 @@ impl Archive {
 
     async fn noted_gaps(&self, name: &PathName) -> Result<Gathered<Vec<(FootageGap, String)>>, ArchiveError> {
         let nodes = self.nodes(ArchiveScope::Cluster, Some(name));
-        let answers = nodes.ask(|holder| async move {
-            let Some(node) = holder.node.filter(|_| !holder.is_here()) else {
-                return Ok(self.local.files.gaps.of(name));
-            };
-            let gaps = query::ask_slowly(&self.cluster, node, &RecordingGaps(name.to_string()), QUERY_TIMEOUT).await;
-            gaps.map_err(|_| ArchiveError::NoAnswer)
-        });
+        let query = RecordingGaps(name.to_string());
+        let answers = self.query_nodes(&nodes, &query, || async { Ok(self.local.files.gaps.of(name)) });
         Ok(answers.await?.map(|answers| {
             let labelled = answers
                 .into_iter()

@@ -4,10 +4,12 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::ops::Deref;
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use futures_util::future::join_all;
 use tokio::time::{Instant, timeout_at};
+use weft_base::query::{self, PeerQuery};
 use weft_cluster::fitness::Task;
 use weft_cluster::ownership::{MemberRecord, MemberState, NodeId, State};
 use weft_proto::id::PathName;
@@ -20,6 +22,8 @@ use crate::remote::RemoteNode;
 
 /// The label of any second storage in lists of nodes.
 pub(crate) const STORAGE_LABEL: &str = "storage";
+
+const QUERY_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// A holder, and the name under which users know it.
 pub(crate) struct LabelledHolder {
@@ -80,6 +84,21 @@ impl Archive {
         // A reinstalled machine is a new node with the same label.
         audience.missing.retain(|label| audience.holders.iter().all(|up| up.label != *label));
         audience
+    }
+
+    /// Sends a query to each of these nodes. `here` gives this node's response.
+    pub(super) async fn query_nodes<Q: PeerQuery, F: Future<Output = HolderResult<Q::Response>>>(
+        &self,
+        nodes: &Audience,
+        query: &Q,
+        here: impl Fn() -> F,
+    ) -> HolderResult<Answers<Q::Response>> {
+        let here = &here;
+        let answers = nodes.ask(|holder| async move {
+            let Some(node) = holder.node.filter(|_| !holder.is_here()) else { return here().await };
+            query::ask_slowly(&self.cluster, node, query, QUERY_TIMEOUT).await.map_err(|_| ArchiveError::NoAnswer)
+        });
+        answers.await
     }
 
     /// The second storages. Each knows which paths it has to be searched for.

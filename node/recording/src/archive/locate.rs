@@ -145,6 +145,16 @@ impl LocatedSegment {
         &self.sources[0]
     }
 
+    /// The holder that is read, and its name for the segment.
+    pub(super) fn active_source(&self) -> &SegmentSource {
+        &self.sources[self.active.load(Ordering::Relaxed)]
+    }
+
+    /// The name under which it was recorded.
+    pub(crate) fn path(&self) -> &PathName {
+        &self.sources[0].1.path
+    }
+
     pub(crate) fn format(&self) -> RecordingFormat {
         RecordingFormat::of_name(&self.summary.file)
     }
@@ -176,7 +186,7 @@ impl LocatedSegment {
 
     /// The same for a reader that may need only `count` of them. On this node, each costs a seek; elsewhere, each request does.
     pub(crate) async fn some_fragments(&self, offset: u64, count: usize) -> HolderResult<Vec<StoredFragment>> {
-        let (holder, file) = &self.sources[self.active.load(Ordering::Relaxed)];
+        let (holder, file) = self.active_source();
         if let HolderKind::Here(local) = &holder.kind
             && let Ok(fragments) = local.some_fragments(file.clone(), offset, count).await
         {
@@ -187,11 +197,12 @@ impl LocatedSegment {
 
     /// Reads a range of any length, in as many requests as that takes.
     pub(crate) async fn read_whole(&self, range: Range<u64>) -> HolderResult<Vec<u8>> {
-        let mut bytes = Vec::new();
-        for start in range.clone().step_by(RECORDING_READ_BYTES_MAX as usize) {
-            bytes.extend(self.read(start..range.end.min(start + RECORDING_READ_BYTES_MAX)).await?);
-        }
-        Ok(bytes)
+        read_in_pieces(range, |piece| self.read(piece)).await
+    }
+
+    /// The same without reading ahead, for a reader that does not need the bytes around it.
+    pub(crate) async fn read_sparingly(&self, range: Range<u64>) -> HolderResult<Vec<u8>> {
+        read_in_pieces(range, |piece| self.read_exactly(piece)).await
     }
 
     /// Reads at most [`RECORDING_READ_BYTES_MAX`].
@@ -201,6 +212,10 @@ impl LocatedSegment {
         {
             return Ok(bytes);
         }
+        self.read_exactly(range).await
+    }
+
+    async fn read_exactly(&self, range: Range<u64>) -> HolderResult<Vec<u8>> {
         let range = &range;
         self.ask(|holder, file| async move {
             let bytes = holder.read(file, range.clone()).await?;
@@ -256,6 +271,18 @@ impl AsRef<SegmentSummary> for LocatedSegment {
     fn as_ref(&self) -> &SegmentSummary {
         &self.summary
     }
+}
+
+/// Reads a range of any length in pieces of at most [`RECORDING_READ_BYTES_MAX`].
+pub(crate) async fn read_in_pieces<F: Future<Output = HolderResult<Vec<u8>>>>(
+    range: Range<u64>,
+    read: impl Fn(Range<u64>) -> F,
+) -> HolderResult<Vec<u8>> {
+    let mut bytes = Vec::new();
+    for start in range.clone().step_by(RECORDING_READ_BYTES_MAX as usize) {
+        bytes.extend(read(start..range.end.min(start + RECORDING_READ_BYTES_MAX)).await?);
+    }
+    Ok(bytes)
 }
 
 /// Removes the segments of another installation's storage that overlap those of this one's nodes. They are from

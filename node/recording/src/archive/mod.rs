@@ -15,6 +15,7 @@
 //! | `edges` | Knows which paths an absent edge may have |
 //! | `damage` | Remembers the files that hold less than they claim |
 //! | `locate`, `read_ahead` | Find and read the segments to play; pipeline downloads |
+//! | `messages` | Reads their timed data |
 
 mod changes;
 mod damage;
@@ -23,6 +24,7 @@ mod gaps;
 mod holders;
 mod lists;
 mod locate;
+mod messages;
 mod paging;
 mod protection;
 mod read_ahead;
@@ -36,13 +38,14 @@ use std::time::Duration;
 use weft_cluster::Fabric;
 use weft_cluster::membership::Cluster;
 use weft_config::Config;
+use weft_config::auth::JoinPrecaution;
 use weft_proto::id::PathName;
 
 use self::damage::DamageLog;
 pub(crate) use self::edges::EdgePaths;
 pub(crate) use self::holders::{HolderKind, LabelledHolder};
 pub use self::lists::SegmentList;
-pub(crate) use self::locate::LocatedSegment;
+pub(crate) use self::locate::{LocatedSegment, read_in_pieces};
 pub use self::protection::{PathInterval, widened};
 use crate::bucket::Buckets;
 pub use crate::files::verify::is_remuxed;
@@ -111,6 +114,11 @@ impl Archive {
             Some(_) => Some(record.delete_after?.max(record.upload_delete_after?)),
             None => record.delete_after,
         }
+    }
+
+    /// Whether this node keeps its footage from the others, because its file restricts playback and the cluster does not.
+    pub(crate) fn hides_footage(&self) -> bool {
+        self.config().auth.precaution == Some(JoinPrecaution::HideFootage)
     }
 
     pub(crate) fn config(&self) -> Arc<Config> {

@@ -3,10 +3,9 @@
 
 use std::collections::BTreeSet;
 use std::ops::Range;
-use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use weft_base::query::{self, Callers, PeerQuery, QueryRouter};
+use weft_base::query::{Callers, PeerQuery, QueryRouter};
 use weft_cluster::task::spawn_blocking;
 use weft_config::{NamedFootage, Paths};
 use weft_proto::id::PathName;
@@ -16,6 +15,7 @@ use super::holders::Audience;
 use super::{Archive, ArchiveError, ArchiveScope, Gathered};
 use crate::holder::{Holder, HolderResult, OverlapQuery};
 use crate::intervals::{overlap, subtract};
+use crate::limits::SEGMENT_MICROS_MAX;
 
 /// Marked segments with a shorter gap between them count as one stretch.
 const STRETCH_GAP_MICROS: i64 = 2_000_000;
@@ -26,12 +26,7 @@ const NAME_ROUNDING_MICROS: i64 = 1_000_000;
 /// The newest segment may be open if its file ends this recently. The recorder then holds units that it has yet to write.
 const UNWRITTEN_MICROS_MAX: i64 = 5_000_000;
 
-/// A segment is hardly longer than a day.
-const SEGMENT_MICROS_MAX: i64 = 86_400_000_000;
-
 const SEGMENTS_PER_PAGE: u32 = 1000;
-
-const QUERY_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Asks whether a node marks the segments that it records during a protection. 0.5.0 does not know the query.
 #[derive(Serialize, Deserialize)]
@@ -162,13 +157,7 @@ impl Archive {
     /// The labels of the nodes that may record a path, and would not mark its future segments.
     pub async fn nodes_that_cannot_protect_ahead(&self, path: &PathName) -> Result<BTreeSet<String>, ArchiveError> {
         let nodes = self.nodes(ArchiveScope::Cluster, Some(path));
-        let answers = nodes.ask(|holder| async move {
-            let Some(node) = holder.node.filter(|_| !holder.is_here()) else { return Ok(true) };
-            query::ask_slowly(&self.cluster, node, &ProtectsAhead, QUERY_TIMEOUT)
-                .await
-                .map_err(|_| ArchiveError::NoAnswer)
-        });
-        Ok(answers.await?.missing)
+        Ok(self.query_nodes(&nodes, &ProtectsAhead, || async { Ok(true) }).await?.missing)
     }
 
     pub(crate) fn add_protection_queries(router: &mut QueryRouter) {

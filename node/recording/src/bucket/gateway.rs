@@ -13,6 +13,7 @@ use weft_proto::wire::storage::{RawListing, StorageRequest, StorageResponse, Upl
 
 use super::cache::misdated_key;
 use super::marker::MARKER_KEY;
+use super::messages::messages_key;
 use super::outline::outline_key;
 use super::{Bucket, Buckets, found};
 use crate::files::mark_of;
@@ -104,7 +105,7 @@ fn refusal(why: &str) -> io::Error {
 
 /// Returns the path and the key of the segment that an object is, or belongs to.
 fn segment_of(key: &str) -> Option<(PathName, &str)> {
-    let suffixes = [outline_key(""), mark_of(""), misdated_key("")];
+    let suffixes = [outline_key(""), messages_key(""), mark_of(""), misdated_key("")];
     let segment = suffixes.iter().find_map(|suffix| key.strip_suffix(suffix)).unwrap_or(key);
     let path = PathName::new(segment.rsplitn(3, '/').nth(2)?).ok()?;
     let prefix = StoredSegment::key_prefix(&path, StoredSegment::parse(segment)?.listed_micros);

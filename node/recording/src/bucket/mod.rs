@@ -27,6 +27,7 @@ mod holder;
 mod intake;
 mod listing;
 mod marker;
+mod messages;
 mod nesting;
 mod objects;
 mod outline;

@@ -1,4 +1,4 @@
-//! Finds, writes and deletes the objects of one segment: its file, its outline and its marks.
+//! Finds, writes and deletes the objects of one segment: its file, its outline, its messages and its marks.
 
 use std::fs::File;
 use std::io::{self, ErrorKind};
@@ -14,6 +14,7 @@ use weft_proto::recording::{RecordingFormat, StoredSegment, is_copy};
 
 use super::cache::{CatalogEntry, Freshness, misdated_key};
 use super::client::{Bucket, SHORT_TIMEOUT};
+use super::messages::{self, messages_key};
 use super::outline::{self, outline_key};
 use super::store::ObjectContent;
 use crate::files::{SegmentReader, mark_of};
@@ -81,6 +82,12 @@ impl Bucket {
         if let Some(outline) = outline {
             self.put(&outline_key(key), outline.len() as u64, outline.into()).await?;
         }
+        if messages::is_expected(key) {
+            let name = local.summary.file.clone();
+            if let Some(joined) = spawn_blocking(move || messages::collect(&name)).await? {
+                self.put(&messages_key(key), joined.len() as u64, joined.into()).await?;
+            }
+        }
         for mark in [is_protected.then(|| mark_of(key)), is_misdated.then(|| misdated_key(key))].into_iter().flatten() {
             self.put_small(&mark, Vec::new()).await?;
         }
@@ -106,6 +113,9 @@ impl Bucket {
     pub(crate) async fn delete_segment(self: &Arc<Self>, key: &str, is_misdated: bool) -> io::Result<()> {
         let delete = async {
             self.delete(&outline_key(key)).await?;
+            if messages::is_expected(key) {
+                self.delete(&messages_key(key)).await?;
+            }
             if is_misdated {
                 self.delete(&misdated_key(key)).await?;
             }

@@ -3,6 +3,7 @@
 //! | File | Job |
 //! |---|---|
 //! | `reader`, `transport` | Read an MP4 file; an MPEG-TS file |
+//! | `messages` | Finds its timed data |
 //! | `tail` | Finds how much of an MP4 file is really there |
 //! | `json` | Reads and replaces the small files about recordings |
 //! | `held` | Keeps the files of downloads open |
@@ -10,6 +11,7 @@
 //! | `zone` | Finds the true start of a segment whose name is in local time |
 
 mod held;
+mod messages;
 mod reader;
 mod tail;
 mod transport;
@@ -25,6 +27,7 @@ use weft_base::clock::unix_micros;
 use weft_proto::time::WallClock;
 
 pub(crate) use self::held::HeldFiles;
+pub(crate) use self::messages::{joined_bytes, may_have_messages, message_block, with_message_mark};
 pub(crate) use self::reader::{SegmentBytes, SegmentReader};
 
 /// The file at the root of each `recordPath` and second storage in which footage remembers its rules.

@@ -141,12 +141,11 @@ impl SegmentReader {
         self.file.read(range)
     }
 
-    /// Returns the offset and the time at which the undamaged fragments end. `visit` gets the offset and the samples of
-    /// each.
+    /// Returns the offset and the time at which the undamaged fragments end. `visit` gets each with its samples.
     pub(crate) fn measure(
         &mut self,
         movie: &mut Movie,
-        mut visit: impl FnMut(u64, &[Sample]),
+        mut visit: impl FnMut(&StoredFragment, &[Sample]),
     ) -> io::Result<(u64, i64)> {
         let (mut end, mut end_micros) = (0, 0);
         loop {
@@ -154,11 +153,11 @@ impl SegmentReader {
             if fragments.is_empty() {
                 return Ok((end, end_micros));
             }
-            for StoredFragment { offset, moof, data } in &fragments {
+            for fragment @ StoredFragment { offset, moof, data } in &fragments {
                 let Ok(samples) = movie.samples(moof, *offset, data) else { return Ok((end, end_micros)) };
                 end_micros = samples.iter().map(|sample| movie.end_micros(sample)).fold(end_micros, i64::max);
                 end = data.end;
-                visit(*offset, &samples);
+                visit(fragment, &samples);
             }
         }
     }

@@ -17,9 +17,9 @@ use weft_proto::wire::recording::{
 use super::index::SegmentSelection;
 use super::lists::PageBounds;
 use super::{LocalFiles, Places, is_protected};
-use crate::files::{FoundSegment, SegmentReader, verify};
+use crate::files::{FoundSegment, SegmentReader, joined_bytes, verify};
 use crate::holder::{ArchiveError, Deletion, Holder, HolderResult, OverlapQuery, PAGE_TIME, Paged, PathStarts};
-use crate::limits::{RECORDING_READ_BYTES_MAX, RECORDING_READS_MAX};
+use crate::limits::{RECORDING_READ_BYTES_MAX, RECORDING_READ_RANGES_MAX, RECORDING_READS_MAX};
 
 /// Serves requests for this node's recordings. Cheap to clone.
 #[derive(Clone)]
@@ -55,6 +55,14 @@ impl LocalHolder {
         count: usize,
     ) -> HolderResult<Vec<StoredFragment>> {
         self.with_reader(file, move |mut reader| reader.some_fragments(offset, count)).await
+    }
+
+    /// Joins the bytes of several ranges, which have at most [`RECORDING_READ_BYTES_MAX`] together.
+    pub(crate) async fn read_joined(&self, file: SegmentFile, ranges: Vec<Range<u64>>) -> HolderResult<Vec<u8>> {
+        if joined_bytes(&ranges) > RECORDING_READ_BYTES_MAX || ranges.len() > RECORDING_READ_RANGES_MAX {
+            return Err(ArchiveError::Failed("too many bytes at once".into()));
+        }
+        self.with_reader(file, move |mut reader| reader.read_joined(&ranges)).await
     }
 
     /// Opens a file if it is a segment of its path, and reads from it.

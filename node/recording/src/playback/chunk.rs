@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use axum::response::{IntoResponse as _, Response};
-use futures_util::future::{OptionFuture, join, try_join_all};
+use futures_util::future::{OptionFuture, join3};
 use hyper::header::{CACHE_CONTROL, CONTENT_LENGTH, CONTENT_TYPE};
 use weft_proto::limits::MP4_HEADERS_BYTES_MAX;
 use weft_proto::mp4::{self, BoxHeader, Movie, TrackEntry};
@@ -12,12 +12,12 @@ use weft_serve::session::permit::Permit;
 
 use super::aac::{LeadIn, OutputTracks};
 use super::body::{DownloadSlot, MediaFiles, Piece};
-use super::data::read_block;
+use super::clip_messages;
 use super::error::PlaybackError;
 use super::fragmented::{event_boxes, fragment};
-use super::query::PlaybackAudio;
 use super::state::PlaybackState;
 use super::timeline::read_movie;
+use super::tracks::{KeptTracks, TrackChoice};
 use crate::archive::{ArchiveError, Gathered, LocatedSegment};
 
 /// The size of a read at the start of a box. It usually holds a whole `moof` and the header of its `mdat`.
@@ -36,15 +36,6 @@ pub(super) enum ChunkContent {
     Packets,
 }
 
-/// Where the content of a chunk is in its file.
-#[derive(Default)]
-pub(super) struct StoredChunk {
-    /// Its samples in each stored fragment.
-    pub(super) fragments: Vec<Vec<ClipSample>>,
-    /// The places of its messages.
-    blocks: Vec<Range<u64>>,
-}
-
 /// Reads the boxes of a chunk without their media.
 struct BoxReader<'a> {
     segment: &'a LocatedSegment,
@@ -58,7 +49,7 @@ pub(super) async fn respond(
     state: &PlaybackState,
     chunk: &Chunk,
     content: ChunkContent,
-    audio: PlaybackAudio,
+    choice: TrackChoice,
     permit: Permit,
 ) -> Result<Response, PlaybackError> {
     let slot = DownloadSlot::take(state)?;
@@ -67,26 +58,26 @@ pub(super) async fn respond(
     let mut files = vec![segment.clone()];
     let (pieces, content_type) = match content {
         ChunkContent::Init => {
-            let tracks = OutputTracks::new(&read_movie(&segment).await?.tracks, audio);
+            let stored = read_movie(&segment).await?.tracks;
+            let tracks = OutputTracks::new(&KeptTracks::new(&stored, choice.filter).entries(&stored), choice.audio);
             (vec![Piece::Generated(mp4::init_of(&tracks.entries, None))], "video/mp4")
         }
         ChunkContent::Fragments | ChunkContent::Keyframes => {
             let movie = read_movie(&segment).await?;
-            let mut tracks = OutputTracks::new(&movie.tracks, audio);
+            let kept = KeptTracks::new(&movie.tracks, choice.filter);
+            let mut tracks = OutputTracks::new(&kept.entries(&movie.tracks), choice.audio);
             // The stream's own time gives all files and playlists the same frames.
             tracks.align(chunk.shift_micros.saturating_sub(movie.link.as_ref().map_or(0, |link| link.dts_micros)));
-            let converts = content == ChunkContent::Fragments && tracks.converts();
-            let lead_in = OptionFuture::from(converts.then(|| LeadIn::find(state, &permit.path, &segment, chunk)));
-            let (stored, lead_in) = join(stored_chunk(&segment, movie, chunk), lead_in).await;
-            let StoredChunk { mut fragments, mut blocks } = stored?;
-            if content == ChunkContent::Keyframes {
-                fragments = vec![keyframes(fragments.concat(), &tracks.entries)];
-                blocks.clear();
-            }
-            let messages = try_join_all(blocks.into_iter().map(|range| read_block(&segment, range))).await?;
-            let shift = chunk.shift_micros.saturating_sub(segment.summary.start_micros);
-            let timed = messages.into_iter().flatten().map(|it| (it.date.unix_micros().saturating_add(shift), it));
-            let events = event_boxes(timed.filter(|(micros, _)| *micros >= 0).map(|(micros, it)| (it, micros)));
+            let is_whole = content == ChunkContent::Fragments;
+            let converts = is_whole && tracks.converts();
+            let lead_in = converts.then(|| LeadIn::find(state, &permit.path, &segment, chunk, &kept));
+            let has_messages = is_whole && choice.filter.is_variant(&movie.tracks);
+            let messages = has_messages.then(|| clip_messages::of_chunk(state, &permit.path, &segment, chunk));
+            let samples = stored_chunk(&segment, movie, chunk, &kept);
+            let (fragments, lead_in, messages) =
+                join3(samples, OptionFuture::from(lead_in), OptionFuture::from(messages)).await;
+            let fragments = if is_whole { fragments? } else { vec![keyframes(fragments?.concat(), &tracks.entries)] };
+            let events = event_boxes(messages.transpose()?.unwrap_or_default());
             if let Some(lead_in) = lead_in.flatten() {
                 // Their output belongs to the previous chunk.
                 lead_in.fragments.iter().for_each(|samples| drop(tracks.push(samples)));
@@ -124,15 +115,18 @@ fn keyframes(samples: Vec<ClipSample>, tracks: &[TrackEntry]) -> Vec<ClipSample>
     kept
 }
 
-/// Finds what a chunk consists of.
+/// Finds a chunk's samples in each stored fragment.
 pub(super) async fn stored_chunk(
     segment: &LocatedSegment,
     mut movie: Movie,
     chunk: &Chunk,
-) -> Result<StoredChunk, ArchiveError> {
+    kept: &KeptTracks,
+) -> Result<Vec<Vec<ClipSample>>, ArchiveError> {
     let changed = || ArchiveError::Failed(format!("{} has changed since it was listed", segment.summary.file));
     let mut reader = BoxReader { segment, end: chunk.bytes.end, window: (0, Vec::new()) };
-    let (mut stored, mut offset, mut moof) = (StoredChunk::default(), chunk.bytes.start, None);
+    let mut fragments = Vec::new();
+    let mut offset = chunk.bytes.start;
+    let mut moof = None;
     while offset < chunk.bytes.end {
         let head = reader.read(offset..chunk.bytes.end.min(offset + BoxHeader::BYTES_MAX as u64)).await?;
         let head = BoxHeader::parse(&head).ok().flatten().filter(|head| head.length <= chunk.bytes.end - offset);
@@ -142,16 +136,12 @@ pub(super) async fn stored_chunk(
             moof = Some((offset, reader.read(content.clone()).await?));
         } else if let Some((start, moof)) = moof.take_if(|_| head.kind == *b"mdat") {
             let samples = movie.samples(&moof, start, &content).map_err(|_| changed())?;
-            let block = mp4::message_block_range(&samples, &content);
-            let first = samples.iter().map(|sample| sample.offset).min();
-            let samples = chunk.select(&(start..content.end), samples, &movie.tracks);
-            // Two chunks may share a fragment. Its messages go with its first sample, so none comes after its frame.
-            stored.blocks.extend(samples.iter().any(|sample| Some(sample.offset) == first).then_some(block));
-            stored.fragments.push(samples.into_iter().map(|sample| ClipSample { segment: 0, sample }).collect());
+            let samples = kept.select(chunk.select(&(start..content.end), samples, &movie.tracks));
+            fragments.push(samples.into_iter().map(|sample| ClipSample { segment: 0, sample }).collect());
         }
         offset = content.end;
     }
-    Ok(stored)
+    Ok(fragments)
 }
 
 impl BoxReader<'_> {

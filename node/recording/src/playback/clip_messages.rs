@@ -1,13 +1,18 @@
-//! Places the timed data of an export before the frames that it describes, however late it was posted.
+//! Places the timed data of an export or a chunk before the frames that it describes, however late it was posted.
 
 use weft_proto::id::PathName;
 use weft_proto::media::TimedMessage;
 use weft_proto::mp4::{Sample, TrackEntry};
-use weft_proto::recording::{PlacedSegment, Span};
+use weft_proto::recording::{Chunk, PlacedSegment, Span};
 
-use super::data::MessageReader;
+use super::message_reader::MessageReader;
 use super::state::PlaybackState;
 use crate::archive::{ArchiveError, LocatedSegment};
+use crate::files::may_have_messages;
+use crate::holder::OverlapQuery;
+
+/// The next file of a run continues a chunk's dates if it begins this near to their end. Further off, the date has jumped.
+const SEAM_MICROS_MAX: i64 = 1_000_000;
 
 /// The messages of one download. The default has none.
 #[derive(Default)]
@@ -28,8 +33,11 @@ impl ClipMessages {
     ) -> Result<Self, ArchiveError> {
         let (segments, duration_micros) = span.layout();
         let Some((first, last)) = segments.first().zip(segments.last()) else { return Ok(Self::default()) };
+        if !may_describe(state, path, segments.iter().map(|placed| &placed.segment)) {
+            return Ok(Self::default());
+        }
         let dates = zero_date(first)..zero_date(last).saturating_add(duration_micros);
-        let (reader, _) = MessageReader::open(state, path, &dates).await?;
+        let (reader, _) = MessageReader::open(state, OverlapQuery::new(path, dates)).await?;
         Ok(Self { reader: Some(reader), segments, duration_micros, pending: Vec::new() })
     }
 
@@ -61,6 +69,50 @@ impl ClipMessages {
         }
         Ok(self.pending.extract_if(.., |(_, micros)| *micros < end_micros).collect())
     }
+}
+
+/// Returns the messages with the dates of a chunk, each with its time in the playlist.
+pub(super) async fn of_chunk(
+    state: &PlaybackState,
+    path: &PathName,
+    segment: &LocatedSegment,
+    chunk: &Chunk,
+) -> Result<Vec<(TimedMessage, i64)>, ArchiveError> {
+    if !may_describe(state, path, [segment]) {
+        return Ok(Vec::new());
+    }
+    let file = &segment.summary;
+    let start = file.start_micros.saturating_add(chunk.micros.start);
+    let is_last = chunk.micros.end == i64::MAX;
+    let end = if is_last { file.end_micros() } else { file.start_micros.saturating_add(chunk.micros.end) };
+    let reach = if is_last { end.saturating_add(SEAM_MICROS_MAX) } else { end };
+    let query = OverlapQuery { is_poll: true, ..OverlapQuery::new(path, start..reach) };
+    let (reader, timeline) = MessageReader::open(state, query).await?;
+    // A file's duration is rounded, and dates drift. Only the next file's start leaves no date to both chunks or to neither.
+    let end = match timeline.start_after(file) {
+        Some(next) if is_last && next.abs_diff(end) <= SEAM_MICROS_MAX.unsigned_abs() => next,
+        _ => end,
+    };
+    let shift = chunk.shift_micros.saturating_sub(file.start_micros);
+    let mut timed = Vec::new();
+    for message in reader.read_all().await? {
+        let date = message.date.unix_micros();
+        if date < end {
+            timed.push((message, date.saturating_add(shift)));
+        }
+    }
+    Ok(timed)
+}
+
+/// Whether messages may describe this footage. If not, it costs no search of its neighbours.
+fn may_describe<'a>(
+    state: &PlaybackState,
+    path: &PathName,
+    footage: impl IntoIterator<Item = &'a LocatedSegment>,
+) -> bool {
+    // The first messages after a path gets the key describe frames that were recorded without it.
+    let has_key = state.archive.config().path(path).is_some_and(|(_, path)| !path.data_names.is_empty());
+    has_key || footage.into_iter().any(|segment| may_have_messages(&segment.summary))
 }
 
 /// The date of the clip's time zero, by the clock of one segment.

@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+use hyper::HeaderMap;
 use parking_lot::Mutex;
 use weft_proto::mp4::{Movie, Sample, TrackEntry};
 use weft_proto::recording::{Clip, ClipSample, PlacedSegment, Span};
@@ -10,11 +11,11 @@ use weft_proto::wire::recording::StoredFragment;
 
 use super::aac::OutputTracks;
 use super::body::{MediaFiles, MediaPart};
-use super::query::PlaybackAudio;
 use super::scan::ScanCache;
 use super::seek;
 use super::state::PlaybackState;
 use super::timeline::read_movie;
+use super::tracks::{KeptTracks, TrackChoice, language_header};
 use crate::archive::{ArchiveError, LocatedSegment};
 
 /// The fragments that are searched for the first sample of each track of a run.
@@ -28,6 +29,8 @@ pub(super) struct ClipReader {
     segments: Vec<PlacedSegment<LocatedSegment>>,
     /// The tracks at the start. They describe the samples of all segments.
     pub(super) tracks: OutputTracks,
+    kept: KeptTracks,
+    pub(super) language_header: HeaderMap,
     pub(super) duration_micros: i64,
     clip: Clip,
     /// The number of segments that have been opened.
@@ -59,14 +62,19 @@ impl ClipReader {
         state: &PlaybackState,
         span: &Span<'_, LocatedSegment>,
         new_clip: fn(&[TrackEntry], i64) -> Clip,
-        audio: PlaybackAudio,
+        choice: TrackChoice,
     ) -> Result<Self, ArchiveError> {
-        let (tracks, (segments, duration_micros)) = (read_movie(span.first()).await?.tracks, span.layout());
+        let stored = read_movie(span.first()).await?.tracks;
+        let kept = KeptTracks::new(&stored, choice.filter);
+        let tracks = kept.entries(&stored);
+        let (segments, duration_micros) = span.layout();
         let clip = new_clip(&tracks, duration_micros);
-        let tracks = OutputTracks::new(&tracks, audio);
+        let tracks = OutputTracks::new(&tracks, choice.audio);
         Ok(Self {
             segments,
             tracks,
+            kept,
+            language_header: language_header(&stored),
             duration_micros,
             clip,
             opened: 0,
@@ -134,7 +142,7 @@ impl ClipReader {
             if let Some(cursor) = &mut self.cursor
                 && let Some(samples) = cursor.next().await?
             {
-                return Ok(Some(samples));
+                return Ok(Some(self.kept.select(samples)));
             }
             let Some((placed, later)) = self.segments[self.opened..].split_first() else { return Ok(None) };
             if placed.begins_run {
@@ -142,7 +150,7 @@ impl ClipReader {
                 match next_run {
                     Some(next) => {
                         let first = SegmentCursor::open(&next.segment).await?.first_samples().await?;
-                        self.clip.begin_run(Some((&first, next.shift_micros)));
+                        self.clip.begin_run(Some((&self.kept.select(first), next.shift_micros)));
                     }
                     None => self.clip.begin_run(None),
                 }

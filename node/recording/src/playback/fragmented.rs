@@ -40,18 +40,17 @@ pub(super) async fn respond(
     permit: Permit,
 ) -> Result<Response, PlaybackError> {
     let slot = DownloadSlot::take(state)?;
-    let mut reader = ClipReader::open(state, span, Clip::fragmented, request.audio(&permit.path)?).await?;
+    let mut reader = ClipReader::open(state, span, Clip::fragmented, request.tracks(&permit.path)?).await?;
     let part = reader.next().await?.ok_or(PlaybackError::NoSegments)?;
     let headers = [(CONTENT_TYPE, "video/mp4"), (ACCEPT_RANGES, "none")];
+    let languages = reader.language_header.clone();
     if request.is_head() {
         // A stream has no length, whereas an empty body would be announced as one of zero bytes.
-        return Ok((headers, Body::from_stream(stream::empty::<Result<Bytes, ArchiveError>>())).into_response());
+        return Ok(
+            (headers, languages, Body::from_stream(stream::empty::<Result<Bytes, ArchiveError>>())).into_response()
+        );
     }
-    // Finding messages takes a second pass over the fragments, which most paths have no use for.
-    let messages = match request.may_have_data(&permit.path) {
-        true => ClipMessages::open(state, &permit.path, span).await?,
-        false => ClipMessages::default(),
-    };
+    let messages = ClipMessages::open(state, &permit.path, span).await?;
     let mut first = vec![Piece::Generated(mp4::init_of(&reader.tracks.entries, Some(reader.duration_micros)))];
     let files = reader.files();
     let mut export = FragmentedExport { reader, messages, sequence: 0 };
@@ -65,7 +64,7 @@ pub(super) async fn respond(
         Ok::<_, ArchiveError>((!pieces.is_empty()).then(|| (pieces, (export, Vec::new()))))
     });
     let body = slot.stream(permit, content.map_ok(move |pieces| files.clone().read(pieces)).try_flatten());
-    Ok((headers, body).into_response())
+    Ok((headers, languages, body).into_response())
 }
 
 /// Returns the boxes and the media of one fragment. The samples must be sorted by track.

@@ -13,6 +13,8 @@
 //! | `timeline`, `list` | Find the spans of an interval; `GET /list` |
 //! | `fragmented`, `plain` | `GET /get` as fragmented and as plain MP4 |
 //! | `data` | `GET /data` |
+//! | `message_reader`, `clip_messages` | Find the messages of an interval; place them in an export or a chunk |
+//! | `tracks` | Chooses the audio for `language` and for renditions |
 //! | `snapshot` | `GET /snapshot.jpg` |
 //! | `plan` | Lays out a plain MP4, so that any range of it can be served |
 //! | `playlist`, `chunk` | `GET /get` as HLS: the playlists; their media |
@@ -30,6 +32,7 @@ mod data;
 mod error;
 mod fragmented;
 mod list;
+mod message_reader;
 mod pages;
 mod plain;
 mod plan;
@@ -42,6 +45,7 @@ mod session;
 mod snapshot;
 mod state;
 mod timeline;
+mod tracks;
 
 use weft_serve::server::ThreadedServer;
 

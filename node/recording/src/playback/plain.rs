@@ -29,7 +29,7 @@ pub(super) async fn respond(
     permit: Permit,
 ) -> Result<Response, PlaybackError> {
     let slot = DownloadSlot::take(state)?;
-    let plan = state.plans.plan(state, span, request.audio(&permit.path)?).await?;
+    let plan = state.plans.plan(state, span, request.tracks(&permit.path)?).await?;
     let (interval, wanted) = (span.interval(), request.header(RANGE));
     let is_recent = from_unix_micros(interval.end) + GROWS_WITHIN > SystemTime::now();
     match plan.settled_date.filter(|_| is_recent) {
@@ -54,7 +54,7 @@ pub(super) async fn respond(
         .then(|| [(CONTENT_RANGE, format!("bytes {}-{}/{}", range.start, range.end - 1, plan.length))]);
     let headers = [(CONTENT_TYPE, "video/mp4"), (ACCEPT_RANGES, "bytes"), (ETAG, &*plan.etag)];
     let length = [(CONTENT_LENGTH, range.end - range.start)];
-    let mut response = (status, headers, length, content_range, ()).into_response();
+    let mut response = (status, headers, plan.language_header.clone(), length, content_range, ()).into_response();
     if !request.is_head() {
         let files = MediaFiles::new(span.layout().0.into_iter().map(|placed| placed.segment));
         *response.body_mut() = slot.stream(permit, files.read(plan.slice(range)));

@@ -11,6 +11,7 @@ use std::time::Duration;
 use aws_lc_rs::digest::{Context, SHA256};
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use hyper::HeaderMap;
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 use weft_cluster::task::spawn_local;
@@ -20,8 +21,8 @@ use weft_proto::recording::{Clip, Span};
 use super::body::Piece;
 use super::clip_reader::ClipReader;
 use super::error::PlaybackError;
-use super::query::PlaybackAudio;
 use super::state::PlaybackState;
+use super::tracks::TrackChoice;
 use crate::archive::LocatedSegment;
 use crate::limits::{PLAYBACK_MP4_HEADERS_MAX, PLAYBACK_MP4_SAMPLES_MAX, PLAYBACK_PLANS_BYTES_MAX};
 
@@ -37,7 +38,7 @@ pub(super) struct PlanCache {
 
 /// The pieces of one file.
 pub(super) struct FilePlan {
-    /// A digest of the span's layout and the choice of audio.
+    /// A digest of the span's layout and the choice of tracks.
     key: String,
     pieces: Vec<Piece>,
     /// Small plans count as 64 KB, which limits their number.
@@ -45,6 +46,7 @@ pub(super) struct FilePlan {
     pub(super) length: u64,
     /// A strong validator, with its quotes.
     pub(super) etag: String,
+    pub(super) language_header: HeaderMap,
     /// See [`ClipReader::settled_date`].
     pub(super) settled_date: Option<i64>,
 }
@@ -59,19 +61,19 @@ impl PlanCache {
         &self,
         state: &PlaybackState,
         span: &Span<'_, LocatedSegment>,
-        audio: PlaybackAudio,
+        choice: TrackChoice,
     ) -> Result<Arc<FilePlan>, PlaybackError> {
         let (segments, duration_micros) = span.layout();
         let placements = segments.iter().map(|placed| {
             let summary = &placed.segment.summary;
             format!("{} {} {}\n", summary.file, summary.start_micros, placed.shift_micros)
         });
-        let key = digest(placements.chain([format!("{duration_micros} {audio:?}")]));
+        let key = digest(placements.chain([format!("{duration_micros} {choice:?}")]));
         if let Some(kept) = self.kept.lock().iter().find(|kept| kept.key == key) {
             return Ok(kept.clone());
         }
         let _turn = self.planners.acquire().await;
-        let mut reader = ClipReader::open(state, span, Clip::plain, audio).await?;
+        let mut reader = ClipReader::open(state, span, Clip::plain, choice).await?;
         let mut media = reader.next().await?.ok_or(PlaybackError::NoSegments)?;
         while let Some(more) = reader.next().await? {
             if media.samples.len() + more.samples.len() > PLAYBACK_MP4_SAMPLES_MAX {
@@ -86,7 +88,9 @@ impl PlanCache {
         pieces.extend(media.pieces);
         let length = pieces.iter().map(Piece::length).sum();
         let memory_bytes = pieces.iter().map(Piece::memory_bytes).sum::<usize>().max(64 << 10);
-        Ok(Arc::new(FilePlan { key, pieces, memory_bytes, length, etag, settled_date: reader.settled_date() }))
+        let settled_date = reader.settled_date();
+        let language_header = reader.language_header;
+        Ok(Arc::new(FilePlan { key, pieces, memory_bytes, length, etag, language_header, settled_date }))
     }
 
     /// Keeps a plan for later requests. Its files must not grow inside its interval any more.

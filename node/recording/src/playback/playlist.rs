@@ -9,7 +9,7 @@ use futures_util::stream;
 use hyper::header::{CACHE_CONTROL, CONTENT_LENGTH, CONTENT_TYPE};
 use weft_base::clock::from_unix_micros;
 use weft_config::record::RecordConfig;
-use weft_proto::mp4::{self, Mp4Demuxer};
+use weft_proto::mp4::{self, Mp4Demuxer, TrackEntry};
 use weft_proto::recording::{Chunk, RecordedPlaylist, RecordingFormat, runs};
 
 use super::aac::OutputTracks;
@@ -20,7 +20,8 @@ use super::scan;
 use super::session::PlaylistSession;
 use super::state::PlaybackState;
 use super::timeline::{interval_headers, name_missing, read_movie};
-use crate::archive::{Gathered, LocatedSegment};
+use super::tracks::{KeptTracks, TrackChoice, TrackFilter, language_header, rendition_names};
+use crate::archive::Gathered;
 use crate::holder::OverlapQuery;
 use crate::limits::PLAYBACK_PLAYLIST_BYTES_MAX;
 
@@ -43,7 +44,7 @@ pub(super) async fn respond(
     session: &PlaylistSession<'_>,
     config: &RecordConfig,
     kind: PlaylistKind,
-    audio: PlaybackAudio,
+    choice: TrackChoice,
 ) -> Result<Response, PlaybackError> {
     let slot = DownloadSlot::take(state)?;
     // Taken before the search, so that a slow one does not make a growing file look finished.
@@ -76,20 +77,19 @@ pub(super) async fn respond(
     }
     let is_past = session.interval.end != i64::MAX && from_unix_micros(session.interval.end) < past;
     let has_ended = playlist.is_complete() || playable < runs.len() || is_past && !is_growing;
+    // Without the tracks, which MPEG-TS files do not list, players inspect the media.
+    let is_described = kind == PlaylistKind::Multivariant && format == RecordingFormat::Fmp4;
+    let tracks =
+        if is_described { read_movie(first).await.map(|it| it.tracks).unwrap_or_default() } else { Vec::new() };
     let text = match kind {
         PlaylistKind::Media => media(&playlist, session, format, has_ended),
-        PlaylistKind::Multivariant => {
-            let codecs = if format == RecordingFormat::Fmp4 { codecs(first, audio).await } else { None };
-            let codecs = codecs.map(|codecs| format!(",CODECS=\"{codecs}\"")).unwrap_or_default();
-            let (bandwidth, query) = (playlist.peak_bits_per_second().max(1), &session.query);
-            format!("#EXTM3U\n#EXT-X-STREAM-INF:BANDWIDTH={bandwidth}{codecs}\nplaylist.m3u8?{query}\n")
-        }
+        PlaylistKind::Multivariant => multivariant(&tracks, choice, playlist.peak_bits_per_second(), &session.query),
     };
     let headers = [(CONTENT_TYPE, "application/vnd.apple.mpegurl"), (CACHE_CONTROL, "no-store")];
     let dates = playlist.dates().map(|dates| interval_headers(&dates, playlist.gaps()));
     let length = [(CONTENT_LENGTH, text.len())];
     let body = slot.stream(session.permit.clone(), stream::iter([Ok(Bytes::from(text))]));
-    Ok(name_missing(&missing, (headers, length, dates, body).into_response()))
+    Ok(name_missing(&missing, (headers, length, dates, language_header(&tracks), body).into_response()))
 }
 
 fn media(
@@ -103,11 +103,37 @@ fn media(
     playlist.write(has_ended, uri, |chunk| is_mp4.then(|| session.chunk_uri("init.mp4", chunk)))
 }
 
-/// The `CODECS` of an MP4 segment, if all its tracks have a name. Without it, players inspect the media.
-async fn codecs(segment: &LocatedSegment, audio: PlaybackAudio) -> Option<String> {
-    let tracks = OutputTracks::new(&read_movie(segment).await.ok()?.tracks, audio).entries;
+/// Offers each of several audio tracks as a rendition, unless the client has chosen one.
+fn multivariant(stored: &[TrackEntry], choice: TrackChoice, bits_per_second: u64, query: &str) -> String {
+    let uri = |filter| format!("playlist.m3u8?{query}{}", TrackChoice { filter, ..choice }.parameters());
+    let kept = KeptTracks::new(stored, choice.filter).entries(stored);
+    let mut attributes = format!("BANDWIDTH={}", bits_per_second.max(1));
+    attributes.extend(codecs(&kept, choice.audio).map(|codecs| format!(",CODECS=\"{codecs}\"")));
+    let mut text = "#EXTM3U\n".to_owned();
+    let mut variant = choice.filter;
+    let audio: Vec<&TrackEntry> = kept.iter().filter(|track| !track.is_video).collect();
+    if audio.len() > 1 {
+        for index in 0..audio.len() {
+            let names = rendition_names(&audio, index);
+            let default = if index == 0 { "YES" } else { "NO" };
+            text += &format!(
+                "#EXT-X-MEDIA:TYPE=AUDIO,GROUP-ID=\"audio\",{names},DEFAULT={default},AUTOSELECT=YES,URI=\"{}\"\n",
+                uri(TrackFilter::Audio(index))
+            );
+        }
+        attributes += ",AUDIO=\"audio\"";
+        variant = if audio.len() < kept.len() { TrackFilter::Video } else { TrackFilter::Audio(0) };
+    }
+    format!("{text}#EXT-X-STREAM-INF:{attributes}\n{}\n", uri(variant))
+}
+
+/// The `CODECS` of these tracks, if there are some and all have a name.
+fn codecs(stored: &[TrackEntry], audio: PlaybackAudio) -> Option<String> {
+    let tracks = OutputTracks::new(stored, audio).entries;
     let mut demuxer = Mp4Demuxer::new();
     demuxer.push(&mp4::init_of(&tracks, None)).ok()?;
-    let names: Vec<String> = demuxer.tracks().filter_map(|track| mp4::rfc6381(&track?.codec)).collect();
-    (names.len() == tracks.len()).then(|| names.join(","))
+    let mut names: Vec<String> = demuxer.tracks().filter_map(|track| mp4::rfc6381(&track?.codec)).collect();
+    let is_complete = !names.is_empty() && names.len() == tracks.len();
+    names.dedup();
+    is_complete.then(|| names.join(","))
 }

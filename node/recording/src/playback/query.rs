@@ -4,12 +4,14 @@ use std::ops::Range;
 use std::time::Duration;
 
 use weft_config::value::parse_duration;
+use weft_proto::media::Language;
 use weft_proto::query::query_value;
 use weft_proto::recording::GapPolicy;
 use weft_proto::time::parse_iso8601;
 
 use super::error::PlaybackError;
 use super::timeline::date;
+use super::tracks::TrackFilter;
 
 const SNAPSHOT_MICROS: i64 = 2_000_000;
 
@@ -85,6 +87,25 @@ pub(super) fn audio(query: &str) -> Result<PlaybackAudio, PlaybackError> {
         "aac" => Ok(PlaybackAudio::Aac),
         _ => Err(PlaybackError::BadRequest("invalid audio: expected aac or original".into())),
     }
+}
+
+/// `language` of `/get`, and of the URLs in its playlists. Recordings store no region, so `pt-BR` means `pt`.
+pub(super) fn language(query: &str) -> TrackFilter {
+    match query_value(query, "language") {
+        Some(tag) => TrackFilter::Language(tag.split('-').next().and_then(Language::named)),
+        None => TrackFilter::All,
+    }
+}
+
+/// `track` in the URLs of a playlist with audio renditions.
+pub(super) fn rendition(query: &str) -> Result<Option<TrackFilter>, PlaybackError> {
+    let Some(name) = query_value(query, "track") else { return Ok(None) };
+    if name == "video" {
+        return Ok(Some(TrackFilter::Video));
+    }
+    let index = name.strip_prefix("audio").and_then(|number| number.parse::<usize>().ok()?.checked_sub(1));
+    let invalid = || PlaybackError::BadRequest("invalid track: expected video, audio1, audio2 and so on".into());
+    Ok(Some(TrackFilter::Audio(index.ok_or_else(invalid)?)))
 }
 
 /// `gaps` of `/list` and `/get`.

@@ -36,6 +36,7 @@ use super::query::{DownloadFormat, PlaybackAudio};
 use super::session::PlaylistSession;
 use super::state::PlaybackState;
 use super::timeline::{EXPOSED_HEADERS, PathTimeline, date, interval_headers, name_missing};
+use super::tracks::TrackChoice;
 use super::{audit, data, fragmented, list, plain, query, snapshot};
 use crate::archive::{Archive, ArchiveError, LocatedSegment};
 use crate::holder::OverlapQuery;
@@ -227,11 +228,14 @@ impl PlaybackHandler {
         kind: PlaylistKind,
     ) -> Result<Response, PlaybackError> {
         let config = request.config.record(&session.permit.path);
-        let audio = request.audio(&session.permit.path)?;
-        if audio == PlaybackAudio::Aac {
-            session.query.push_str("&audio=aac");
+        let choice = match kind {
+            PlaylistKind::Multivariant => request.tracks(&session.permit.path)?,
+            PlaylistKind::Media => request.session_tracks(&session.permit.path)?,
+        };
+        if kind == PlaylistKind::Media {
+            session.query.push_str(&choice.parameters());
         }
-        around_damage(async || playlist::respond(&self.state, &session, config, kind, audio).await).await
+        around_damage(async || playlist::respond(&self.state, &session, config, kind, choice).await).await
     }
 
     async fn check_known(&self, path: &PathName) -> Result<(), PlaybackError> {
@@ -242,9 +246,9 @@ impl PlaybackHandler {
     async fn chunk(&self, request: &PlaybackRequest, content: ChunkContent) -> Result<Response, PlaybackError> {
         let session = self.session(request).await?;
         let chunk = session.chunk(request.query())?;
-        let audio = request.audio(&session.permit.path)?;
+        let choice = request.session_tracks(&session.permit.path)?.for_chunks();
         let mut event = audit::chunk_event(request, &session.permit);
-        let outcome = chunk::respond(&self.state, &chunk, content, audio, session.permit).await;
+        let outcome = chunk::respond(&self.state, &chunk, content, choice, session.permit).await;
         event.result = AuditResult::of(outcome.is_ok());
         self.services.audit.record(&event);
         outcome
@@ -307,16 +311,18 @@ impl PlaybackRequest {
         response
     }
 
-    /// The audio that the client has asked for, unless the path rules conversion out.
-    pub(super) fn audio(&self, path: &PathName) -> Result<PlaybackAudio, PlaybackError> {
+    /// The tracks that the client has asked for. The path may rule conversion out.
+    pub(super) fn tracks(&self, path: &PathName) -> Result<TrackChoice, PlaybackError> {
         let wanted = query::audio(self.query())?;
         let converts = self.config.path(path).is_none_or(|(_, path)| path.audio.converts);
-        Ok(if converts { wanted } else { PlaybackAudio::Original })
+        let audio = if converts { wanted } else { PlaybackAudio::Original };
+        Ok(TrackChoice { filter: query::language(self.query()), audio })
     }
 
-    /// Whether the path carries timed data, or has been removed and may have done so.
-    pub(super) fn may_have_data(&self, path: &PathName) -> bool {
-        self.config.path(path).is_none_or(|(_, path)| !path.data_names.is_empty())
+    /// The same for a media playlist or its chunks, which may be those of a rendition.
+    fn session_tracks(&self, path: &PathName) -> Result<TrackChoice, PlaybackError> {
+        let choice = self.tracks(path)?;
+        Ok(TrackChoice { filter: query::rendition(self.query())?.unwrap_or(choice.filter), ..choice })
     }
 
     pub(super) fn is_head(&self) -> bool {

@@ -4,8 +4,7 @@ use parking_lot::Mutex;
 use weft_proto::mp4::{BoxHeader, Movie};
 
 use super::scan::{self, ScanCache};
-use crate::archive::{ArchiveError, LocatedSegment};
-use crate::limits::RECORDING_READ_BYTES_MAX;
+use crate::archive::{ArchiveError, LocatedSegment, read_in_pieces};
 
 /// Up to this time, reading from the start costs no more than a seek.
 const SEEK_MICROS_MIN: i64 = 20_000_000;
@@ -43,10 +42,8 @@ async fn read_index(segment: &LocatedSegment) -> Option<Vec<u8>> {
     if end.get(4..8) != Some(b"mfro") || index_bytes > INDEX_BYTES_MAX {
         return None;
     }
-    let mut index = Vec::new();
-    for start in (length.checked_sub(index_bytes)?..length).step_by(RECORDING_READ_BYTES_MAX as usize) {
-        index.extend(holder.read(file.clone(), start..length.min(start + RECORDING_READ_BYTES_MAX)).await.ok()?);
-    }
+    let range = length.checked_sub(index_bytes)?..length;
+    let mut index = read_in_pieces(range, |piece| holder.read(file.clone(), piece)).await.ok()?;
     let head = BoxHeader::parse(&index).ok()?.filter(|head| head.kind == *b"mfra")?;
     Some(index.split_off(head.bytes))
 }

@@ -17,6 +17,7 @@ use super::error::PlaybackError;
 use super::query::PlaybackAudio;
 use super::state::PlaybackState;
 use super::timeline::date;
+use super::tracks::{TrackChoice, TrackFilter};
 use crate::archive::LocatedSegment;
 
 /// A sample of M-JPEG begins with this.
@@ -32,7 +33,8 @@ pub(super) async fn respond(
     let format = SnapshotFormat::jpeg(parameter(query, "width"), parameter(query, "height"))?;
     let SnapshotFormat::Jpeg { width, height } = format else { return Err(SnapshotError::NotBuilt.into()) };
     let slot = DownloadSlot::take(state)?;
-    let mut reader = ClipReader::open(state, span, Clip::fragmented, PlaybackAudio::Original).await?;
+    let choice = TrackChoice { filter: TrackFilter::All, audio: PlaybackAudio::Original };
+    let mut reader = ClipReader::open(state, span, Clip::fragmented, choice).await?;
     let track = reader.tracks.entries.iter().position(|track| track.is_video).ok_or(SnapshotError::NoVideo)?;
     let (sample, piece) = loop {
         if let Some(found) = first_sample(&reader.next().await?.ok_or(PlaybackError::NoSegments)?, track) {

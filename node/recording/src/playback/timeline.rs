@@ -15,7 +15,7 @@ use crate::holder::OverlapQuery;
 use crate::limits::PLAYBACK_HEADER_GAPS_MAX;
 
 /// The response headers that scripts on other origins may read.
-pub(super) const EXPOSED_HEADERS: &str = "Weft-Start, Weft-End, Weft-Gaps, Weft-Gap-Count, Weft-Missing-Nodes, Accept-Ranges, Content-Range, ETag, Weft-Date";
+pub(super) const EXPOSED_HEADERS: &str = "Weft-Start, Weft-End, Weft-Gaps, Weft-Gap-Count, Weft-Missing-Nodes, Accept-Ranges, Content-Range, ETag, Weft-Date, Weft-Languages";
 
 const HEADER_READS_AT_ONCE: usize = 4;
 
@@ -48,6 +48,13 @@ impl PathTimeline {
     /// The spans in the interval, oldest first.
     pub(super) fn spans(&self, policy: GapPolicy) -> Vec<Span<'_, LocatedSegment>> {
         spans(&self.segments, &self.interval, policy, |one, other| self.can_join(one, other))
+    }
+
+    /// The start of the segment that the same recorder wrote after this one.
+    pub(super) fn start_after(&self, own: &SegmentSummary) -> Option<i64> {
+        let own = own.link?;
+        let next = self.segments.iter().find(|segment| segment.summary.link.is_some_and(|link| link.follows(&own)))?;
+        Some(next.summary.start_micros)
     }
 
     fn can_join(&self, one: &SegmentSummary, other: &SegmentSummary) -> bool {

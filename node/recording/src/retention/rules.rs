@@ -12,13 +12,11 @@ use weft_proto::id::PathName;
 
 use super::clock::ClockView;
 use super::memory::{FOREVER, RetentionMemory};
+use crate::limits::SEGMENT_MICROS_MAX;
 
 /// The keys that allow further deletions. They are off by default, so that an upgrade deletes no footage.
 pub(super) const WHEN_OFF: &str = "recordDeleteWhenOff";
 pub(super) const THROUGH_LINKS: &str = "recordDeleteThroughLinks";
-
-/// Twice the highest `recordSegmentDuration`, and the wait for a keyframe.
-const SEGMENT_MICROS_MAX: i64 = 49 * 3_600_000_000;
 
 /// The settings for the segments of one path in one place. They are stored beside the segments.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

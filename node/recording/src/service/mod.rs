@@ -164,6 +164,7 @@ impl Recording {
         self.retention.add_queries(router, move || recording.effective.load_full());
         self.evacuations.add_queries(router);
         self.archive.add_gap_queries(router);
+        self.archive.add_message_queries(router);
         Archive::add_protection_queries(router);
         self.add_command_queries(router);
         self.add_event_queries(router);

@@ -6,7 +6,6 @@ use bytes::Bytes;
 use futures_util::FutureExt as _;
 use futures_util::future::LocalBoxFuture;
 use weft_cluster::relay::{CallingEdge, RequestHandler};
-use weft_config::auth::JoinPrecaution;
 use weft_proto::wire::WireFrame;
 use weft_proto::wire::recording::{RecordingRequest as Request, RecordingResponse as Response};
 use weft_proto::wire::storage::CHUNK_BYTES_MAX;
@@ -51,14 +50,13 @@ impl RequestHandler for Responder {
 pub(super) async fn respond(recording: &Recording, request: Request) -> HolderResult<Response> {
     let archive = &recording.archive;
     let local: &(dyn Holder + 'static) = &archive.local;
-    let is_hidden = archive.local.files.config.load().auth.precaution == Some(JoinPrecaution::HideFootage);
     Ok(match request {
         Request::Bytes(_)
         | Request::Block(_)
         | Request::Header(_)
         | Request::Fragments(_)
         | Request::PagedSummaries(_)
-            if is_hidden =>
+            if archive.hides_footage() =>
         {
             Response::Failed("its file restricts playback, and the cluster does not: see `weft problems`".into())
         }

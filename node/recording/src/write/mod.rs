@@ -11,7 +11,7 @@
 //! | `space`, `space_requests` | Keep `recordMinFree` free; ask for files to be deleted |
 //! | `disk_space` | Measures what deleting has freed |
 //! | `probe` | Finds the folders that cannot be written, and tells the cluster |
-//! | `stop` | Reports a publisher that is not being recorded |
+//! | `report`, `stop` | Report what a recorder loses; a publisher that is not being recorded |
 //! | `recovery` | Completes the files that a killed node left open |
 
 mod disk_space;
@@ -25,6 +25,7 @@ mod recorder;
 mod recorder_test;
 mod recorders;
 mod recovery;
+mod report;
 mod saved_events;
 mod space;
 mod space_requests;
@@ -38,7 +39,7 @@ use std::time::Duration;
 use weft_base::sys::file_names;
 use weft_cluster::DiskFaults;
 use weft_proto::id::PathName;
-use weft_proto::recording::is_copy;
+use weft_proto::recording::{RecordingFormat, is_copy};
 use weft_serve::hooks::Hooks;
 
 pub(crate) use self::probe::report_unwritable;
@@ -73,6 +74,14 @@ impl WriteContext {
             readings: SpaceReadings::default(),
             faults: OnceLock::new(),
             hooks,
+        }
+    }
+
+    /// The names of the timed data that a path's recording has. Only MP4 keeps messages.
+    fn stored_data_names(&self, path: &PathName, format: RecordingFormat) -> Vec<String> {
+        match self.files.config.load().path(path) {
+            Some((_, path)) if format == RecordingFormat::Fmp4 => path.data_names.to_vec(),
+            _ => Vec::new(),
         }
     }
 

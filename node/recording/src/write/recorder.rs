@@ -13,18 +13,18 @@ use std::time::Duration;
 
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
-use tracing::{debug, error, info, warn};
+use tracing::{debug, error, info};
 use uuid::Uuid;
 use weft_cluster::stream::{DateQueue, Entry, Start, WorkerWaker};
 use weft_cluster::task::spawn_blocking;
-use weft_cluster::{Fabric, LogThrottle, Subscription};
+use weft_cluster::{Fabric, Subscription};
 use weft_config::audio::AudioChoice;
 use weft_config::record::RecordConfig;
 use weft_media::convert::{Conversions, choose_target};
 use weft_media::rendition::Renditions;
 use weft_proto::id::PathName;
-use weft_proto::media::{DateState, Kind, MessageAssembler, Track, Tracks};
-use weft_proto::recording::{RecordingEvent, RecordingSegmenter, stream_id};
+use weft_proto::media::{DateState, Kind, Track};
+use weft_proto::recording::{RecordingEvent, RecordingFormat, RecordingSegmenter, stream_id};
 use weft_proto::time::{Now, WallClock};
 
 use super::WriteContext;
@@ -32,8 +32,9 @@ use super::events::{EventWindow, HeldUnit, PreRoll, SharedEvent};
 use super::gap_watch::GapWatch;
 use super::protected::ProtectedSegments;
 use super::publisher::RecordedPublisher;
-use super::stop::StopReport;
+use super::report::RecorderReport;
 use super::writer::{SegmentWriter, WriteError};
+use crate::files::with_message_mark;
 use crate::local::GapCause;
 
 /// The pause after a failure, as in MediaMTX.
@@ -54,8 +55,8 @@ const SILENCE_MIN: Duration = Duration::from_millis(250);
 /// How often a pre-roll whose publisher has left looks for an event.
 const LATE_EVENT_INTERVAL: Duration = Duration::from_millis(250);
 
-/// The shortest interval between two warnings about lost frames.
-const WARN_EVERY: Duration = Duration::from_secs(60);
+/// The messages that wait for a run that stores them: ten seconds at the highest rate. Further ones are dropped.
+const EARLY_MESSAGES_MAX: usize = 2000;
 
 /// A unit, and the wall clock at timestamp zero.
 type DatedEntry = (Arc<Entry>, WallClock);
@@ -78,19 +79,18 @@ pub(super) struct Recorder {
     config: Arc<RecordConfig>,
     dates: DateQueue,
     segmenter: RecordingSegmenter,
+    /// Whether the segmenter's run is marked as one with messages. Playback looks for them in no other.
+    stores_messages: bool,
+    /// The messages for the next run, because the path has got the key `data` during this one.
+    early_messages: Vec<DatedEntry>,
     /// The path time of the first filled silence after the last real audio.
     audio_absent_since: Option<i64>,
     events: Vec<RecordingEvent>,
     /// `None` while the blocking pool has it.
     writer: Option<SegmentWriter>,
-    /// The last checked track list, and the names of its codecs that the format cannot carry.
-    left_out: Option<(Tracks, Vec<&'static str>)>,
     /// Set from a failure until a part is written again. Units are dropped up to this time.
     retry_at: Option<Instant>,
-    /// `None` for a copy, whose owner reports that it is missing.
-    stop: Option<StopReport>,
-    slow_warnings: LogThrottle,
-    late_warnings: LogThrottle,
+    report: RecorderReport,
     /// Whether the publisher has been asked for the keyframe that the segmenter waits for.
     has_requested_keyframe: bool,
     event: SharedEvent,
@@ -100,7 +100,6 @@ pub(super) struct Recorder {
     is_fallback: bool,
     protected: ProtectedSegments,
     gaps: GapWatch,
-    has_warned_of_memory: bool,
 }
 
 /// Whether a path with `record: no` is being written.
@@ -122,9 +121,10 @@ impl Recorder {
         (event, pre_roll): (SharedEvent, PreRoll<DatedEntry>),
     ) -> Self {
         let config = updates.borrow_and_update().clone();
+        let stores_messages = !writer.context.stored_data_names(&path, config.options.format).is_empty();
         Self {
             context: writer.context.clone(),
-            stop: (!publisher.is_copy()).then(|| StopReport::new(writer.context.clone(), path.clone())),
+            report: RecorderReport::new(writer.context.clone(), path.clone(), publisher.is_copy()),
             path,
             is_superseded: false,
             is_in_own_stream: false,
@@ -132,16 +132,15 @@ impl Recorder {
             awaits_group: publisher.is_copy(),
             updates,
             dates: DateQueue::default(),
-            segmenter: segmenter(&config, &publisher),
+            segmenter: segmenter(&config, &publisher, stores_messages),
+            stores_messages,
+            early_messages: Vec::new(),
             audio_absent_since: None,
             publisher,
             config,
             events: Vec::new(),
             writer: Some(writer),
-            left_out: None,
             retry_at: None,
-            slow_warnings: LogThrottle::new(WARN_EVERY),
-            late_warnings: LogThrottle::new(WARN_EVERY),
             has_requested_keyframe: false,
             event,
             pre_roll,
@@ -149,7 +148,6 @@ impl Recorder {
             is_fallback: false,
             protected: ProtectedSegments::default(),
             gaps: GapWatch::default(),
-            has_warned_of_memory: false,
         }
     }
 
@@ -183,7 +181,7 @@ impl Recorder {
         let subscription = conversions.apply(subscription, audio, |_| true).await;
         let mut subscription = subscription.with_covered_audio().with_messages().with_spare_backlog(BACKLOG_MAX);
         if self.config.enabled {
-            self.report_state("started");
+            self.report.state("started");
         }
         let mut updates = self.updates.clone();
         while updates.has_changed().is_ok() && subscription.ended().is_none() {
@@ -224,14 +222,14 @@ impl Recorder {
         }
         self.end_gap_watch();
         if self.config.enabled {
-            self.report_state("stopped");
+            self.report.state("stopped");
         }
     }
 
     /// Holds the pre-roll after [`Self::run`] for as long as an event can reach back to it. An alarm may come just after the
     /// camera has been cut off.
     pub(super) async fn keep_pre_roll(mut self, fabric: &Fabric, path_event: impl Fn() -> Option<EventWindow>) {
-        self.stop = None;
+        self.report.end_stop();
         let expires = self.read_until.after(self.config.pre_roll);
         while !self.pre_roll.is_empty() && fabric.clock().now() < expires {
             sleep(LATE_EVENT_INTERVAL).await;
@@ -252,7 +250,7 @@ impl Recorder {
             } else if !is_converting {
                 return;
             } else if timeout(CONVERSION_WAIT, waker.rung(&mut Vec::new())).await.is_err() {
-                return self.report_slow_conversion();
+                return self.report.slow_conversion();
             }
         }
     }
@@ -262,7 +260,7 @@ impl Recorder {
         let mut batch = Vec::new();
         let state = subscription.read(&mut batch);
         if let skipped @ 1.. = subscription.take_skipped() {
-            self.report_skipped(skipped);
+            self.report.skipped(skipped);
             self.interrupt(subscription, GapCause::DiskSlow).await;
         }
         for entry in batch.iter().map(|delivery| &delivery.entry) {
@@ -273,7 +271,7 @@ impl Recorder {
             if entry.missed && !self.awaits_group {
                 // The log of a local publisher is complete, so only a derived stream can lack its units.
                 if !self.publisher.is_copy() && !entry.is_relayed {
-                    self.report_slow_conversion();
+                    self.report.slow_conversion();
                 }
                 self.interrupt(subscription, GapCause::ConversionSlow).await;
             }
@@ -284,7 +282,7 @@ impl Recorder {
             self.dates.push(entry.clone(), entry.date.state != DateState::Firm);
             self.push_dated(subscription).await;
         }
-        self.report_late();
+        self.report.late(self.segmenter.take_dropped());
         self.write().await;
         self.list_gap(self.gaps.open_gap());
         let has_successor = batch.last().is_some_and(|last| self.publisher.order(&last.entry).is_gt());
@@ -324,7 +322,8 @@ impl Recorder {
         for entry in entries {
             self.observe_audio(&entry);
             // New settings wait for a keyframe, so that no frame is lost.
-            if entry.group_start && self.updates.has_changed().unwrap_or(false) {
+            let has_new_settings = || self.updates.has_changed().unwrap_or(false) || !self.early_messages.is_empty();
+            if entry.group_start && has_new_settings() {
                 self.reconfigure().await;
             }
             if self.config.enabled {
@@ -351,14 +350,18 @@ impl Recorder {
     }
 
     async fn reconfigure(&mut self) {
+        // They wait for the last of the runs that begin here.
+        let early_messages = std::mem::take(&mut self.early_messages);
         self.close_clip(None).await;
         self.end_run().await;
         let was_enabled = std::mem::replace(&mut self.config, self.updates.borrow_and_update().clone()).enabled;
-        (self.segmenter, self.left_out) = (segmenter(&self.config, &self.publisher), None);
+        self.early_messages = early_messages;
+        self.begin_run();
+        self.report.forget_tracks();
         if self.config.enabled != was_enabled {
             self.end_gap_watch();
             self.pre_roll.clear();
-            self.report_state(if was_enabled { "stopped" } else { "started" });
+            self.report.state(if was_enabled { "stopped" } else { "started" });
         }
     }
 
@@ -386,9 +389,8 @@ impl Recorder {
         }
         let held = HeldUnit { arrived: entry.arrived, starts_group: entry.group_start, bytes: entry.weight() };
         let fits = self.pre_roll.push((entry, zero), held, self.config.pre_roll);
-        if !fits && !std::mem::replace(&mut self.has_warned_of_memory, true) {
-            let advice = "lower it, the bitrate or the keyframe interval";
-            warn!(path = %self.path, "the pre-roll is shorter than `recordPreRoll` for lack of memory: {advice}");
+        if !fits {
+            self.report.short_pre_roll();
         }
     }
 
@@ -416,19 +418,26 @@ impl Recorder {
         }
     }
 
-    fn push(&mut self, entry: &Entry, zero: WallClock, is_protected: bool) {
+    fn push(&mut self, entry: &Arc<Entry>, zero: WallClock, is_protected: bool) {
         let is_writing = self.retry_at.is_none_or(|at| at <= Instant::now());
         if entry.unit.is_message() {
             // It is no footage, so it neither ends a gap nor extends a protection.
-            if is_writing {
+            if !is_writing || self.config.options.format != RecordingFormat::Fmp4 {
+                return;
+            }
+            if self.stores_messages {
                 self.segmenter.push(&entry.unit, &entry.tracks, zero, &mut self.events);
+            } else if self.early_messages.len() < EARLY_MESSAGES_MAX {
+                self.early_messages.push((entry.clone(), zero));
             }
             return;
         }
         let date = zero.unix_micros().saturating_add(entry.dts_micros);
         self.gaps.observe(date);
         if is_writing {
-            self.report_left_out(&entry.tracks);
+            if let Some(cause) = self.report.left_out(&entry.tracks, &self.config) {
+                self.gaps.lose(cause);
+            }
             self.protected.observe(date, is_protected);
             self.segmenter.set_audio_absent_since(self.audio_absent_since);
             self.segmenter.push(&entry.unit, &entry.tracks, zero, &mut self.events);
@@ -452,10 +461,21 @@ impl Recorder {
         self.list_gap(gap);
     }
 
+    /// Starts a new segmenter, and returns the previous one.
+    fn begin_run(&mut self) -> RecordingSegmenter {
+        let has_names = !self.context.stored_data_names(&self.path, self.config.options.format).is_empty();
+        self.stores_messages = has_names || !self.early_messages.is_empty();
+        let mut next = segmenter(&self.config, &self.publisher, self.stores_messages);
+        for (entry, zero) in self.early_messages.drain(..) {
+            next.push(&entry.unit, &entry.tracks, zero, &mut self.events);
+        }
+        std::mem::replace(&mut self.segmenter, next)
+    }
+
     /// Completes the open segment. The next segment starts a new span.
     async fn end_run(&mut self) {
-        self.report_late();
-        std::mem::replace(&mut self.segmenter, segmenter(&self.config, &self.publisher)).finish(&mut self.events);
+        self.report.late(self.segmenter.take_dropped());
+        self.begin_run().finish(&mut self.events);
         self.write().await;
     }
 
@@ -480,7 +500,7 @@ impl Recorder {
         let done = if let Ok(done) = timeout(STALL_AFTER, &mut job).await {
             done
         } else {
-            self.report_stop("the disk does not respond");
+            self.report.stop("the disk does not respond");
             job.await
         };
         // A panic has been logged, and has closed the file.
@@ -488,7 +508,7 @@ impl Recorder {
         if written.is_ok() {
             let gap = self.gaps.store(dates);
             self.list_gap(gap);
-            self.stop.iter_mut().for_each(StopReport::resume);
+            self.report.resume();
         }
         if writer.is_oversized() || writer.is_displaced() {
             self.segmenter.request_cut();
@@ -498,19 +518,11 @@ impl Recorder {
             Ok(()) if self.retry_at.take().is_some() => info!(path = %self.path, "recording works again"),
             Ok(()) => {}
             Err(error) => {
-                self.segmenter = segmenter(&self.config, &self.publisher);
+                self.begin_run();
                 self.report_failure(&error);
             }
         }
         self.publisher.is_failing.store(self.retry_at.is_some(), Ordering::Relaxed);
-    }
-
-    fn report_state(&self, state: &str) {
-        info!(path = %self.path, "{} {state}", if self.publisher.is_copy() { "copy" } else { "recording" });
-    }
-
-    fn report_stop(&mut self, reason: &str) {
-        self.stop.iter_mut().for_each(|report| report.stop(reason));
     }
 
     fn report_failure(&mut self, error: &WriteError) {
@@ -522,65 +534,17 @@ impl Recorder {
             WriteError::Io { error, .. } if error.kind() != ErrorKind::StorageFull => GapCause::WriteFailed,
             _ => GapCause::DiskFull,
         });
-        self.report_stop(&error.to_string());
+        self.report.stop(&error.to_string());
         if self.retry_at.replace(Instant::now() + RETRY_AFTER).is_none() {
             error!(path = %self.path, "cannot record: {error}; the stream goes on, and recording is retried");
         }
     }
-
-    fn report_skipped(&mut self, skipped: u64) {
-        self.context.metrics.skipped.inc_by(skipped);
-        if self.slow_warnings.allows(Instant::now()) {
-            let advice = "frames wait for it for up to a minute, if `logBudget` has space; use a faster disk";
-            warn!(path = %self.path, skipped, "the disk is too slow, the recording has a gap: {advice}");
-        }
-    }
-
-    fn report_slow_conversion(&mut self) {
-        if self.slow_warnings.allows(Instant::now()) {
-            let advice = "free some CPU time, or set `recordAudio: original`";
-            warn!(path = %self.path, "the audio conversion is too slow, the recording has a gap: {advice}");
-        }
-    }
-
-    fn report_late(&mut self) {
-        let frames = self.segmenter.take_dropped();
-        self.context.metrics.late.inc_by(frames);
-        if frames > 0 && self.late_warnings.allows(Instant::now()) {
-            let advice = "check the synchronization of the publisher's audio and video";
-            warn!(path = %self.path, frames, "frames arrived too late for their segment and were not recorded: {advice}");
-        }
-    }
-
-    fn report_left_out(&mut self, tracks: &Tracks) {
-        if self.left_out.as_ref().is_some_and(|(known, _)| known.is_same_list(tracks)) {
-            return;
-        }
-        let format = self.config.options.format;
-        let config = self.context.files.config.load_full();
-        let data_names = config.path(&self.path).map_or(&[][..], |(_, path)| &path.data_names);
-        let becomes_data = |track: &Track| {
-            MessageAssembler::name_of(track).is_some_and(|name| data_names.iter().any(|listed| listed == name))
-        };
-        let codecs = tracks.iter().filter(|(_, track)| !becomes_data(track)).map(|(_, track)| &track.codec);
-        let names: Vec<_> = codecs.filter(|codec| !format.carries(codec)).map(|codec| codec.label()).collect();
-        if !names.is_empty() && self.left_out.as_ref().is_none_or(|(_, told)| *told != names) {
-            warn!(path = %self.path, codecs = names.join(", "), "not recorded: this `recordFormat` cannot carry them");
-        }
-        if !tracks.iter().any(|(_, track)| format.carries(&track.codec)) {
-            self.gaps.lose(GapCause::FormatUnfit);
-            self.report_stop(&format!("this `recordFormat` cannot carry {}", names.join(", ")));
-        }
-        if self.config.omits_audio && tracks.iter().all(|(_, track)| track.kind() == Kind::Audio) {
-            self.report_stop("the stream has only audio, and `recordAudio` is `none`");
-        }
-        self.left_out = Some((tracks.clone(), names));
-    }
 }
 
-fn segmenter(config: &RecordConfig, publisher: &RecordedPublisher) -> RecordingSegmenter {
-    let segmenter = RecordingSegmenter::new(config.options, stream_id(publisher.id, Uuid::new_v4().into_bytes()));
-    let segmenter = segmenter.omitting_audio(config.omits_audio);
+fn segmenter(config: &RecordConfig, publisher: &RecordedPublisher, stores_messages: bool) -> RecordingSegmenter {
+    let stream = stream_id(publisher.id, Uuid::new_v4().into_bytes());
+    let stream = if stores_messages { with_message_mark(stream) } else { stream };
+    let segmenter = RecordingSegmenter::new(config.options, stream).omitting_audio(config.omits_audio);
     // A publisher's own clock jitters with each of its reports.
     let segmenter = if config.uses_capture_time { segmenter } else { segmenter.with_exact_dates() };
     if config.has_copy { segmenter.aligned() } else { segmenter }

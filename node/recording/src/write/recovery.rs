@@ -118,7 +118,8 @@ fn complete(name: &str) -> io::Result<i64> {
         if movie.duration_micros > 0 {
             return Ok(movie.duration_micros);
         }
-        let (end, duration_micros) = reader.measure(&mut movie, |offset, samples| index.add(offset, samples))?;
+        let (end, duration_micros) =
+            reader.measure(&mut movie, |fragment, samples| index.add(fragment.offset, samples))?;
         // The header counts milliseconds. Rounding up keeps all that was listed before.
         let duration_micros = (duration_micros + 999) / 1000 * 1000;
         // Other damage is left as it is, because tools may recover what follows it.

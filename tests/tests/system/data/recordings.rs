@@ -1,16 +1,20 @@
 //! Timed data in recordings: `GET /data`, exports, and other programs that read the files.
 
+use std::fs::{self, File};
 use std::net::SocketAddr;
 use std::path::Path;
 use std::process::Command;
 
-use serde_json::Value;
+use base64::prelude::{BASE64_STANDARD, Engine as _};
+use serde_json::{Value, json};
 use weft_tests::cluster::{Cluster, Setup};
 use weft_tests::deadline::Deadline;
 use weft_tests::{http, tools};
 
-use super::{Drone, EventReader, boxes, numbers, post, setup};
-use crate::recording::{files, playback_address};
+use super::{Drone, EventReader, USERS, boxes, numbers, post, setup};
+use crate::recording::messages::{event_boxes, replayed};
+use crate::recording::support::change;
+use crate::recording::{files, playback_address, publish, stored_files, wait_spans};
 
 const RECORD: &str = "record: yes, recordPath: 'r/%path/%Y-%m-%d_%H-%M-%S-%f'";
 
@@ -25,6 +29,28 @@ fn count_frames(input: &Path) -> usize {
     let mut ffmpeg = Command::new(tools::ffmpeg());
     ffmpeg.args(["-loglevel", "error", "-xerror", "-i"]).arg(input).args(["-f", "framecrc", "-"]);
     tools::run(&mut ffmpeg).lines().filter(|line| line.starts_with("0,")).count()
+}
+
+/// The frames of a [`Drone`] that VLC decodes.
+fn count_frames_in_vlc(input: &Path) -> usize {
+    const FRAME_BYTES: usize = 128 * 64 * 3 / 2;
+    // VLC does not run as root.
+    let script = r#"[ "$(id -u)" != 0 ] || set -- setpriv --reuid=65534 --regid=65534 --clear-groups "$@"; exec "$@""#;
+    let mut vlc = Command::new("sh");
+    vlc.args(["-c", script, "sh", "vlc", "--intf=dummy", "--no-dbus", "--play-and-exit", "fd://0"]);
+    vlc.arg("--sout=#transcode{vcodec=I420}:std{access=file,mux=raw,dst=-}");
+    let output = vlc.stdin(File::open(input).unwrap()).output().unwrap();
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    output.stdout.len() / FRAME_BYTES
+}
+
+/// The number that PyPI's `klvdata` finds in each packet of a [`Drone`], which sends it as the version.
+fn read_with_klvdata(packets: &Path) -> Vec<u8> {
+    let script = "import sys, klvdata
+for packet in klvdata.StreamParser(open(sys.argv[1], 'rb')):
+    print(bytes(packet[b'A'].value)[0])";
+    let output = tools::run(Command::new(tools::python()).args(["-c", script]).arg(packets));
+    output.lines().map(|line| line.parse().unwrap()).collect()
 }
 
 #[test]
@@ -62,14 +88,58 @@ fn recording_has_the_messages_as_sent() {
     let export = folder.path().join("export.mp4");
     let url = format!("http://{playback}/get?path=cam&start={}&duration=2", date(5));
     tools::run(Command::new("curl").args(["--silent", "--fail", "--noproxy", "*", &url, "--output"]).arg(&export));
-    let bytes = std::fs::read(&export).unwrap();
+    let bytes = fs::read(&export).unwrap();
     let count = |text: &str| bytes.windows(text.len()).filter(|window| *window == text.as_bytes()).count();
-    assert_eq!(count("urn:misb:KLV:bin:1910.1"), 20);
+    let packets = folder.path().join("packets.klv");
+    fs::write(&packets, event_boxes(&bytes, "urn:misb:KLV:bin:1910.1").concat()).unwrap();
+    let sent = |frame: &Value| *BASE64_STANDARD.decode(frame["base64"].as_str().unwrap()).unwrap().last().unwrap();
+    assert_eq!(read_with_klvdata(&packets), Vec::from_iter(frames[5..25].iter().map(sent)));
     assert!(count_frames(&export) >= 20);
     assert_eq!(count(r#"{"name":"boxes""#), 20, "these were posted after the export's end");
+    let in_replay = replayed(playback, &format!("start={}&duration=3", date(0))).concat();
+    assert_eq!(named(&in_replay, "boxes"), named(&live, "boxes"));
 
     cluster.nodes[0].kill();
     cluster.wait("the copy to serve them", |_| named(&recorded(playback, ""), "boxes") == named(&live, "boxes"));
+}
+
+#[test]
+fn long_second_storage_keeps_the_messages() {
+    let _limit = Deadline::seconds(120);
+    let storage = tempfile::tempdir().unwrap();
+    let drone = Drone::start();
+    let (playback, playback_keys) = playback_address();
+    let upload = format!("recordSegmentDuration: 2s, recordUploadPath: '{}'", storage.path().display());
+    let cluster = Cluster::with(&[setup("a", &format!("{}, {RECORD}, {upload}", drone.keys())).with(&playback_keys)]);
+    let live = EventReader::start(cluster.nodes[0].hls_address(), "").wait("two seconds", |all| all.len() >= 20);
+    cluster.wait("the uploads", |_| stored_files(storage.path()).len() >= 4);
+    let stored = stored_files(storage.path());
+    assert_eq!(count_frames_in_vlc(&stored[1]), count_frames(&stored[1]));
+    files(&cluster.nodes[0].data().with_file_name("r/cam"))[..3].iter().for_each(|file| fs::remove_file(file).unwrap());
+    let date = |index: usize| live[index]["date"].as_str().unwrap();
+    let interval = format!("start={}&end={}", date(5), date(19));
+    assert_eq!(recorded(playback, &interval), live[5..19]);
+
+    // The object that joins them is only a cache.
+    stored.iter().for_each(|file| fs::remove_file(file.with_extension("mp4.messages")).unwrap());
+    assert_eq!(recorded(playback, &interval), live[5..19]);
+}
+
+#[test]
+fn key_applies_to_a_running_recording() {
+    let _limit = Deadline::seconds(60);
+    let (playback, playback_keys) = playback_address();
+    let node = Setup::new("a").with_all_protocols().with(USERS).with(&playback_keys).with_path("cam", RECORD);
+    let cluster = Cluster::with(&[node]);
+    let node = &cluster.nodes[0];
+    let _publisher = publish(node, "cam");
+    wait_spans(playback, "cam", 1, 0.5);
+    change(node.api_address(), "PATCH", "paths/patch/cam", &json!({"data": ["boxes"]}));
+    cluster.wait("the first post", |_| post(node.hls_address(), &boxes(0)).status == 204);
+    cluster.wait("the message", |_| numbers(&recorded(playback, "")) == [0]);
+    assert_eq!(wait_spans(playback, "cam", 1, 0.5).len(), 1, "no frame is lost");
+    change(node.api_address(), "PATCH", "paths/patch/cam", &json!({"data": []}));
+    assert_eq!(numbers(&recorded(playback, "")), [0]);
 }
 
 #[test]
@@ -85,6 +155,7 @@ fn long_other_programs_play_an_unclosed_file_with_data() {
     let root = cluster.nodes[0].data().with_file_name("r");
     let frames = files(&root.join("cam")).iter().map(|file| count_frames(file)).sum::<usize>();
     assert!(frames >= 35, "{frames}");
+    assert_eq!(files(&root.join("cam")).iter().map(|file| count_frames_in_vlc(file)).sum::<usize>(), frames);
 
     let (playback, playback_keys) = playback_address();
     let keys = format!("recordPath: '{}/%path/%Y-%m-%d_%H-%M-%S-%f'", root.display());

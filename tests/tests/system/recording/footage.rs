@@ -10,7 +10,10 @@ use std::time::Duration;
 
 use weft_proto::bitstream::g711;
 use weft_proto::id::PathName;
-use weft_proto::media::{AudioLayout, Codec, G711Law, Kind, Payload, Track, TrackId, Tracks, Unit};
+use weft_proto::media::{
+    AudioLayout, Codec, G711Law, Kind, MessageContent, MessageFormat, Payload, TimedMessage, Track, TrackId, Tracks,
+    Unit,
+};
 use weft_proto::mp4::{self, Mp4Demuxer};
 use weft_proto::recording::{
     FileTemplate, RecordingEvent, RecordingFormat, RecordingOptions, RecordingSegmenter, stream_id,
@@ -99,6 +102,30 @@ impl Footage {
         Self(units.map(|unit| (unit, tracks.clone())).collect())
     }
 
+    /// Repeats the video of the first second.
+    pub(super) fn looped(&self, seconds: i64) -> Self {
+        let frames = self.during(0..1).0.into_iter().filter(|(unit, _)| unit.track == TrackId(0));
+        let frames = Vec::from_iter(frames.map(|(unit, _)| unit));
+        let tracks = Tracks::new([self.0[0].1.get(TrackId(0)).unwrap().clone()].into()).unwrap();
+        let shifted =
+            |ticks: i64| frames.iter().map(move |it| Unit { dts: it.dts + ticks, pts: it.pts + ticks, ..it.clone() });
+        Self((0..seconds).flat_map(|second| shifted(second * 90_000)).map(|unit| (unit, tracks.clone())).collect())
+    }
+
+    /// Adds a message for each tenth of the first seconds, with the number of that tenth as its data. `delay` returns
+    /// the seconds by which one arrives after its date.
+    pub(super) fn with_messages(mut self, seconds: i64, delay: impl Fn(i64) -> i64) -> Self {
+        let tracks = self.0[0].1.clone();
+        for number in 0..seconds * 10 {
+            let date = WallClock::from_unix_micros(ZERO.unix_micros() + number * 100_000);
+            let content = MessageContent::new("boxes", MessageFormat::Json, number.to_string());
+            let arrival = (number * 100_000 + delay(number) * 1_000_000).max(0);
+            self.0.push((TimedMessage { date, content }.to_unit(arrival, false), tracks.clone()));
+        }
+        self.0.sort_by_key(micros);
+        self
+    }
+
     pub(super) fn without_video(mut self) -> Self {
         self.0.retain(|(unit, _)| unit.track != TrackId(0));
         self
@@ -110,10 +137,24 @@ impl Footage {
     }
 
     pub(crate) fn record_as(&self, folder: &Path, path: &str, format: RecordingFormat) -> Vec<PathBuf> {
-        let (part_duration, segment_duration) = (Duration::from_millis(400), Duration::from_secs(3));
+        self.record_in_parts(folder, path, format, Duration::from_millis(400), Duration::from_secs(3))
+    }
+
+    pub(super) fn record_in_parts(
+        &self,
+        folder: &Path,
+        path: &str,
+        format: RecordingFormat,
+        part_duration: Duration,
+        segment_duration: Duration,
+    ) -> Vec<PathBuf> {
         let options = RecordingOptions { format, part_duration, part_bytes_max: 1 << 20, segment_duration };
         let publisher = [path.bytes().fold(0, u8::wrapping_add); 8];
-        let stream = stream_id(publisher, i128::from(micros(&self.0[0])).to_be_bytes());
+        let mut stream = stream_id(publisher, i128::from(micros(&self.0[0])).to_be_bytes());
+        if self.0.iter().any(|(unit, _)| unit.is_message()) {
+            // The mark of a run with messages.
+            stream[8] |= 0b1100_0000;
+        }
         let (mut segmenter, mut events) = (RecordingSegmenter::new(options, stream), Vec::new());
         self.0.iter().for_each(|(unit, tracks)| segmenter.push(unit, tracks, ZERO, &mut events));
         segmenter.finish(&mut events);

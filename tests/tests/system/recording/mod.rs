@@ -20,7 +20,9 @@ mod full_disk;
 mod gaps;
 mod index;
 mod killed;
+mod languages;
 mod marks;
+pub(crate) mod messages;
 mod minio;
 mod outages;
 mod owners;
@@ -63,7 +65,7 @@ const MEDIA: Media = Media::new(Video::H264, Audio::Aac);
 /// Path configuration that records one GOP per segment.
 const SHORT: &str = "record: yes, recordPartDuration: 200ms, recordSegmentDuration: 1s";
 
-fn publish(server: &dyn Urls, path: &str) -> Process {
+pub(crate) fn publish(server: &dyn Urls, path: &str) -> Process {
     Client::Ffmpeg.publish(server, Transport::Tcp, path, MEDIA)
 }
 
@@ -117,7 +119,7 @@ fn delete_segment(api: SocketAddr, segment: &Value) -> u16 {
 }
 
 /// The segments of `cam` in a folder that is a second storage.
-fn stored_files(storage: &Path) -> Vec<PathBuf> {
+pub(crate) fn stored_files(storage: &Path) -> Vec<PathBuf> {
     stored_files_of(storage, "cam")
 }
 

@@ -31,10 +31,7 @@ use self::folder::IndexedFolder;
 use self::summaries::SummaryCache;
 pub(crate) use self::walk::WalkScope;
 use crate::files::FoundSegment;
-use crate::limits::RECORDING_INDEX_FOLDERS_MAX;
-
-/// The longest possible segment: twice the largest `recordSegmentDuration`, and a margin.
-const SEGMENT_MICROS_MAX: i64 = 49 * 3_600_000_000;
+use crate::limits::{RECORDING_INDEX_FOLDERS_MAX, SEGMENT_MICROS_MAX};
 
 /// How long a recorder waits for a folder that is being read. After that, the next query finds its new file.
 const CHANGE_WAIT: Duration = Duration::from_millis(20);

@@ -9,6 +9,7 @@ use crate::playback::chunk::stored_chunk;
 use crate::playback::scan;
 use crate::playback::state::PlaybackState;
 use crate::playback::timeline::read_movie;
+use crate::playback::tracks::KeptTracks;
 
 /// Covers the lag and the warm-up of a block at 8 kHz.
 const LEAD_IN_MICROS: i64 = 750_000;
@@ -27,6 +28,7 @@ impl LeadIn {
         path: &PathName,
         own: &LocatedSegment,
         chunk: &Chunk,
+        kept: &KeptTracks,
     ) -> Option<Self> {
         let is_first = chunk.micros.start == 0;
         let segment = if is_first { previous_segment(state, path, own).await? } else { own.clone() };
@@ -40,7 +42,7 @@ impl LeadIn {
         let (bytes, micros) = index.covering(&micros);
         let shift_micros = chunk.shift_micros.saturating_sub(distance);
         let before = Chunk { file_micros: file.start_micros, bytes, micros, shift_micros };
-        let mut fragments = stored_chunk(&segment, read_movie(&segment).await.ok()?, &before).await.ok()?.fragments;
+        let mut fragments = stored_chunk(&segment, read_movie(&segment).await.ok()?, &before, kept).await.ok()?;
         fragments.iter_mut().flatten().for_each(|sample| sample.segment = 1);
         Some(Self { segment, fragments })
     }

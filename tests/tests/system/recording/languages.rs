@@ -1,0 +1,77 @@
+//! A recording with several audio tracks: `language`, and the renditions of its playlist.
+
+use std::net::SocketAddr;
+use std::path::Path;
+use std::process::Command;
+
+use weft_tests::browser::{Browser, number, screenshot};
+use weft_tests::process::Process;
+use weft_tests::server::Server;
+use weft_tests::{http, ports, tools};
+
+use super::{decode, playback_address, wait_spans};
+
+/// Records a show in English at 48 kHz and in Spanish at 32 kHz. Also returns the URL of four seconds of it.
+fn record_show() -> (Server, SocketAddr, String) {
+    let (playback, keys) = playback_address();
+    let port = ports::udp();
+    let path = format!("  cam: {{source: 'udp+mpegts://127.0.0.1:{port}', record: yes, recordSegmentDuration: 2s}}\n");
+    let server = Server::with_paths(&keys, &path);
+    let words = format!(
+        "-nostdin -v warning -re -f lavfi -i testsrc2=size=160x120:rate=10 -f lavfi -i sine=440:r=48000 \
+         -f lavfi -i sine=880:r=32000 -map 0 -map 1 -map 2 -c:v libx264 -preset ultrafast -pix_fmt yuv420p -g 10 \
+         -c:a aac -metadata:s:a:0 language=eng -metadata:s:a:1 language=spa -f mpegts udp://127.0.0.1:{port}?pkt_size=1316"
+    );
+    let mut ffmpeg = Command::new(tools::ffmpeg());
+    ffmpeg.args(words.split_whitespace());
+    let _publisher = Process::start("ffmpeg sending two languages", ffmpeg);
+    let spans = wait_spans(playback, "cam", 1, 7.0);
+    let target = format!("/get?path=cam&start={}&duration=4", spans[0]["start"].as_str().unwrap());
+    (server, playback, target)
+}
+
+/// The sample rate and the language of each audio track.
+fn audio_tracks(url: &str) -> Vec<String> {
+    let mut ffprobe = Command::new(tools::ffprobe());
+    ffprobe.args(["-v", "error", "-select_streams", "a", "-of", "json", "-show_streams", url]);
+    let report: serde_json::Value = serde_json::from_str(&tools::run(&mut ffprobe)).unwrap();
+    let describe = |track: &serde_json::Value| {
+        let language = track["tags"]["language"].as_str().unwrap();
+        format!("{} {}", track["sample_rate"].as_str().unwrap(), &language[..2].replace("sp", "es"))
+    };
+    report["streams"].as_array().unwrap().iter().map(describe).collect()
+}
+
+#[test]
+fn language_chooses_one_audio_track() {
+    let (_server, playback, target) = record_show();
+    let cases: [(&str, &[&str]); 4] = [
+        ("", &["48000 en", "32000 es"]),
+        ("&language=es-MX", &["32000 es"]),
+        ("&language=spa&audio=aac", &["32000 es"]),
+        ("&language=fr", &["48000 en"]),
+    ];
+    for format in ["fmp4", "mp4", "hls"] {
+        for (more, expected) in cases {
+            let target = format!("{target}&format={format}{more}");
+            let answer = http::fetch(playback, "GET", &target, "", 20).unwrap();
+            assert_eq!(answer.header("weft-languages"), Some("en,es"), "{target}");
+            let renditions = if format == "hls" && more.is_empty() { 2 } else { 0 };
+            assert_eq!(answer.text().matches("#EXT-X-MEDIA:TYPE=AUDIO").count(), renditions, "{target}");
+            assert_eq!(audio_tracks(&format!("http://{playback}{target}")), expected, "{target}");
+        }
+        assert!(decode(Path::new(&format!("http://{playback}{target}&format={format}&language=es"))) >= 40);
+    }
+}
+
+#[test]
+fn long_browsers_play_a_replay_with_two_languages() {
+    let (_server, playback, target) = record_show();
+    let players = ["hls-js", "shaka"].map(|name| (name, format!("http://{playback}{target}&format=hls")));
+    let browser = Browser::for_players(&players, &screenshot("recorded-languages"));
+    browser.open_players();
+    browser.wait_for("both players in the second file", 60, |state| {
+        let mut states = players.iter().map(|(name, _)| &state["players"][*name]);
+        states.all(|player| player["failed"] == "" && number(player, "width") == 160.0 && number(player, "time") > 3.0)
+    });
+}
