@@ -46,7 +46,7 @@ class Camera:
     def __init__(self, feed, clock):
         self.feed = feed
         self.clock = clock
-        self.description = rtp.describe(feed.encoding, feed.quirks, feed.audio)
+        self.description = rtp.describe(feed.encoding, feed.quirks, feed.audio, feed.has_data)
         self.sessions = 0
         self.connections = []
 
@@ -84,6 +84,7 @@ class Camera:
         tracks = {
             "video": rtp.Track(0, self.feed.encoding.codec, 90_000 * self.feed.video_speed, self.feed.quirks),
             "audio": rtp.Track(1, self.feed.audio, clips.G711_RATE if self.feed.audio == "g711" else clips.AUDIO_RATE),
+            "klv": rtp.Track(2, "klv", 90_000),
         }
         reported = {}
         with contextlib.suppress(OSError):

@@ -1,7 +1,9 @@
 """Decodes the media of a reader, and keeps each frame's timestamp beside the source time in its content."""
 
+import json
+from datetime import datetime
 from fractions import Fraction
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 import av
 import numpy as np
@@ -10,6 +12,9 @@ import clips
 import timecode
 
 MICROSECOND = Fraction(1, 1_000_000)
+JSON_SCHEME = "urn:weft:data"
+DATE_SCHEME = "urn:weft:date"
+KLV_SCHEME = "urn:misb:KLV:bin:1910.1"
 
 
 def padded(data):
@@ -35,6 +40,22 @@ class Tone(NamedTuple):
     source: float
 
 
+class EventBox(NamedTuple):
+    """An `emsg` box."""
+
+    scheme: str
+    value: str
+    id: int
+    pts: float
+    data: bytes
+
+
+class Message(NamedTuple):
+    json: dict[str, Any]
+    # None in other formats than MP4.
+    box: EventBox | None
+
+
 class Session:
     """One connection of a reader. Its tracks share a timeline."""
 
@@ -50,11 +71,18 @@ class Session:
         self.announces_audio = False
         # Of an HLS playlist, including those that have left it.
         self.discontinuities = 0
+        self.messages = []
+        self.klv_boxes = []
+        # The source time at which the messages begin, if that is not the first frame.
+        self.messages_from = None
+        # The date of each frame by its source time, if the output has boxes with dates.
+        self.frame_dates = {}
         self.violations = []
         self.notice = ""
         self.end = None
         self.is_finished = False
         self._decoders = {}
+        self._zero_date = None
         self._window = []
         self._window_pts = 0
 
@@ -97,6 +125,22 @@ class Session:
     def add_picture(self, pts, source, height):
         if source is not None:
             self.pictures.append(Picture(pts, source, height, self.announces_audio))
+            if self._zero_date is not None:
+                self.frame_dates[source] = self._zero_date + pts
+
+    def add_message(self, text, box=None):
+        self.check_running()
+        self.messages.append(Message(json.loads(text), box))
+
+    def add_event_box(self, box):
+        if box.scheme == JSON_SCHEME:
+            self.add_message(box.data, box)
+            if box.value != self.messages[-1].json["name"]:
+                self.violations.append("the value of a box is not its message's name")
+        elif box.scheme == KLV_SCHEME:
+            self.klv_boxes.append(box)
+        elif box.scheme == DATE_SCHEME:
+            self._zero_date = datetime.fromisoformat(box.data.decode()).timestamp() - box.pts
 
     def add_image(self, pts, jpeg):
         for frame in av.CodecContext.create("mjpeg", "r").decode(padded(jpeg)):
@@ -119,4 +163,5 @@ class Session:
         lines = [f"joined at {self.joined:.1f}; end: {self.end}"]
         for item in sorted(self.pictures + self.tones, key=lambda item: item.source):
             lines.append(f"{type(item).__name__:7} source {item.source:.3f} offset {item.pts - item.source:.3f}")
+        lines += [json.dumps(message.json)[:200] for message in self.messages]
         self.save("txt", "\n".join(lines).encode())

@@ -15,6 +15,8 @@ AAC_SAMPLES = 1024
 G711_RATE = 8_000
 G711_SAMPLES = 320
 AAC_CONFIG = bytes.fromhex("1408")
+# The key of a local set of MISB ST 0601.
+KLV_KEY = bytes.fromhex("060e2b34020b01010e01030101000000")
 
 
 @dataclass(frozen=True)
@@ -91,6 +93,16 @@ def g711():
     data = b"".join(map(bytes, encoder.encode(frame)))
     starts = range(0, len(data), G711_SAMPLES)
     return [Frame("audio", at / G711_RATE, at / G711_RATE, True, data[at : at + G711_SAMPLES]) for at in starts]
+
+
+@cache
+def klv(encoding):
+    """Returns a local set for each frame. Its only item is a time stamp with the source time."""
+    frames = []
+    for seconds in encoding.frame_times():
+        item = b"\x02\x08" + round(seconds * 1e6).to_bytes(8)
+        frames.append(Frame("klv", seconds, seconds, True, KLV_KEY + bytes([len(item)]) + item))
+    return frames
 
 
 def _frames(kind, packets, rate):

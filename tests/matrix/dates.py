@@ -9,7 +9,7 @@ import sys
 import time
 from concurrent import futures
 from dataclasses import replace
-from datetime import UTC, datetime
+from datetime import datetime
 from urllib.parse import urljoin
 
 import av
@@ -23,6 +23,7 @@ from judge import DATE_SECONDS
 from kit.rtsp import RtspClient
 from kit.waiting import wait
 from playlist import MediaPlaylist, MultivariantPlaylist
+from recordings import date_text
 from rtp import NTP_EPOCH_OFFSET
 
 SENDER_REPORT = 200
@@ -61,7 +62,7 @@ def segment_dates(node, path):
 
 
 def query(path, date):
-    return f"?path={path}&start={datetime.fromtimestamp(date, UTC):%Y-%m-%dT%H:%M:%S.%fZ}"
+    return f"?path={path}&start={date_text(date)}"
 
 
 def check(node, path):

@@ -41,6 +41,8 @@ class Feed:
     quirks: tuple = ()
     # The speed of its video clock.
     video_speed: float = 1
+    # It sends KLV after each frame, its path has the key `data`, and a detector posts messages.
+    has_data: bool = False
 
     @property
     def late_join(self):
@@ -59,7 +61,7 @@ class Feed:
 
     def sub_stream(self):
         """The same camera's second stream: plain H.264 with other keyframes, and the same gaps."""
-        return replace(self, encoding=SUB_STREAM, new_height=None)
+        return replace(self, encoding=SUB_STREAM, new_height=None, has_data=False)
 
 
 FEEDS = {
@@ -84,6 +86,7 @@ FEEDS = {
     "burst": Feed(burst=4.7),
     "cheap": Feed(quirks=("private-packets", "declares-h265", "no-audio-rate")),
     "from-rtmp": Feed(uses_rtmp=True),
+    "data": Feed(has_data=True),
 }
 
 
@@ -95,6 +98,8 @@ def schedule(feed):
     for frame in _video(feed):
         error = chance.uniform(0, feed.jitter)
         events.append((frame.dts + 8 * error, [frame._replace(pts=frame.pts + error)]))
+    if feed.has_data:
+        events += [(frame.dts, [frame]) for frame in clips.klv(feed.encoding)]
     clip = {"aac": clips.audio, "g711": clips.g711, None: list}[feed.audio]()
     audio = [frame for frame in clip if feed.has_audio(frame.pts)]
     for index in range(0, len(audio), feed.audio_frames_per_packet):

@@ -5,7 +5,7 @@ import struct
 
 import av
 
-from capture import padded
+from capture import EventBox, padded
 
 NON_SYNC = 0x10000
 
@@ -35,6 +35,8 @@ class Demuxer:
                 self._initialize(box)
             elif name == b"moof":
                 self.moof = box
+            elif name == b"emsg" and self.session:
+                self.session.add_event_box(_event_box(box))
             elif name == b"mdat":
                 for traf in _children(self.moof, b"traf"):
                     keyframes += self._read_track(traf, self.moof + box)
@@ -68,6 +70,14 @@ class Demuxer:
                     yield not sample["flags"] & NON_SYNC
                 offset += sample["size"]
                 dts += sample["duration"]
+
+
+def _event_box(box):
+    """ISO/IEC 23009-1 section 5.10.3.3."""
+    version, rate, ticks, _, number = struct.unpack_from(">B3xIQII", box, 8)
+    assert version == 1, f"an emsg box has version {version}"
+    scheme, value, data = box[32:].split(b"\0", 2)
+    return EventBox(scheme.decode(), value.decode(), number, ticks / rate, data)
 
 
 def _boxes(data):

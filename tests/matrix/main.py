@@ -22,6 +22,7 @@ from pathlib import Path
 import feeds
 import nodes
 import plans
+import recordings
 import refusals
 import srt
 from kit.processes import Processes
@@ -39,6 +40,7 @@ def main():
     parser.add_argument("patterns", nargs="*", default=["*"], help="FEED/PATH/OUTPUT/PLACE/JOIN, with * and commas")
     parser.add_argument("--keep", type=Path, help="a new folder for the captures and the nodes' logs")
     parser.add_argument("--scenes", type=int, default=5, help="how many paths run at once")
+    parser.add_argument("--hls-variant", choices=("lowLatency", "fmp4"), default="lowLatency")
     parser.add_argument("--list", action="store_true", help="only print the cells")
     options = parser.parse_args()
     cells = plans.select(plans.PLANS[options.plan](), options.patterns)
@@ -54,7 +56,7 @@ def main():
         if captures:
             captures.mkdir(parents=True)
         with Processes(folder, quiet=True, detach=True) as processes:
-            cluster = nodes.start_cluster(processes, options.server.resolve())
+            cluster = nodes.start_cluster(processes, options.server.resolve(), options.hls_variant)
             scenes = [Scene(path, members, cluster, captures) for path, members in group(cells).items()]
             comparable = [cell for cell in plans.mediamtx() if cell in cells and "MEDIAMTX_BIN" in os.environ]
             reference = run_mediamtx(processes, comparable, options.scenes) if comparable else set()
@@ -91,6 +93,9 @@ def group(cells):
         # While libvlc probes FLV that it cannot decode, it blocks the other players in its process.
         if cell.output == "vlc-flv" or (cell.output == "recorder" and has_recorder):
             path = "_".join(cell)
+        # Decoding whole recordings would stall the live readers in their process.
+        if cell.output in recordings.READERS:
+            path += "_recorded"
         paths.setdefault(path, []).append(cell)
     return paths
 

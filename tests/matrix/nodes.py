@@ -21,14 +21,14 @@ COMMON_SETTINGS = {
 }
 
 
-def start_cluster(processes, program):
+def start_cluster(processes, program, hls_variant):
     """Returns the nodes by their names."""
-    nodes = start_nodes(processes, program, {place: settings(place) for place in PLACES})
+    nodes = start_nodes(processes, program, {place: settings(place) | {"hlsVariant": hls_variant} for place in PLACES})
     wait("the trial of ffmpeg", lambda: "this node can transcode" in nodes["owner"].log())
     return nodes
 
 
-def start_nodes(processes, program, settings_by_name, listeners=LISTENERS):
+def start_nodes(processes, program, settings_by_name):
     """Forms a cluster, and returns its nodes by their names."""
     secret = processes.folder / "cluster.key"
     secret.touch(0o600)
@@ -36,14 +36,14 @@ def start_nodes(processes, program, settings_by_name, listeners=LISTENERS):
     peers = {name: processes.free_mesh_address() for name in settings_by_name}
     bootstrap = {"expect": len(peers), "peers": list(peers.values()), "secretFile": "../cluster.key"}
     users = [
-        {"user": "any", "permissions": [{"action": action} for action in ("publish", "read", "playback")]},
+        {"user": "any", "permissions": [{"action": action} for action in ("publish", "read", "playback", "data")]},
         {"user": "admin", "pass": PASSWORD, "permissions": [{"action": "api"}]},
     ]
     nodes = {}
     for name, own in settings_by_name.items():
         cluster = own.get("cluster", {}) | {"node": name, "address": peers[name], "bootstrap": bootstrap}
-        keys = COMMON_SETTINGS | own | {"authInternalUsers": users, "cluster": cluster}
-        nodes[name] = Node.on_free_ports(processes, [program], listeners, **keys).start()
+        keys = COMMON_SETTINGS | own | {"playback": True, "authInternalUsers": users, "cluster": cluster}
+        nodes[name] = Node.on_free_ports(processes, [program], [*LISTENERS, "playback"], **keys).start()
         nodes[name].login = f"admin:{PASSWORD}"
     for node in nodes.values():
         node.wait_ready()

@@ -7,11 +7,11 @@ from typing import NamedTuple
 from feeds import FEEDS
 from nodes import PLACES
 from players import PLAYERS
-from readers import READERS
+from readers import ASKS_FOR_DATA, CARRY_MESSAGES, DATA_READERS, READERS
 
 PATHS = ("plain", "on-demand", "sub-stream", "transcoded")
 JOINS = ("first", "late")
-CAMERA_FEEDS = [name for name, feed in FEEDS.items() if not feed.uses_rtmp]
+CAMERA_FEEDS = [name for name, feed in FEEDS.items() if not (feed.uses_rtmp or feed.has_data)]
 
 
 class Cell(NamedTuple):
@@ -32,6 +32,11 @@ class Cell(NamedTuple):
     @property
     def player(self):
         return self.output.partition("-")[0] if self.output in PLAYERS else None
+
+    @property
+    def media(self):
+        """The cell whose video and audio this one must have: the same, without `data=1`."""
+        return self._replace(output=self.output.removesuffix(ASKS_FOR_DATA))
 
     @property
     def is_possible(self):
@@ -79,20 +84,36 @@ def players():
     return select(_product(FEEDS, PLAYERS), patterns)
 
 
+def data():
+    """Every output of a plain path. The other paths have those that carry messages for them, one hop away."""
+    patterns = [
+        "data/plain/*/*/first",
+        f"data/plain/{','.join(CARRY_MESSAGES)}/hop/late",
+        "data/on-demand/sse,mp4,whep-data/hop/first",
+        "data/sub-stream,transcoded/sse,whep-data/hop/first",
+    ]
+    cells = select(_product(["data"], READERS | DATA_READERS), patterns)
+    # A path has one recorder, and the outputs of a recording do not depend on a join.
+    return [
+        cell for cell in cells if not any(map(cell.matches, ("*/*/recorder/owner", "*/*/list,export,replay/*/late")))
+    ]
+
+
 def mediamtx():
     """The outputs that both servers have."""
-    return select(everything(), ["*/plain/rtsp,rtmp,srt,whep,hls,recorder/owner/first"])
+    cells = select(everything(), ["*/plain/rtsp,rtmp,srt,whep,hls,recorder/owner/first"])
+    return [cell for cell in cells if not FEEDS[cell.feed].has_data]
 
 
 def everything():
-    return _product(FEEDS, READERS | PLAYERS)
+    return _product(FEEDS, READERS | PLAYERS) + _product(["data"], DATA_READERS)
 
 
 def select(cells, patterns):
     return [cell for cell in cells if any(map(cell.matches, patterns))]
 
 
-PLANS = {"gate": gate, "long": long, "players": players, "mediamtx": mediamtx, "all": everything}
+PLANS = {"gate": gate, "long": long, "players": players, "data": data, "mediamtx": mediamtx, "all": everything}
 
 
 def _product(feeds, outputs):

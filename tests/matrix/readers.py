@@ -9,11 +9,15 @@ import av
 import flv
 import fmp4
 import hls
+import recordings
 import srt
 import web
 import whep
 
 POLL_SECONDS = 0.5
+
+# A recording is read up to this long after the late readers join.
+RECORDED_SECONDS = 5
 
 
 def rtsp(target, session):
@@ -25,7 +29,7 @@ def rtmp(target, session):
 
 
 def srt_caller(target, session):
-    stream_id = f"read:{target.scene.path}" + (f":rendition={target.rendition}" if target.rendition else "")
+    stream_id = f"read:{target.scene.path}" + (f":{target.query}" if target.query else "")
     _demux(session, Pipe(srt.chunks(target.node.ports["srt"], stream_id), session, "ts"), "mpegts")
 
 
@@ -79,6 +83,28 @@ def snapshot(target, session):
         time.sleep(POLL_SECONDS)
 
 
+def sse(target, session):
+    with web.Client().open(target.url("hls", "/data.sse")) as response:
+        # It begins at the newest keyframe, which is this one at the latest.
+        now = target.scene.clock.now()
+        session.messages_from = now - now % target.scene.feed.encoding.keyframe_seconds
+        for line in response:
+            session.save("sse", line)
+            if line.startswith(b"data:"):
+                session.add_message(line.removeprefix(b"data:"))
+
+
+def recorded(read, target, session):
+    """Reads the recording once, when it has all that is judged."""
+    scene = target.scene
+    end = scene.feed.late_join + RECORDED_SECONDS
+    scene.clock.wait_until(end)
+    read(recordings.Footage(target.node, scene.path, scene.clock.epoch, session.joined, end), session)
+    while True:
+        session.check_running()
+        time.sleep(POLL_SECONDS)
+
+
 READERS = {
     "rtsp": rtsp,
     "rtmp": rtmp,
@@ -95,6 +121,18 @@ READERS = {
     "forward": forward,
     "snapshot": snapshot,
 }
+
+# Only paths with the key `data` have these.
+DATA_READERS = {
+    "sse": sse,
+    "whep-data": partial(whep.read, takes_data=True),
+    **{name: partial(recorded, read) for name, read in recordings.READERS.items()},
+}
+
+# An output with this suffix has `data=1` in its URL.
+ASKS_FOR_DATA = "-data"
+CARRY_MESSAGES = ("hls", "apple", "mp4", "websocket", *DATA_READERS)
+WITHOUT_MEDIA = ("sse", "list")
 
 
 class Pipe:

@@ -12,9 +12,10 @@ PRIVATE_TYPE = 107
 # Zero words, which may follow a slice (H.264 section 7.4.2.10).
 KEYFRAME_PADDING = b"\0\0\3" * 20_000
 OMITTED_NAL_TYPES = {"no-keyframes": (5,), "no-parameter-sets": (7, 8)}
+KLV_MEDIA = "m=application 0 RTP/AVP 98\na=rtpmap:98 SMPTE336M/90000\na=control:track2\n"
 
 
-def describe(encoding, quirks=(), audio="aac"):
+def describe(encoding, quirks=(), audio="aac", has_klv=False):
     units = _nal_units(clips.video(encoding)[0].data)
     sets = [base64.b64encode(unit).decode() for unit in units]
     if "no-parameter-sets" in quirks:
@@ -33,7 +34,7 @@ m=video 0 RTP/AVP 96
 a=rtpmap:96 {codec}/90000
 a=fmtp:96 {parameters}
 a=control:track0
-{_describe_audio(audio, quirks)}""".replace("\n", "\r\n")
+{_describe_audio(audio, quirks)}{KLV_MEDIA if has_klv else ""}""".replace("\n", "\r\n")
 
 
 def _describe_audio(audio, quirks):
@@ -62,7 +63,7 @@ class Track:
             # RFC 3640 section 3.2.
             headers = struct.pack(f">{len(frames) + 1}H", 16 * len(frames), *(len(frame.data) << 3 for frame in frames))
             payloads = [headers + b"".join(frame.data for frame in frames)]
-        elif self.codec == "g711":
+        elif self.codec in ("g711", "klv"):
             payloads = [frame.data for frame in frames]
         else:
             payloads = [payload for unit in self._video_units(frames[0]) for payload in self._fragment(unit)]

@@ -4,16 +4,20 @@ import re
 import socket
 import threading
 import time
+from urllib.parse import urlencode
 
+import detector
 import feeds
 import judge
+import messages
+import recordings
 import refusals
 from camera import Camera, Clock, spawn
 from capture import Finished, Session
 from kit.ports import free_ports
 from kit.waiting import wait
 from players import PLAYERS
-from readers import READERS
+from readers import ASKS_FOR_DATA, CARRY_MESSAGES, DATA_READERS, READERS, WITHOUT_MEDIA
 
 OUTPUT = f"{judge.TRANSCODED_HEIGHT}p"
 RECONNECT_SECONDS = 1
@@ -21,6 +25,10 @@ RECONNECT_SECONDS = 1
 # A cell fails if it has not recovered this long after the late readers join. Players are several segments behind.
 PATIENCE_SECONDS = 24
 PLAYER_PATIENCE_SECONDS = 62
+
+# Messages are posted at this rate, until this long after the late readers join.
+POSTS_PER_SECOND = 15
+POSTING_SECONDS = 2
 
 # These readers do not name the transcoded output: it is a variant, or they cannot take the original.
 AUTOMATIC = ("*/transcoded/hls", "*/transcoded/apple/*/first", "h265/transcoded/rtmp,whep", "b-frames/transcoded/whep")
@@ -41,6 +49,7 @@ class Scene:
         self.paths = []
         self.forwards = {}
         self.lock = threading.Lock()
+        self.detector = detector.Detector(path, self.feed, self.clock, list(cluster.values()))
 
     def run(self):
         """Returns the faults of each cell."""
@@ -49,6 +58,8 @@ class Scene:
         for reader in readers + self._companions():
             spawn(reader.run)
         wait("the camera's start", self.clock.now)
+        if self.feed.has_data:
+            self._post_messages()
         self.clock.wait_until(self.feed.late_join)
         limit = self.feed.late_join + (PLAYER_PATIENCE_SECONDS if self.cells[0].player else PATIENCE_SECONDS)
         results = {}
@@ -73,6 +84,19 @@ class Scene:
                 self.forwards[reader] = {"dest": url, "rendition": reader.rendition}
                 spawn(self._update_forwards)
             return self.forwards[reader]["dest"]
+
+    def _post_messages(self):
+        self.clock.wait_until(feeds.FIRST_JOIN)
+        self.detector.start(self.owner, POSTS_PER_SECOND)
+        self.clock.wait_until(self.feed.late_join + POSTING_SECONDS)
+        self.detector.stop()
+        # Nothing disturbs the path, so a post's status depends only on its content.
+        for posts, status in (
+            (self.detector.posts, messages.ACCEPTED),
+            (self.detector.invalid_posts, messages.INVALID),
+        ):
+            wrong = [f"{post.label}: {post.status}" for post in posts if post.status != status]
+            assert not wrong, wrong
 
     def _update_forwards(self):
         with self.lock:
@@ -104,6 +128,8 @@ class Scene:
             settings = {"renditions": [sub]}
         elif self.kind == "transcoded":
             settings = {"transcode": [OUTPUT], "transcodeNodes": ["owner"]}
+        if self.feed.has_data:
+            settings |= {"data": detector.NAMES, "record": self.cells[0].output in recordings.READERS}
         self._add(self.path, settings)
         for path, camera in cameras.items():
             spawn(camera.publish, self.owner, path)
@@ -128,9 +154,15 @@ class Reader:
         self.is_finished = False
         names_output = cell.path == "transcoded" and not cell.player and not any(map(cell.matches, AUTOMATIC))
         self.rendition = OUTPUT if names_output else ""
+        parameters = {"rendition": self.rendition} if self.rendition else {}
+        if cell.output.endswith(ASKS_FOR_DATA):
+            parameters["data"] = 1
+        self.query = urlencode(parameters)
+        self.has_media = cell.output not in WITHOUT_MEDIA
+        self.has_messages = scene.feed.has_data and cell.output in CARRY_MESSAGES
 
     def url(self, protocol, file=""):
-        query = f"?rendition={self.rendition}" if self.rendition else ""
+        query = f"?{self.query}" if self.query else ""
         return self.node.url(protocol, f"/{self.scene.path}{file}{query}")
 
     def run(self):
@@ -144,7 +176,7 @@ class Reader:
             session = Session(scene.clock.now(), file)
             self.sessions.append(session)
             try:
-                (READERS | PLAYERS)[self.cell.output](self, session)
+                (READERS | DATA_READERS | PLAYERS)[self.cell.output](self, session)
                 session.end = "end of stream"
             except Finished:
                 return
@@ -156,7 +188,8 @@ class Reader:
 
     def is_decided(self):
         if not self.refusal:
-            return not judge.recovery(self.cell, self.sessions)
+            has_recovered = not (self.has_media and judge.recovery(self.cell.media, self.sessions))
+            return has_recovered and not self._awaits_messages()
         return any(session.end or session.tones for session in self.sessions) and not self._refusal_faults()
 
     def finish(self):
@@ -164,7 +197,25 @@ class Reader:
         for session in self.sessions:
             session.is_finished = True
             session.save_timeline()
-        return self._refusal_faults() if self.refusal else judge.faults(self.cell, self.sessions)
+        if self.refusal:
+            return self._refusal_faults()
+        if self.has_media:
+            faults = judge.faults(self.cell.media, self.sessions)
+        else:
+            faults = [f"disconnected: {session.end}" for session in self.sessions if session.end]
+        if self.has_messages:
+            for session in self.sessions:
+                faults += messages.faults(self.scene.detector.sent(), session, *self._owed_frames(session))
+        return list(dict.fromkeys(faults))
+
+    def _owed_frames(self, session):
+        return messages.first_frame(session), self.scene.detector.stopped
+
+    def _awaits_messages(self):
+        if not self.has_messages:
+            return False
+        session = self.sessions[-1]
+        return bool(messages.missing(self.scene.detector.sent(), session, *self._owed_frames(session)))
 
     def _refusal_faults(self):
         if not judge.recovery(self.cell, self.sessions):

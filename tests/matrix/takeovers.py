@@ -3,6 +3,7 @@
     PYTHONPATH=tests tests/.venv/bin/python tests/matrix/takeovers.py target/debug/weft 'kill/*' --runs 5
 
 A scene is EVENT/DELAY. It has a cluster of its own, and a camera for each kind of audio that has reconnected or not.
+A scene data/EVENT/DELAY has one camera instead, with timed data that is posted to all three nodes in turn.
 """
 
 import argparse
@@ -15,11 +16,16 @@ import socket
 import sys
 import tempfile
 import time
+from collections import Counter
 from pathlib import Path
 from types import SimpleNamespace
+from urllib.parse import urlencode
 
+import detector
 import feeds
+import messages
 import nodes
+import recordings
 import srt
 from camera import Camera, Clock, spawn
 from capture import Finished, Session
@@ -29,12 +35,14 @@ from fmp4 import Demuxer
 from judge import longest_gap
 from kit.processes import Processes
 from kit.waiting import wait
-from readers import READERS
+from readers import ASKS_FOR_DATA, CARRY_MESSAGES, DATA_READERS, READERS, WITHOUT_MEDIA
 
 PLANNED = ("drain", "move")
 # These need `sourceStandby`. A deaf node sends, but does not receive.
 FAILURES = ("kill", "silence", "deafness")
-SCENES = [f"{event}/{delay}" for event in PLANNED + FAILURES for delay in (0, 40)]
+MEDIA_SCENES = [f"{event}/{delay}" for event in PLANNED + FAILURES for delay in (0, 40)]
+# The readers of one scene already keep its process busy, so the camera with data has scenes of its own.
+SCENES = MEDIA_SCENES + [f"data/{name}" for name in MEDIA_SCENES]
 OUTPUTS = ("rtsp", "rtmp", "srt", "whep", "hls")
 
 FRAME_RATE = Encoding().frame_rate
@@ -43,6 +51,12 @@ FEEDS = {
     for audio in ("aac", "g711", None)
     for history in ("steady", "reconnected")
 }
+DATA_PATH = "data"
+DATA_OUTPUTS = [output for output in CARRY_MESSAGES if output not in ("apple", *recordings.READERS)]
+DATA_FEED = Feed(quirks=("large-keyframes",), has_data=True)
+
+# Often enough that some posts are under way at the event.
+POSTS_PER_SECOND = 50
 
 # What is checked begins this long before the event, and ends this long after the takeover.
 MARGIN_SECONDS = 2
@@ -54,45 +68,97 @@ AUDIO_STEP_SECONDS = 0.075
 
 class Scene:
     def __init__(self, name, program, processes):
-        self.event, delay = name.split("/")
+        self.has_data = name.startswith("data/")
+        self.event, delay = name.removeprefix("data/").split("/")
+        self.feeds = {DATA_PATH: DATA_FEED} if self.has_data else FEEDS
         self.delay = int(delay)
         self.clock = Clock()
-        self.cameras = {path: Camera(feed, self.clock) for path, feed in FEEDS.items()}
+        self.cameras = {path: Camera(feed, self.clock) for path, feed in self.feeds.items()}
         self.sessions = {}
         # After a failure, the footage before it comes from the copy.
         has_standby = self.event in FAILURES
         keys = {"sourceNodes": ["a"], "record": True, "recordCopies": 2 if has_standby else 1}
         paths = {path: keys | {"source": self._serve(camera)} for path, camera in self.cameras.items()}
-        settings = {"chaos": True, "playback": True, "paths": paths}
-        started = nodes.start_nodes(processes, program, dict.fromkeys("abc", settings), [*nodes.LISTENERS, "playback"])
+        if self.has_data:
+            paths[DATA_PATH]["data"] = detector.NAMES
+        started = nodes.start_nodes(processes, program, dict.fromkeys("abc", {"chaos": True, "paths": paths}))
         self.owner, self.successor, self.bystander = started.values()
+        self.detector = detector.Detector(DATA_PATH, DATA_FEED, self.clock, list(started.values()))
 
     def run(self):
         """Returns the faults of each cell."""
         self._prepare()
-        for path, output in itertools.product(FEEDS, OUTPUTS):
+        for path, output in itertools.product(self.feeds, DATA_OUTPUTS if self.has_data else OUTPUTS):
             self.sessions[path, output] = Session(self.clock.now(), None)
             spawn(self._read, path, output)
         self._wait_played(self.clock.now() + 1)
         start = self.clock.now()
+        if self.has_data:
+            self.detector.start(self.bystander, POSTS_PER_SECOND)
         time.sleep(MARGIN_SECONDS + 2 * random.random())
         before = {cell: session.discontinuities for cell, session in self.sessions.items()}
+        disturbed = self.clock.now()
         self._disturb()
-        wait("the takeovers", lambda: all("seamlessTakeover" in self._path(self.successor, path) for path in FEEDS), 30)
+        wait(
+            "the takeovers",
+            lambda: all("seamlessTakeover" in self._path(self.successor, path) for path in self.feeds),
+            30,
+        )
         end = self.clock.now() + MARGIN_SECONDS
-        self._wait_played(end + 1)
+        settled = self._stop_posting(disturbed, end) if self.has_data else end
+        self._wait_played(settled + 1)
 
         faults = {}
         for (path, output), session in self.sessions.items():
             session.is_finished = True
-            faults[f"{path}/{output}"] = [*session.violations, *check(session, FEEDS[path], start, end)]
+            faults[f"{path}/{output}"] = [*session.violations, *self._check(path, output, session, start, end)]
             if session.discontinuities != before[path, output]:
                 faults[f"{path}/{output}"].append("a discontinuity")
-        for path, feed in FEEDS.items():
+        for path, feed in self.feeds.items():
             view = self._path(self.successor, path)
             faults[f"{path}/api"] = [] if view["seamlessTakeover"] else [f"not seamless: {view.get('takeoverReason')}"]
-            faults[f"{path}/export"] = list(check(self._export(path, start, end), feed, start, end))
+            if not self.has_data:
+                faults[f"{path}/export"] = list(check(self._export(path, start, end), feed, start, end))
+        if self.has_data:
+            faults |= self._check_recording(start, end, settled)
+            faults[f"{DATA_PATH}/posts"] = list(self._check_posts())
         return faults
+
+    def _stop_posting(self, disturbed, end):
+        """Returns a source time at which all accepted messages are in the stream."""
+        self.clock.wait_until(end)
+        self.detector.stop()
+        statuses = Counter(post.status for post in self.detector.posts)
+        print(f"{self.event} at {disturbed:.3f} s; posts by status: {dict(sorted(statuses.items()))}", flush=True)
+        return self.clock.now()
+
+    def _check_recording(self, start, end, settled):
+        faults = {}
+        footage = recordings.Footage(self.bystander, DATA_PATH, self.clock.epoch, start - 1, settled + 1)
+        for output, read in recordings.READERS.items():
+            session = Session(0, None)
+            try:
+                read(footage, session)
+            except Exception as error:
+                session.end = repr(error)
+            faults[f"{DATA_PATH}/{output}"] = list(self._check(DATA_PATH, output, session, start, end))
+        return faults
+
+    def _check(self, path, output, session, start, end):
+        if session.end:
+            yield f"disconnected: {session.end}"
+        # A replay repeats up to one chunk of frames where two recordings overlap.
+        if output not in (*WITHOUT_MEDIA, "replay"):
+            yield from check(session, self.feeds[path], start, end)
+        if self.has_data:
+            yield from messages.faults(self.detector.sent(), session, start, self.detector.stopped)
+
+    def _check_posts(self):
+        """Refusals lose no message, so they must not be a way to pass."""
+        for node in (self.successor, self.bystander):
+            last = [post for post in self.detector.posts if post.node is node][-1]
+            if last.status != messages.ACCEPTED:
+                yield f"posts still fail after the takeover [{last.label}: {last.status}]"
 
     def _serve(self, camera):
         listener = socket.create_server(("127.0.0.1", 0))
@@ -103,13 +169,13 @@ class Scene:
         return node.poll(f"/v3/paths/get/{path}?local=true")
 
     def _prepare(self):
-        wait("the cameras", lambda: all(self._path(self.owner, path).get("inboundBytes") for path in FEEDS))
+        wait("the cameras", lambda: all(self._path(self.owner, path).get("inboundBytes") for path in self.feeds))
         reconnecting = {path: camera for path, camera in self.cameras.items() if path.endswith("reconnected")}
         for camera in reconnecting.values():
             camera.disconnect()
         wait("the reconnects", lambda: all(camera.connections for camera in reconnecting.values()))
         has_standby = self.event in FAILURES
-        for path in FEEDS:
+        for path in self.feeds:
             keys = {"sourceNodes": ["a", "b"], "sourceStandby": has_standby}
             self.owner.call("PATCH", f"/v3/config/paths/patch/{path}", keys)
         if self.delay:
@@ -128,7 +194,7 @@ class Scene:
             case "drain":
                 self.owner.call("POST", "/cluster/nodes/a/drain", {})
             case "move":
-                for path in FEEDS:
+                for path in self.feeds:
                     spawn(self.bystander.call, "POST", "/cluster/paths/move", {"path": path, "node": "b"})
             case "kill":
                 self.owner.process.kill()
@@ -139,16 +205,19 @@ class Scene:
 
     def _read(self, path, output):
         # The reader of WHEP decodes only Opus.
-        query = "?audio=opus" if output == "whep" else ""
+        parameters = {"audio": "opus"} if output.startswith("whep") else {}
+        if output.endswith(ASKS_FOR_DATA):
+            parameters["data"] = 1
+        query = urlencode(parameters)
         target = SimpleNamespace(
             node=self.bystander,
-            scene=SimpleNamespace(path=path),
-            rendition="",
-            url=lambda protocol, file="": self.bystander.url(protocol, f"/{path}{file}{query}"),
+            scene=SimpleNamespace(path=path, feed=self.feeds[path], clock=self.clock),
+            query=query,
+            url=lambda protocol, file="": self.bystander.url(protocol, f"/{path}{file}{query and '?'}{query}"),
         )
         session = self.sessions[path, output]
         try:
-            READERS[output](target, session)
+            (READERS | DATA_READERS)[output](target, session)
             session.end = "end of stream"
         except Finished:
             pass
@@ -157,6 +226,8 @@ class Scene:
 
     def _wait_played(self, seconds):
         def has_played(session):
+            if session.messages_from is not None and session.messages:
+                return session.end or messages.date_of(session.messages[-1]) >= self.clock.epoch + seconds
             return session.end or (session.pictures and session.pictures[-1].source >= seconds)
 
         # A reader that is stuck fails its own cell.
@@ -175,8 +246,6 @@ class Scene:
 
 def check(session, feed, start, end):
     """Yields the faults of a session between two source times."""
-    if session.end:
-        yield f"disconnected: {session.end}"
     first, last = round(start * FRAME_RATE), round(end * FRAME_RATE)
     numbers = [round(picture.source * FRAME_RATE) for picture in session.pictures]
     numbers = [number for number in numbers if first <= number <= last]
@@ -211,7 +280,7 @@ def run_scene(name, program, keep):
 def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("server", type=Path)
-    parser.add_argument("patterns", nargs="*", default=["*"], help="EVENT/DELAY, with *")
+    parser.add_argument("patterns", nargs="*", default=["*"], help="EVENT/DELAY or data/EVENT/DELAY, with *")
     parser.add_argument("--runs", type=int, default=1)
     parser.add_argument("--keep", type=Path, help="a folder for the nodes' logs and footage")
     options = parser.parse_args()
@@ -219,7 +288,7 @@ def main():
     if not names:
         parser.error("no scene matches")
     srt.library()
-    for feed in FEEDS.values():
+    for feed in (*FEEDS.values(), DATA_FEED):
         feeds.schedule(feed)
     failed = 0
     for name in names * options.runs:

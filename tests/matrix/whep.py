@@ -1,6 +1,7 @@
 """A WHEP reader. aiortc provides the transport; frames are dated by sender reports, as a browser does for lip sync."""
 
 import asyncio
+import json
 
 import aioice.ice
 from aiortc import RTCConfiguration, RTCPeerConnection, RTCSessionDescription
@@ -14,8 +15,8 @@ from capture import padded
 aioice.ice.get_host_addresses = lambda *_, **__: ["127.0.0.1"]
 
 
-def read(target, session):
-    asyncio.run(_read(target.url("webrtc", "/whep"), session))
+def read(target, session, takes_data=False):
+    asyncio.run(_read(target.url("webrtc", "/whep"), session, takes_data))
 
 
 class Track:
@@ -53,9 +54,24 @@ class Track:
                 self.frame = b""
 
 
-async def _read(url, session):
+def _receive_data(connection):
+    """Returns a list to which the lines of the channel `data` are added."""
+    lines = []
+    # The server opens its channels, but only if the offer has a section for them.
+    connection.createDataChannel("unused")
+
+    @connection.on("datachannel")
+    def on_channel(channel):
+        if channel.label == "data":
+            channel.on("message", lines.append)
+
+    return lines
+
+
+async def _read(url, session, takes_data):
     connection = RTCPeerConnection(RTCConfiguration(iceServers=[]))
     tracks = [Track(connection, "video", 90_000), Track(connection, "audio", 48_000)]
+    lines = _receive_data(connection) if takes_data else []
     session.configure("h264")
     session.configure("opus")
     try:
@@ -71,5 +87,9 @@ async def _read(url, session):
             session.check_running()
             for track in tracks:
                 track.drain(session)
+            while lines:
+                line = lines.pop(0)
+                if "rtpTimestamp" not in json.loads(line):
+                    session.add_message(line)
     finally:
         await connection.close()

@@ -40,6 +40,11 @@ fn long_takeovers_after_failures() {
 }
 
 #[test]
+fn long_takeovers_with_data() {
+    run_script("takeovers.py", &["data/*"]);
+}
+
+#[test]
 fn long_plain() {
     run_plan("long", &["*/plain"]);
 }
@@ -57,6 +62,12 @@ fn long_sub_stream() {
 #[test]
 fn long_transcoded() {
     run_plan("long", &["*/transcoded"]);
+}
+
+#[test]
+fn long_timed_data() {
+    run_plan("data", &[]);
+    run_plan("data", &["*/plain/hls,apple", "--hls-variant", "fmp4"]);
 }
 
 #[test]
