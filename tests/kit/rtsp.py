@@ -2,7 +2,7 @@
 
 import contextlib
 import socket
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from typing import BinaryIO, Self
 
 INTERLEAVED = "Transport: RTP/AVP/TCP;unicast;interleaved="
@@ -21,6 +21,7 @@ class RtspClient:
         self._headers = headers
         self._session: list[str] = []
         self._sequence = 0
+        self._body = b""
 
     def __enter__(self) -> Self:
         return self
@@ -37,7 +38,7 @@ class RtspClient:
     def ask(self, method: str, *headers: str, control: str = "", body: str = "") -> int:
         """Sends a request and returns the status of the response."""
         self.send(method, *headers, control=control, body=body)
-        line, response = _read_message(self._incoming)
+        line, response, self._body = _read_message(self._incoming)
         if "session" in response:
             self._session = ["Session: " + response["session"].partition(";")[0]]
         return int(line.split()[1])
@@ -52,8 +53,18 @@ class RtspClient:
 
     def play(self) -> None:
         """Starts to read the first track."""
+        self.describe()
+        self.play_tracks(["trackID=0"])
+
+    def describe(self) -> str:
+        """Returns the SDP."""
         self._require("DESCRIBE")
-        self._require("SETUP", f"{INTERLEAVED}0-1", control="trackID=0")
+        return self._body.decode()
+
+    def play_tracks(self, controls: Sequence[str]) -> None:
+        """Starts to read. Each track gets the next two channels."""
+        for index, control in enumerate(controls):
+            self._require("SETUP", f"{INTERLEAVED}{2 * index}-{2 * index + 1}", control=control)
         self._require("PLAY")
 
     def read_packet(self) -> tuple[int, bytes]:
@@ -70,7 +81,7 @@ def serve(connection: socket.socket, description: str, on_play: Callable[[], Non
     """Responds as a camera until the client disconnects."""
     with connection, connection.makefile("rb") as incoming, contextlib.suppress(OSError):
         while True:
-            line, request = _read_message(incoming)
+            line, request, _ = _read_message(incoming)
             method, url, _ = line.split()
             headers = {
                 "OPTIONS": ["Public: DESCRIBE, SETUP, PLAY, TEARDOWN"],
@@ -87,8 +98,8 @@ def _message(lines: list[str], body: str) -> bytes:
     return "\r\n".join([*lines, f"Content-Length: {len(body)}", "", body]).encode()
 
 
-def _read_message(incoming: BinaryIO) -> tuple[str, dict[str, str]]:
-    """Returns the first line and the headers, by lower-case name. Skips the body and any interleaved packets."""
+def _read_message(incoming: BinaryIO) -> tuple[str, dict[str, str], bytes]:
+    """Returns the first line, the headers by lower-case name, and the body. Skips any interleaved packets."""
     while (first := incoming.read(1)) == b"$":
         incoming.read(int.from_bytes(incoming.read(3)[1:], "big"))
     if not first:
@@ -98,5 +109,4 @@ def _read_message(incoming: BinaryIO) -> tuple[str, dict[str, str]]:
     while header := incoming.readline().decode().strip():
         name, _, value = header.partition(":")
         headers[name.lower()] = value.strip()
-    incoming.read(int(headers.get("content-length", 0)))
-    return line, headers
+    return line, headers, incoming.read(int(headers.get("content-length", 0)))

@@ -1,5 +1,6 @@
 """Reads `stream.flv` as mpegts.js does. PyAV would hide the header's flags, and any track that starts late."""
 
+import timed_data
 import web
 from capture import padded
 
@@ -7,6 +8,7 @@ HEADER_BYTES = 13
 HAS_AUDIO = 4
 AUDIO_TAG = 8
 VIDEO_TAG = 9
+SCRIPT_TAG = 18
 IS_ENHANCED = 0x80
 CODECS = {7: "h264", 12: "hevc", b"avc1": "h264", b"hvc1": "hevc"}
 SEQUENCE_START = 0
@@ -15,9 +17,13 @@ CODED_FRAMES_WITHOUT_DELAY = 3
 
 
 def read(target, session):
+    read_chunks(web.chunks(target.url("hls", "/stream.flv")), session)
+
+
+def read_chunks(chunks, session):
     pending = b""
     has_header = False
-    for chunk in web.chunks(target.url("hls", "/stream.flv")):
+    for chunk in chunks:
         session.save("flv", chunk)
         pending += chunk
         if not has_header and len(pending) >= HEADER_BYTES:
@@ -31,6 +37,8 @@ def read(target, session):
                 _video(session, dts, pending[11:end])
             elif pending[0] == AUDIO_TAG:
                 _audio(session, dts, pending[11:end])
+            elif pending[0] == SCRIPT_TAG and (text := timed_data.from_script_tag(pending[11:end])):
+                session.add_message(text)
             pending = pending[end + 4 :]
 
 

@@ -11,8 +11,12 @@ import fmp4
 import hls
 import recordings
 import srt
+import timed_data
 import web
 import whep
+from camera import spawn
+from capture import Finished
+from kit.rtsp import RtspClient
 
 POLL_SECONDS = 0.5
 
@@ -26,6 +30,31 @@ def rtsp(target, session):
 
 def rtmp(target, session):
     _demux(session, target.url("rtmp"), "flv")
+
+
+def rtsp_data(target, session):
+    """libavformat hides the marker bit, so the messages have a second connection."""
+
+    def read_messages(client, channel):
+        with client:
+            try:
+                for text in timed_data.from_rtp(client, channel):
+                    session.add_message(text)
+            except Finished:
+                pass
+            except Exception as error:
+                session.violations.append(f"the connection for messages has failed: {error!r}")
+
+    # This one starts first, so that it has the messages of all frames of the other.
+    client = RtspClient(target.node.address("rtsp"), f"{target.scene.path}?{target.query}")
+    spawn(read_messages, client, timed_data.play_rtsp(client))
+    rtsp(target, session)
+
+
+def rtmp_data(target, session):
+    """libavformat's FLV demuxer hides `onData`, so this takes the FLV that its RTMP client puts out."""
+    with av.open(target.url("rtmp"), format="data") as container:
+        flv.read_chunks(map(bytes, container.demux()), session)
 
 
 def srt_caller(target, session):
@@ -125,6 +154,11 @@ READERS = {
 # Only paths with the key `data` have these.
 DATA_READERS = {
     "sse": sse,
+    "rtsp-data": rtsp_data,
+    "rtmp-data": rtmp_data,
+    "srt-data": srt_caller,
+    "flv-data": flv.read,
+    "ts-data": ts,
     "whep-data": partial(whep.read, takes_data=True),
     **{name: partial(recorded, read) for name, read in recordings.READERS.items()},
 }
@@ -159,6 +193,11 @@ def _demux(session, source, container_format, **options):
         for stream in streams:
             if stream.codec_context:
                 session.configure(stream.codec_context.name, stream.codec_context.extradata)
-        for packet in itertools.takewhile(lambda packet: packet.size, container.demux(streams)):
+        # libavformat gives this name to a track of type 0x15 whose metadata descriptor has the format `ID3 `.
+        id3_streams = [stream for stream in container.streams.data if stream.name == "timed_id3"]
+        for packet in itertools.takewhile(lambda packet: packet.size, container.demux(streams + id3_streams)):
+            if packet.stream.type == "data":
+                session.add_message(timed_data.from_id3(bytes(packet)))
+                continue
             # libavformat leaves the first frame over RTSP without a timestamp.
             session.decode(packet.stream.type, float((packet.pts or 0) * packet.time_base), packet)
