@@ -7,7 +7,7 @@
 //!
 //! Modules, lowest layer first: [`time`], [`id`], [`limits`], [`bits`]; [`media`]; [`bitstream`]; [`opaque`]; [`rtp`];
 //! [`sdp`]; [`rtsp`], [`rtmp`], [`srt`], [`ts`], [`mp4`], [`webrtc`]; [`hls`], [`recording`], [`challenge`]; [`wire`], [`query`],
-//! [`credentials`], [`misb`], [`onvif`] and [`websocket`], which depend only on the lowest layers.
+//! [`credentials`], [`id3`], [`misb`], [`onvif`] and [`websocket`], which depend only on the lowest layers.
 #![forbid(unsafe_code)]
 
 pub mod bits;
@@ -15,8 +15,10 @@ pub mod bitstream;
 pub mod challenge;
 pub mod credentials;
 pub mod forwarded;
+mod hex;
 pub mod hls;
 pub mod id;
+pub mod id3;
 pub mod limits;
 pub mod media;
 pub mod misb;

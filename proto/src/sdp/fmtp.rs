@@ -65,21 +65,9 @@ pub(super) fn join_parameter_sets<'a>(sets: impl IntoIterator<Item = &'a Bytes>)
     sets.into_iter().map(|set| BASE64.encode(set)).collect::<Vec<_>>().join(",")
 }
 
-/// Decodes a hexadecimal string.
+/// Decodes a codec's configuration from a hexadecimal string.
 pub(super) fn from_hex(text: &str) -> Option<Bytes> {
-    let digits: Vec<u8> = text.chars().map(|c| c.to_digit(16).map(|digit| digit as u8)).collect::<Option<_>>()?;
-    let (pairs, rest) = digits.as_chunks::<2>();
-    (rest.is_empty() && !pairs.is_empty() && pairs.len() <= CONFIG_BYTES_MAX)
-        .then(|| pairs.iter().map(|[high, low]| high << 4 | low).collect())
-}
-
-/// Encodes bytes as a hexadecimal string.
-pub(super) fn to_hex(bytes: &[u8]) -> String {
-    use core::fmt::Write;
-    bytes.iter().fold(String::new(), |mut out, byte| {
-        let _ = write!(out, "{byte:02x}");
-        out
-    })
+    crate::hex::from_hex(text).filter(|config| config.len() <= CONFIG_BYTES_MAX)
 }
 
 /// Reads the core sample rate and channel count from an AudioSpecificConfig (ISO/IEC 14496-3 section 1.6.2.1).

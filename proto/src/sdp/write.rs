@@ -5,8 +5,9 @@ use std::net::IpAddr;
 use sdp_types::{Attribute, Connection, Media, MediaType, Origin, TransportProto};
 
 use super::AuHeaderLengths;
-use super::fmtp::{join_parameter_sets, to_hex};
+use super::fmtp::join_parameter_sets;
 use super::names;
+use crate::hex::to_hex;
 use crate::media::{Codec, G711Law, H264Config, H265Config, OpaqueConfig, Track, TrackId, Tracks};
 
 /// The inputs for writing a description.
