@@ -38,6 +38,7 @@ mod log_throttle;
 pub mod membership;
 pub mod mesh;
 mod message_log;
+mod message_merge;
 pub mod metrics;
 pub mod ownership;
 pub mod path;

@@ -5,9 +5,10 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use tokio::sync::mpsc;
+use tracing::info;
 use weft_proto::bitstream::has_keyframe_slice;
 use weft_proto::id::{Epoch, PathName};
-use weft_proto::media::{ClockRepair, Codec, Kind, MessageContent, TrackId, Tracks, Unit};
+use weft_proto::media::{ClockRepair, Codec, Kind, StampedMessage, TimedMessage, TrackId, Tracks, Unit};
 use weft_proto::time::Now;
 
 use crate::path::{
@@ -26,6 +27,7 @@ pub struct Publication {
     tracks: Tracks,
     staged: Vec<Unit>,
     video_may_pause: bool,
+    has_reported_unlisted_data: bool,
     /// `None` if the timestamps are true, whenever they arrive.
     clock_repair: Option<ClockRepair>,
     arrival_window: Option<RangeInclusive<Now>>,
@@ -55,6 +57,7 @@ impl Publication {
             tracks,
             staged: Vec::new(),
             video_may_pause: false,
+            has_reported_unlisted_data: false,
             clock_repair,
             first_frame: key.map(FirstFrame::after),
             events,
@@ -88,11 +91,21 @@ impl Publication {
         self.staged.push(unit);
     }
 
-    /// Publishes a message of timed data, if the path carries its name. `micros` is a time on the publisher's timeline,
-    /// up to which its units should have been flushed.
-    pub fn push_message(&self, content: MessageContent, micros: i64) {
+    /// Publishes a message of timed data, if the path carries its name. Flush the units that preceded it first.
+    pub fn push_message(&mut self, message: StampedMessage) {
+        let name = &message.content.name;
+        if self.stream().carries_message(name) {
+            let target = self.slot.target.lock();
+            target.stream.push_message(target.generation, message, self.registry.now());
+        } else if !std::mem::replace(&mut self.has_reported_unlisted_data, true) {
+            info!(path = %self.path(), "skipping timed data: the path's key `data` does not list `{name}`");
+        }
+    }
+
+    /// Publishes a message of the path that this one is made from, whatever names it carries itself.
+    pub fn copy_message(&self, message: &TimedMessage) {
         let target = self.slot.target.lock();
-        target.stream.push_message(target.generation, content, micros, self.registry.now());
+        target.stream.copy_message(target.generation, message, self.registry.now());
     }
 
     /// Declares that the timestamps are the path time of another path, and are to be kept. The capture times of the video

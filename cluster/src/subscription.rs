@@ -14,6 +14,7 @@ use weft_proto::id::{PathName, Position};
 use weft_proto::media::{TrackId, Tracks, VideoSet};
 use weft_proto::wire::relay::LiveEdge;
 
+use crate::message_merge::messages_after;
 use crate::metrics::{LatencySample, METRICS, SAMPLE_EVERY};
 use crate::path::{
     CountedViewer, EndReason, PathShared, ReaderRole, ReaderSlot, RegistryHandle, SessionInfo, SubscribeError,
@@ -153,6 +154,8 @@ pub struct Subscription {
     latency_sample: Option<LatencySample>,
     first_frame: Option<FirstFrame>,
     first_keyframe: Option<Box<ViewerStep>>,
+    /// The reader of another path, whose messages this one gets.
+    messages_from: Option<Box<Self>>,
 }
 
 impl Subscription {
@@ -184,6 +187,7 @@ impl Subscription {
             latency_sample: None,
             first_frame,
             first_keyframe,
+            messages_from: None,
         }
     }
 
@@ -267,6 +271,13 @@ impl Subscription {
         self
     }
 
+    /// Also reads the messages that `other` reads. They come with this subscription's next batch.
+    #[must_use]
+    pub fn with_messages_of(mut self, other: Self) -> Self {
+        self.messages_from = Some(Box::new(other));
+        self
+    }
+
     /// Declares which changes of a publisher's tracks the reader can follow.
     #[must_use]
     pub const fn tolerating(mut self, tolerance: TrackTolerance) -> Self {
@@ -328,7 +339,16 @@ impl Subscription {
         slot.skipped.fetch_add(self.cursor.take_skipped(), Ordering::Relaxed);
         self.compare(out);
         self.sample(out);
+        self.add_other_messages(out);
         state
+    }
+
+    fn add_other_messages(&mut self, out: &mut Vec<Delivery>) {
+        let (Some(other), Some(last)) = (&mut self.messages_from, out.last()) else { return };
+        let last = last.entry.clone();
+        let mut others = Vec::new();
+        while other.read(&mut others).more {}
+        out.extend(messages_after(&last, self.cursor.squeeze(), &others));
     }
 
     /// Takes the latency sample of the last batch, if it was sampled. Finish it once the batch is written.

@@ -12,6 +12,9 @@ pub const MESSAGE_BYTES_MAX: usize = 64 << 10;
 /// Maximum messages of SEI user data that are extracted from one frame. Further ones are dropped.
 pub const SEI_MESSAGES_PER_FRAME_MAX: usize = 64;
 
+/// Maximum size of the messages that a demuxer or a source holds back, in bytes: four seconds at a path's limit.
+pub const MESSAGE_QUEUE_BYTES_MAX: usize = 1 << 20;
+
 /// Maximum size of the messages in one part of a recording, in bytes.
 pub const MESSAGE_BLOCK_BYTES_MAX: usize = 32 << 20;
 

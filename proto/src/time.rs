@@ -91,6 +91,9 @@ impl ClockRate {
     /// 90 kHz, the clock of video in RTP (RFC 3551 section 5).
     pub const VIDEO: ClockRate = ClockRate::new(90_000).unwrap();
 
+    /// Ticks of a microsecond.
+    pub const MICROS: ClockRate = ClockRate::new(1_000_000).unwrap();
+
     /// A rate of `hertz` ticks per second; `None` when zero.
     pub const fn new(hertz: u32) -> Option<Self> {
         match NonZeroU32::new(hertz) {

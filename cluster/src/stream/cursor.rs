@@ -7,7 +7,7 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
-use weft_proto::media::VideoSet;
+use weft_proto::media::{PlacedMessage, VideoSet};
 use weft_proto::time::{ClockRate, Now};
 
 use super::entry::Entry;
@@ -39,6 +39,13 @@ impl Delivery {
     /// The decode time for this reader, in track ticks.
     pub fn dts(&self, rate: ClockRate) -> i64 {
         self.time(self.entry.unit.dts, rate)
+    }
+
+    /// The message of timed data that it holds, if it does, with the time of its frame for this reader.
+    pub fn message(&self) -> Option<PlacedMessage> {
+        let mut placed = self.entry.placed_message()?;
+        placed.micros = self.squeeze.map_or(placed.micros, |squeeze| squeeze.micros(placed.micros));
+        Some(placed)
     }
 
     fn time(&self, ticks: i64, rate: ClockRate) -> i64 {
@@ -161,6 +168,11 @@ impl Cursor {
         self.takes_messages = true;
     }
 
+    /// The compression of the reader's last burst.
+    pub(crate) const fn squeeze(&self) -> Option<TimeCompression> {
+        self.squeeze
+    }
+
     /// Lets the reader fall behind by this much before it skips video.
     pub(crate) const fn hold_backlog(&mut self, backlog_max: Duration) {
         self.backlog_max = Some(backlog_max);
@@ -259,6 +271,10 @@ impl Cursor {
     }
 
     fn delivery(&self, entry: &Arc<Entry>) -> Delivery {
+        // A late message may describe a frame of a burst that is over.
+        if entry.unit.is_message() {
+            return Delivery { entry: entry.clone(), squeeze: self.squeeze };
+        }
         let squeeze = self.compression_of(entry).filter(|squeeze| squeeze.covers(entry.dts_micros));
         Delivery { entry: entry.clone(), squeeze }
     }

@@ -1,7 +1,7 @@
 //! An entry of a stream log: a unit and the metadata that the owner assigned to it.
 
 use weft_proto::id::Position;
-use weft_proto::media::{Marks, TimedMessage, Tracks, Unit, UnitDate};
+use weft_proto::media::{Marks, PlacedMessage, TimedMessage, Tracks, Unit, UnitDate};
 use weft_proto::time::Now;
 
 /// A unit with its log metadata. Immutable and shared by all readers.
@@ -49,6 +49,12 @@ impl Entry {
     /// The message of timed data that it holds, if it does.
     pub fn message(&self) -> Option<TimedMessage> {
         TimedMessage::of_unit(&self.unit, self.date.zero)
+    }
+
+    /// The same with the path time that has its date.
+    pub fn placed_message(&self) -> Option<PlacedMessage> {
+        let message = self.message()?;
+        Some(PlacedMessage { micros: self.date.path_micros(message.date), message })
     }
 
     /// Whether this node has only the unit's header.

@@ -11,8 +11,11 @@ use crate::limits::{MESSAGE_BYTES_PER_SECOND_MAX, MESSAGES_PER_SECOND_MAX};
 /// How far a message's date may be behind the path's present.
 pub const MESSAGE_AGE_MAX: Duration = Duration::from_secs(60);
 
-/// How far it may be ahead.
-pub const MESSAGE_LEAD_MAX: Duration = Duration::from_secs(5);
+/// How far a posted one may be ahead.
+const POST_LEAD_MAX: Duration = Duration::from_secs(5);
+
+/// How far any may be ahead. A publisher announces an ad break many seconds before it.
+pub const MESSAGE_LEAD_MAX: Duration = Duration::from_secs(60);
 
 /// Rates are averages over this time.
 const RATE_WINDOW: Duration = Duration::from_secs(5);
@@ -62,8 +65,8 @@ pub struct MessageRate {
 #[derive(Debug, Default)]
 pub(super) struct MessageGate {
     names: BTreeMap<String, NameMeter>,
-    /// The messages and bytes that the allowance has yet to make up for, and when that was.
-    used: [f64; 2],
+    /// What the allowance has yet to make up for, and when that was.
+    used: Traffic,
     used_at: Now,
 }
 
@@ -71,9 +74,17 @@ pub(super) struct MessageGate {
 struct NameMeter {
     messages: u64,
     dropped: u64,
-    /// The number of the newest window with a message. `sums` has the messages and bytes of that, and of the one before.
+    /// The number of the newest window with a message.
     window: u64,
-    sums: [[u64; 2]; 2],
+    in_window: Traffic,
+    in_window_before: Traffic,
+}
+
+/// An amount of messages.
+#[derive(Clone, Copy, Debug, Default)]
+struct Traffic {
+    messages: f64,
+    bytes: f64,
 }
 
 impl MessageGate {
@@ -100,7 +111,7 @@ impl MessageGate {
                 return Err(PostError::UnknownName(content.name.clone()));
             }
             let lead = date.map_or(0, |date| date.unix_micros().saturating_sub(present.unix_micros())) as f64 / 1e6;
-            if lead > MESSAGE_LEAD_MAX.as_secs_f64() || -lead > MESSAGE_AGE_MAX.as_secs_f64() {
+            if lead > POST_LEAD_MAX.as_secs_f64() || -lead > MESSAGE_AGE_MAX.as_secs_f64() {
                 let side = if lead > 0.0 { "ahead of" } else { "behind" };
                 return Err(PostError::Invalid(format!(
                     "`date` is {:.1} s {side} the stream, and may be at most 60 s behind or 5 s ahead",
@@ -122,49 +133,65 @@ impl MessageGate {
 
     /// The allowance holds one second's worth.
     fn spend<'a>(&mut self, all: impl IntoIterator<Item = &'a MessageContent> + Clone, now: Now) -> bool {
-        let limits = [MESSAGES_PER_SECOND_MAX, MESSAGE_BYTES_PER_SECOND_MAX].map(|limit| limit as f64);
+        let limit = Traffic { messages: MESSAGES_PER_SECOND_MAX as f64, bytes: MESSAGE_BYTES_PER_SECOND_MAX as f64 };
         let passed = now.since(self.used_at).as_secs_f64();
-        let mut used = [0, 1].map(|at| (self.used[at] - passed * limits[at]).max(0.0));
-        for content in all.clone() {
-            used = [used[0] + 1.0, used[1] + content.payload.len() as f64];
-        }
-        if used[0] > limits[0] || used[1] > limits[1] {
+        let mut used = Traffic {
+            messages: (self.used.messages - passed * limit.messages).max(0.0),
+            bytes: (self.used.bytes - passed * limit.bytes).max(0.0),
+        };
+        all.clone().into_iter().for_each(|content| used.add(content));
+        if used.messages > limit.messages || used.bytes > limit.bytes {
             return false;
         }
         self.used = used;
         self.used_at = self.used_at.max(now);
         for content in all {
-            self.names.get_mut(&content.name).into_iter().for_each(|meter| meter.add(content.payload.len(), now));
+            if let Some(meter) = self.names.get_mut(&content.name) {
+                meter.add(content, now);
+            }
         }
         true
     }
 
     pub(super) fn rates(&self, now: Now) -> Vec<MessageRate> {
         let describe = |(name, meter): (&String, &NameMeter)| {
-            let [_, last] = meter.sums_at(now);
-            let [messages_per_second, bytes_per_second] = last.map(|sum| sum as f64 / RATE_WINDOW.as_secs_f64());
-            let NameMeter { messages, dropped, .. } = *meter;
-            MessageRate { name: name.clone(), messages, dropped, messages_per_second, bytes_per_second }
+            let last = meter.last_whole_window(now);
+            MessageRate {
+                name: name.clone(),
+                messages: meter.messages,
+                dropped: meter.dropped,
+                messages_per_second: last.messages / RATE_WINDOW.as_secs_f64(),
+                bytes_per_second: last.bytes / RATE_WINDOW.as_secs_f64(),
+            }
         };
         self.names.iter().map(describe).collect()
     }
 }
 
 impl NameMeter {
-    fn add(&mut self, bytes: usize, now: Now) {
-        self.sums = self.sums_at(now);
-        self.window = self.window.max(window_of(now));
-        self.sums[0] = [self.sums[0][0] + 1, self.sums[0][1] + bytes as u64];
+    fn add(&mut self, content: &MessageContent, now: Now) {
+        if window_of(now) > self.window {
+            self.in_window_before = self.last_whole_window(now);
+            self.in_window = Traffic::default();
+            self.window = window_of(now);
+        }
+        self.in_window.add(content);
         self.messages += 1;
     }
 
-    /// The sums of the present window and of the one before.
-    fn sums_at(&self, now: Now) -> [[u64; 2]; 2] {
+    fn last_whole_window(&self, now: Now) -> Traffic {
         match window_of(now).saturating_sub(self.window) {
-            0 => self.sums,
-            1 => [[0; 2], self.sums[0]],
-            _ => [[0; 2]; 2],
+            0 => self.in_window_before,
+            1 => self.in_window,
+            _ => Traffic::default(),
         }
+    }
+}
+
+impl Traffic {
+    const fn add(&mut self, content: &MessageContent) {
+        self.messages += 1.0;
+        self.bytes += content.payload.len() as f64;
     }
 }
 

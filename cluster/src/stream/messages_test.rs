@@ -1,5 +1,6 @@
 //! "Data as sent", and the limits of a path's messages.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -34,13 +35,17 @@ impl Path {
     }
 
     fn send_frame(&self, n: u64) {
-        let ticks = n as i64 * 3600;
-        let klv = Payload::single(Bytes::from(klv(n)));
-        let mut units = vec![
-            unit(0, ticks, n.is_multiple_of(25), 10),
-            Unit { marker: true, payload: klv, ..unit(1, ticks, true, 1) },
-        ];
+        self.send(vec![frame(n), klv_unit(n)], n);
+    }
+
+    fn send(&self, mut units: Vec<Unit>, n: u64) {
         self.stream.push(self.generation, &mut units, at(n)).unwrap();
+    }
+
+    /// The payloads of the messages that a new reader gets.
+    fn cached_messages(&self, n: u64) -> Vec<Bytes> {
+        let entries = self.read(&mut cursor(true), n);
+        entries.iter().filter_map(|entry| Some(entry.message()?.content.payload)).collect()
     }
 
     fn read(&self, cursor: &mut Cursor, n: u64) -> Vec<Arc<Entry>> {
@@ -48,6 +53,16 @@ impl Path {
         while self.stream.read(cursor, at(n), None, &mut out).more {}
         out.into_iter().map(|delivery| delivery.entry).collect()
     }
+}
+
+fn frame(n: u64) -> Unit {
+    let is_key = n.is_multiple_of(25);
+    let slice = Bytes::from(vec![if is_key { 0x65 } else { 0x41 }, n as u8]);
+    Unit { payload: Payload::single(slice), ..unit(0, n as i64 * 3600, is_key, 0) }
+}
+
+fn klv_unit(n: u64) -> Unit {
+    Unit { marker: true, payload: Payload::single(Bytes::from(klv(n))), ..unit(1, n as i64 * 3600, true, 1) }
 }
 
 fn klv(n: u64) -> Vec<u8> {
@@ -104,9 +119,36 @@ fn data_arrives_as_sent_and_changes_no_media() {
 fn new_reader_gets_the_messages_of_its_group() {
     let path = Path::new(&["klv"]);
     (0..30).for_each(|n| path.send_frame(n));
-    let payloads =
-        path.read(&mut cursor(true), 30).into_iter().filter_map(|entry| Some(entry.message()?.content.payload));
-    assert_eq!(Vec::from_iter(payloads), Vec::from_iter((25..30).map(klv)));
+    assert_eq!(path.cached_messages(30), Vec::from_iter((25..30).map(klv)));
+}
+
+#[test]
+fn new_reader_gets_messages_that_were_sent_before_their_frames() {
+    for lead in [0, 1, 12] {
+        let path = Path::new(&["klv"]);
+        path.send(vec![frame(0)], 0);
+        (1..30).for_each(|n| path.send(vec![klv_unit(n + lead), frame(n)], n));
+        assert_eq!(path.cached_messages(30), Vec::from_iter((25..30).map(klv)), "{lead} frames early");
+    }
+}
+
+#[test]
+fn successor_writes_the_messages_that_were_waiting() {
+    let send = |path: &Path, frames: Range<u64>| frames.for_each(|n| path.send(vec![klv_unit(n + 3), frame(n)], n));
+    let [mut path, standby] = [Path::new(&["klv"]), Path::new(&[])];
+    send(&path, 0..30);
+    send(&standby, 0..30);
+    path.generation = path.stream.join(&standby.stream, at(30)).unwrap().0;
+    send(&path, 30..40);
+    assert_eq!(path.cached_messages(40), Vec::from_iter((25..40).map(klv)));
+}
+
+#[test]
+fn messages_go_on_while_the_video_stalls() {
+    let path = Path::new(&["klv"]);
+    path.send_frame(0);
+    (1..=30).for_each(|n| path.send(vec![klv_unit(n)], n));
+    assert_eq!(path.cached_messages(30), Vec::from_iter((0..=5).map(klv)));
 }
 
 #[test]

@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
-use weft_proto::media::MessageContent;
+use weft_proto::media::{StampedMessage, TimedMessage};
 use weft_proto::time::Now;
 
 use super::messages::{MessageRate, PostError, PostedMessage};
-use super::{Entry, Stream};
+use super::{Entry, Stream, Writer};
 
 impl Stream {
     /// Sets the names of the messages that the path carries.
@@ -28,11 +28,25 @@ impl Stream {
         Ok(())
     }
 
+    /// Whether the path carries messages with this name.
+    pub(crate) fn carries_message(&self, name: &str) -> bool {
+        self.writer.lock().gate.carries(name)
+    }
+
     /// Appends a message of the publisher, if the path carries its name.
-    pub(crate) fn push_message(&self, generation: u32, content: MessageContent, own_micros: i64, now: Now) {
+    pub(crate) fn push_message(&self, generation: u32, message: StampedMessage, now: Now) {
+        self.append_own(generation, |writer| writer.write_message(message, now));
+    }
+
+    /// Appends a message of the path from which the publisher makes this one.
+    pub(crate) fn copy_message(&self, generation: u32, message: &TimedMessage, now: Now) {
+        self.append_own(generation, |writer| writer.copy_message(message, now));
+    }
+
+    fn append_own(&self, generation: u32, write: impl FnOnce(&mut Writer) -> Option<Entry>) {
         let mut writer = self.writer.lock();
         if writer.generation() == generation
-            && let Some(entry) = writer.write_message(content, own_micros, now)
+            && let Some(entry) = write(&mut writer)
         {
             self.append_messages([entry]);
             drop(writer);

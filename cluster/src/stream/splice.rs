@@ -127,6 +127,7 @@ impl Stream {
         check_numbers(&own, &writer)?;
         stored.retain(|entry| seam.is_new(entry) && entry.tracks == tracks);
         let generation = writer.begin_at_seam(tracks.clone(), seam);
+        writer.resume_messages(&own);
         let units = stored.iter().map(|entry| (entry.unit.clone(), entry.arrived)).collect();
         self.append_stored(writer, tracks, units, now);
         Ok((generation, keyframe.dts_micros))

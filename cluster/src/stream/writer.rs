@@ -346,9 +346,9 @@ impl Writer {
         let Some(silence) = self.place(&mut unit, now) else { return };
         for unit in silence.into_iter().chain([unit]) {
             if let Some(entry) = self.stamp(unit, is_extra_keyframe, now) {
-                let message = self.message_after(&entry);
+                let messages = self.messages_after(&entry);
                 push(entry);
-                message.into_iter().for_each(&mut *push);
+                messages.into_iter().for_each(&mut *push);
             }
         }
     }

@@ -3,7 +3,7 @@
 use axum::http::header::{HeaderName, HeaderValue};
 use weft_cluster::SubscribeError;
 use weft_config::renditions::VideoRendition;
-use weft_proto::hls::{GroupFacts, GroupMember, MemberFacts, Rendition, Variant, group_playlist};
+use weft_proto::hls::{GroupFacts, GroupMember, MemberFacts, Rendition, Variant, group_playlist, with_subtitles};
 use weft_proto::id::PathName;
 use weft_proto::media::VideoSet;
 use weft_proto::mp4::frame_size;
@@ -82,7 +82,11 @@ impl RequestHead {
             order_frame_rates(&mut facts);
             repeat_lowest_variant(&mut facts);
         }
-        let mut response = viewer.group_playlist(&group_playlist(&facts, variant));
+        let mut playlist = group_playlist(&facts, variant);
+        if server.muxers.has_captions(&path) {
+            playlist = with_subtitles(&playlist);
+        }
+        let mut response = viewer.group_playlist(&playlist);
         response.headers_mut().insert(RENDITIONS, HeaderValue::from_static(listed));
         Ok(Some(response))
     }

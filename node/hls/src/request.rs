@@ -10,7 +10,7 @@ use axum::http::{Method, Request};
 use weft_cluster::trace::ViewerStep;
 use weft_media::egress::reader_start::ClientLibrary;
 use weft_proto::hls::{
-    BlockingReload, FileKind, MediaFile, PlaylistTemplate, Rendition, Variant, with_caption_channel,
+    BlockingReload, FileKind, MediaFile, PlaylistTemplate, Rendition, Variant, with_caption_channel, with_subtitles,
 };
 use weft_proto::id::PathName;
 use weft_proto::mp4;
@@ -104,7 +104,7 @@ impl Route {
                     let rendition = stem.strip_suffix("_stream").and_then(|stream| stream.parse().ok());
                     Ok(Self::Playlist(name(folder)?, rendition.ok_or_else(unknown)?))
                 }
-                Some((_, "mp4" | "mp" | "ts")) => {
+                Some((_, "mp4" | "mp" | "ts" | "vtt")) => {
                     Ok(Self::File(name(folder)?, MediaFile::parse(file).ok_or_else(unknown)?))
                 }
                 _ => name(path).map(Self::Bare),
@@ -263,8 +263,7 @@ impl RequestHead {
         viewer.count(&muxer, body.len());
         viewer.session.watches();
         let cache = if viewer.is_cdn { CACHE_PUBLIC } else { CACHE_PRIVATE };
-        let content_type = if matches!(file.kind, FileKind::TsSegment(_)) { "video/mp2t" } else { "video/mp4" };
-        Ok(ok(content_type, cache, body))
+        Ok(ok(file.content_type(), cache, body))
     }
 
     async fn multivariant(&self, local_server: &Rc<LocalServer>, path: PathName) -> Result<HttpResponse, HttpError> {
@@ -312,7 +311,11 @@ impl RequestHead {
             }
             muxer => muxer?,
         };
-        let playlist = made(muxer.multivariant(offer == AudioOffer::Both && chooses && !muxer.is_converted()).await)?;
+        let mut playlist =
+            made(muxer.multivariant(offer == AudioOffer::Both && chooses && !muxer.is_converted()).await)?;
+        if server.muxers.has_captions(&path) {
+            playlist = Arc::new(with_subtitles(&playlist));
+        }
         // A CDN's viewers share their playlists.
         if self.by_script && !viewer.is_cdn {
             viewer.set_joined(muxer.join().await);

@@ -135,6 +135,9 @@ impl Session {
 
     /// Records which video and which audio the viewer plays, according to the playlist that it requests.
     pub(super) fn requests_playlist(&self, services: &Services, target: &ReadTarget, rendition: Rendition) {
+        if rendition == Rendition::Captions {
+            return;
+        }
         if !rendition.is_audio() {
             self.list_rendition(services, target, rendition);
         }

@@ -75,8 +75,8 @@ async fn run(
 
     let outputs = tracks.iter().map(|(id, _)| forward.tracks.contains(&id).then_some(FlvTrack::FIRST));
     let egress = server.egresses.of(subscription.stream());
-    let writer =
-        ForwardWriter::new(Player::new(subscription, &forward.worker, egress, outputs.collect(), client.stream_id));
+    let player = Player::new(subscription, &forward.worker, egress, outputs.collect(), client.stream_id);
+    let writer = ForwardWriter::new(player.with_data(forward.data_forms));
     let mut sender = RtmpSender { forward, client, writer, url, parts, is_enhanced, is_moving: false };
     let Err(end) = sender.send().await;
     if forward.is_final(&end) {

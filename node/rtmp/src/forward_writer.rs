@@ -37,6 +37,9 @@ impl ForwardWriter {
     /// Queues a unit until it is its turn.
     pub(super) fn push(&mut self, delivery: &Delivery) {
         let entry = &delivery.entry;
+        if entry.unit.is_message() {
+            return self.waiting.push_behind(delivery.clone());
+        }
         for kind in [Kind::Video, Kind::Audio] {
             let sent = self.player.sent_track(&entry.tracks, kind).map(|(id, _)| id);
             self.waiting.expect(kind, sent.is_some());
@@ -57,6 +60,10 @@ impl ForwardWriter {
 
     pub(super) fn send(&mut self, delivery: &Delivery, queue: &mut WriteQueue) {
         let entry = &delivery.entry;
+        if entry.unit.is_message() {
+            let sent = self.player.send(delivery, queue);
+            return self.player.reading.subscription.count_sent(sent);
+        }
         // The picture's size may be unknown until the first unit.
         if !std::mem::replace(&mut self.has_metadata, true) {
             queue.push(message(kind::DATA, self.player.stream_id, self.metadata(&entry.tracks), 0));

@@ -51,6 +51,14 @@ impl<T> Interleaver<T> {
         self.lanes[1 - lane(kind)].silent_micros += step;
     }
 
+    /// Adds something that is not media behind the newest video, or else audio. It does not count as either.
+    pub(super) fn push_behind(&mut self, item: T) {
+        let mut flowing = self.lanes.iter_mut().filter(|lane| lane.is_flowing());
+        if let Some((micros, queue)) = flowing.find_map(|lane| Some((lane.newest?, &mut lane.queue))) {
+            queue.push_back((micros, item));
+        }
+    }
+
     /// Takes the earliest unit, if no earlier one is expected or `is_flush` is set.
     pub(super) fn pop(&mut self, is_flush: bool) -> Option<T> {
         let front = |index: usize| Some((self.lanes[index].queue.front()?.0, index));

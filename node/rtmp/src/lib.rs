@@ -10,7 +10,6 @@ mod chunks;
 mod chunks_test;
 mod client;
 mod colors;
-mod cues;
 mod forward;
 mod forward_writer;
 mod interleave;

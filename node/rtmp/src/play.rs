@@ -11,6 +11,7 @@ use weft_proto::rtmp::message::kind;
 use weft_proto::rtmp::tag::{TagFormat, codec_support, on_metadata, write_config, write_metadata};
 use weft_proto::rtmp::{ClientCapabilities, OutboundMessage};
 use weft_proto::time::ClockRate;
+use weft_serve::data::{DataForms, ScriptData};
 use weft_serve::io::worker::Worker;
 use weft_serve::io::worker::tcp::WriteQueue;
 use weft_serve::session::reading::Reading;
@@ -34,6 +35,7 @@ pub(super) struct Player {
     arena: BytesMut,
     /// The color metadata registry, and the version last sent to the client.
     colors: Option<(Arc<ColorRegistry>, u64)>,
+    data_forms: DataForms,
 }
 
 /// The output state of one track.
@@ -91,12 +93,19 @@ impl Player {
             zero_millis: None,
             arena: BytesMut::new(),
             colors: None,
+            data_forms: DataForms::default(),
         }
     }
 
     /// Enables color metadata, for clients that support it.
     pub(super) fn with_colors(mut self, colors: &Arc<ColorRegistry>) -> Self {
         self.colors = Some((colors.clone(), 0));
+        self
+    }
+
+    /// Sets the forms in which the client gets timed data.
+    pub(super) const fn with_data(mut self, forms: DataForms) -> Self {
+        self.data_forms = forms;
         self
     }
 
@@ -138,6 +147,9 @@ impl Player {
     /// Sends one unit. Returns the bytes sent.
     pub(super) fn send(&mut self, delivery: &Delivery, write_queue: &mut WriteQueue) -> usize {
         let entry = &delivery.entry;
+        if entry.unit.is_message() {
+            return self.send_message(delivery, write_queue);
+        }
         self.follow(&entry.tracks);
         let Some(output) = self.output_of(entry.unit.track) else { return 0 };
         let form = output.form;
@@ -163,6 +175,22 @@ impl Player {
             self.arena.reserve(ARENA_BYTES);
         }
         sent + packed.send(timestamp, self.stream_id, composition, &mut self.arena, |bytes| write_queue.push(bytes))
+    }
+
+    /// Sends a message of timed data, once the connection has a timeline. Returns the bytes sent.
+    fn send_message(&self, delivery: &Delivery, write_queue: &mut WriteQueue) -> usize {
+        let (Some(_), Some(ScriptData { micros, bodies })) = (self.zero_millis, self.data_forms.script_data(delivery))
+        else {
+            return 0;
+        };
+        let mut sent = 0;
+        for payload in bodies {
+            let message = OutboundMessage { kind: kind::DATA, stream_id: self.stream_id, payload };
+            let bytes = chunked(message, self.timestamp(micros), CHUNK_BYTES);
+            sent += bytes.len();
+            write_queue.push(bytes);
+        }
+        sent
     }
 
     /// Handles a new track list, from the same publisher or a new one.

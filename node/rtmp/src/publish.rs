@@ -13,6 +13,7 @@ use weft_proto::id::PathName;
 use weft_proto::media::Tracks;
 use weft_proto::rtmp::{MediaMessage, Receiver};
 use weft_proto::time::Now;
+use weft_serve::data::message_of_cue;
 
 use super::colors::{ColorRegistration, ColorRegistry};
 use super::parse_errors::{ParseErrorSummary, ParseErrorThrottle};
@@ -162,7 +163,7 @@ impl Publisher {
             note_input();
             publication.flush()?;
             for cue in self.receiver.take_cues() {
-                publication.push_message(super::cues::message_of(cue.content), cue.micros);
+                publication.push_message(message_of_cue(cue));
             }
             if !self.receiver.take_stale() {
                 return Ok(None);

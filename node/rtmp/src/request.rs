@@ -8,6 +8,7 @@ use weft_proto::media::Track;
 use weft_proto::rtmp::tag::codec_support;
 use weft_proto::rtmp::{self, AdobeLogin, ClientCapabilities, Outcome, PendingRequest};
 use weft_serve::auth::Credentials;
+use weft_serve::data::DataForms;
 use weft_serve::session::SessionEnd;
 use weft_serve::session::permit::{Permit, PermitRequest, Refusal, Role, standby_rank};
 use weft_serve::view::{hint_if_without_video, with_transcode_hint};
@@ -47,12 +48,20 @@ impl Session {
             let permit = permit.await?;
             services.check_capacity(record.peer)?;
             let accepts = |track: &Track| codec_support(&track.codec).is_some_and(|codec| capabilities.takes(codec));
-            services.viewer(&permit, record.info()).subscribe((join, worker.gate()), accepts).await
+            let viewer = services.viewer(&permit, record.info());
+            Ok((viewer.subscribe((join, worker.gate()), accepts).await?, viewer.data_forms()))
         };
-        self.respond_later(pending, Role::Reader, path, work, Self::start_playing);
+        self.respond_later(pending, Role::Reader, path, work, |session, pending, (subscription, forms)| {
+            session.start_playing(pending, subscription, forms)
+        });
     }
 
-    fn start_playing(&mut self, pending: &PendingRequest, subscription: Subscription) -> Result<(), Refusal> {
+    fn start_playing(
+        &mut self,
+        pending: &PendingRequest,
+        subscription: Subscription,
+        forms: DataForms,
+    ) -> Result<(), Refusal> {
         let capabilities = self.capabilities();
         let outputs = choose(subscription.tracks(), &capabilities);
         let left_out = subscription.tracks().iter().zip(&outputs).filter(|(_, output)| output.is_none());
@@ -71,7 +80,7 @@ impl Session {
             info!(%path, session = %self.record.id, %peer, tracks = left_out, hint, "skipping tracks that the reader cannot receive");
         }
         let egress = self.server.egresses.of(subscription.stream());
-        let player = Player::new(subscription, &self.worker, egress, outputs, pending.stream_id());
+        let player = Player::new(subscription, &self.worker, egress, outputs, pending.stream_id()).with_data(forms);
         let player = if capabilities.is_enhanced() { player.with_colors(&self.server.colors) } else { player };
         player.send_metadata(&mut self.connection.write_queue);
         self.activity = Activity::Playing(Box::new(player));

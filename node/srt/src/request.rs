@@ -12,6 +12,7 @@ use weft_media::ingress::ts::TsIngress;
 use weft_proto::srt::{BandwidthOptions, Rejection, SrtDirection, SrtStreamId};
 use weft_proto::ts::carries;
 use weft_serve::auth::{AuthError, Credentials};
+use weft_serve::data::DataForms;
 use weft_serve::session::SessionEnd;
 use weft_serve::session::permit::{Permit, PermitRequest, Refusal, Role, standby_rank};
 use weft_serve::session::reading::Reading;
@@ -104,16 +105,18 @@ impl Session {
         let peer = self.record.peer;
         let subscription = async move {
             services.check_capacity(peer)?;
-            services.viewer(&permit, info).subscribe((join, worker.gate()), |track| carries(&track.codec)).await
+            let viewer = services.viewer(&permit, info);
+            let subscription = viewer.subscribe((join, worker.gate()), |track| carries(&track.codec)).await?;
+            Ok::<_, Refusal>((subscription, viewer.data_forms()))
         };
         self.accept_at = Some(self.flow.now().after(ACCEPT_ANYWAY_AFTER));
         self.flow.defer(subscription, |session, subscription| {
-            let playing = subscription.and_then(|subscription| session.start_playing(subscription));
+            let playing = subscription.and_then(|(subscription, forms)| session.start_playing(subscription, forms));
             playing.map_err(|refusal| session.refuse(&refusal))
         });
     }
 
-    fn start_playing(&mut self, subscription: Subscription) -> Result<(), Refusal> {
+    fn start_playing(&mut self, subscription: Subscription, forms: DataForms) -> Result<(), Refusal> {
         let tracks = subscription.tracks().clone();
         let (taken, left_out): (Vec<_>, Vec<_>) = tracks.iter().partition(|(_, track)| carries(&track.codec));
         let left_out = left_out.iter().map(|(_, track)| track.codec.label()).collect::<Vec<_>>().join(", ");
@@ -129,7 +132,7 @@ impl Session {
             let hint = hint_if_without_video(&tracks, |_, track| carries(&track.codec));
             info!(%path, %session, %peer, tracks = left_out, hint, "skipping tracks that the reader cannot receive");
         }
-        let muxed = self.server.egresses.reader(subscription.stream());
+        let muxed = self.server.egresses.reader(subscription.stream(), forms.in_transport_stream());
         let subscription = subscription.relying_on(taken.iter().map(|(id, _)| *id));
         let reading = Reading::new(subscription.tolerating(TrackTolerance::Codec), &self.worker);
         self.activity = Activity::Playing(Box::new(Player { reading, muxed }));

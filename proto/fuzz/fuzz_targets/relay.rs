@@ -5,7 +5,8 @@ use bytes::Bytes;
 use libfuzzer_sys::fuzz_target;
 use weft_proto::limits::{UNIT_BYTES_MAX, UNIT_FRAMES_MAX};
 use weft_proto::wire::relay::{
-    GroupError, GroupReader, ReceivedUnit, UnitMeta, UnitWriter, decode_payloads, decode_tail, decode_tracks, encode_tracks,
+    GroupError, GroupReader, ReceivedUnit, UnitMeta, UnitWriter, decode_payloads, decode_tail, decode_tracks,
+    encode_tracks,
 };
 
 fuzz_target!(|input: (u8, Vec<u8>)| {
@@ -21,7 +22,14 @@ fuzz_target!(|input: (u8, Vec<u8>)| {
     for relayed in whole.iter().flatten() {
         assert!(relayed.unit.payload.len() <= UNIT_BYTES_MAX && relayed.unit.payload.frames().len() <= UNIT_FRAMES_MAX);
         let ReceivedUnit { seq, unit, marks, date, group_start, missed, omitted_bytes, tracks, after } = relayed;
-        let placed = UnitMeta { seq: *seq, marks: *marks, date: *date, group_start: *group_start, missed: *missed, omitted_bytes: *omitted_bytes };
+        let placed = UnitMeta {
+            seq: *seq,
+            marks: *marks,
+            date: *date,
+            group_start: *group_start,
+            missed: *missed,
+            omitted_bytes: *omitted_bytes,
+        };
         UnitWriter::new(0).write(placed, unit, tracks, after.iter().copied());
         assert_eq!(decode_tracks(&encode_tracks(tracks)).as_ref(), Some(tracks));
     }

@@ -6,8 +6,8 @@ use libfuzzer_sys::fuzz_target;
 use weft_proto::rtp::mikey::MasterKey;
 use weft_proto::rtp::split::PacketSplitter;
 use weft_proto::rtsp::tunnel::{HttpHead, TunnelRequest, decode_post, is_http};
-use weft_proto::websocket::{WebSocketDecoder};
 use weft_proto::time::WallClock;
+use weft_proto::websocket::WebSocketDecoder;
 
 fuzz_target!(|input: &[u8]| {
     let [parser, chunk_size, bytes @ ..] = input else { return };

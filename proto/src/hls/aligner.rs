@@ -14,6 +14,7 @@ use bytes::Bytes;
 use super::alignment::Alignment;
 use super::segmenter::SegmenterEvent;
 use crate::bitstream::Captions;
+use crate::limits::MESSAGE_QUEUE_BYTES_MAX;
 use crate::media::{PartMark, SegmentMark, Track, Tracks, Unit};
 use crate::mp4;
 use crate::time::Now;
@@ -60,6 +61,8 @@ pub struct VideoAligner {
     lag_micros: i64,
     /// `None` while the events of a segment are dropped.
     open: Option<AlignedSegment>,
+    /// The boxes of the messages for the next part that has a frame. Slow video leaves parts without one.
+    event_boxes: Vec<u8>,
 }
 
 #[derive(Debug)]
@@ -115,6 +118,7 @@ impl VideoAligner {
             dropped: Vec::new(),
             lag_micros: 0,
             open: None,
+            event_boxes: Vec::new(),
         }
     }
 
@@ -204,6 +208,12 @@ impl VideoAligner {
                 self.dropped.push(end);
             }
             (_, None) => {}
+            (SegmenterEvent::EventBoxes(boxes), Some(open)) => {
+                if matches!(open.filling, Filling::With(_)) && self.event_boxes.len() < MESSAGE_QUEUE_BYTES_MAX {
+                    self.event_boxes.extend_from_slice(&boxes);
+                }
+            }
+            (splice @ SegmenterEvent::Splice(_), _) => out.push(splice),
             (SegmenterEvent::Part { mark, duration_micros, .. }, _) => {
                 self.part(mark, duration_micros, lag_micros, is_complete, out);
             }
@@ -333,6 +343,10 @@ impl VideoAligner {
         let durations = mp4::durations(track, &units, next_dts);
         let run = mp4::TrackRun { number: 1, track, units: &units, durations: &durations };
         // Fragment sequence numbers start at 1 and have 32 bits.
-        mp4::fragment((number as u32).wrapping_add(1), &[run])
+        let fragment = mp4::fragment((number as u32).wrapping_add(1), &[run])?;
+        if self.event_boxes.is_empty() {
+            return Some(fragment);
+        }
+        Some([&core::mem::take(&mut self.event_boxes), &fragment[..]].concat().into())
     }
 }

@@ -3,6 +3,7 @@
 //! They stop for good if a target duration changes, or if a part exceeds its target. One dropped frame makes a longer
 //! part, so this playlist has no parts.
 
+use super::date_range::put_date_ranges;
 use super::file::{FileKind, MediaFile};
 use super::media::{MediaPlaylist, put_map, put_segment_head, put_sequence, put_whole_segment};
 use super::rendition::Variant;
@@ -31,6 +32,7 @@ pub fn apple_playlist(playlist: &MediaPlaylist<'_>) -> PlaylistTemplate {
     // All numbers are raised, so that there are some before segment 0.
     let number = first.mark.number.saturating_add((SEGMENTS_MIN - gaps) as u64);
     put_sequence(&mut text, number, first.place.discontinuities - first.place.breaks);
+    put_date_ranges(&mut text, window.date_ranges_before(first));
     if gaps > 0
         && let Some(Some((id, _))) = first.inits.get(playlist.index)
     {

@@ -54,6 +54,8 @@ pub(super) struct SegmentOutline {
     /// The numbers of the listed parts, if the segment is complete. Their tags end at `parts_end`.
     pub(super) parts: Range<u64>,
     pub(super) parts_end: usize,
+    /// The tags of the cues that arrived during the segment.
+    pub(super) date_ranges: Range<usize>,
     pub(super) follows_pause: bool,
     /// Whether a viewer's playlist may start with this segment.
     pub(super) can_start: bool,
@@ -77,6 +79,7 @@ pub fn browser_playlist(
             text.copy(full, 0..sequence.start);
             put_sequence(&mut text, first.number, first.discontinuities);
             text.copy(full, sequence.end..segments[0].start);
+            segments[..at].iter().for_each(|earlier| text.copy(full, earlier.date_ranges.clone()));
             first.map.iter().for_each(|map| put_map(&mut text, map));
             (full, &segments[at..], first.date.start)
         }

@@ -28,8 +28,8 @@ pub enum FileKind {
     Init,
     /// A fragmented MP4 segment.
     Segment(u64),
-    /// An MPEG-TS segment.
-    TsSegment(u64),
+    /// A segment without parts or an initialisation segment: MPEG-TS, or the WebVTT of [`Rendition::Captions`].
+    Standalone(u64),
     /// A part.
     Part(u64),
 }
@@ -63,12 +63,23 @@ impl MediaFile {
             ("init", true) => FileKind::Init,
             (stem, _) => match (stem.strip_prefix("seg"), stem.strip_prefix("part")) {
                 (Some(number), _) if mp4 => FileKind::Segment(decimal(number)?),
-                (Some(number), _) if extension == "ts" => FileKind::TsSegment(decimal(number)?),
+                (Some(number), _) if extension == standalone_extension(rendition) => {
+                    FileKind::Standalone(decimal(number)?)
+                }
                 (_, Some(number)) if mp4 => FileKind::Part(decimal(number)?),
                 _ => return None,
             },
         };
         Some(Self { id, rendition, kind })
+    }
+
+    /// The file's media type.
+    pub const fn content_type(&self) -> &'static str {
+        match (self.kind, self.rendition) {
+            (FileKind::Standalone(_), Rendition::Captions) => "text/vtt; charset=utf-8",
+            (FileKind::Standalone(_), _) => "video/mp2t",
+            _ => "video/mp4",
+        }
     }
 }
 
@@ -78,10 +89,14 @@ impl fmt::Display for MediaFile {
         match self.kind {
             FileKind::Init => f.write_str("init.mp4"),
             FileKind::Segment(number) => write!(f, "seg{number}.mp4"),
-            FileKind::TsSegment(number) => write!(f, "seg{number}.ts"),
+            FileKind::Standalone(number) => write!(f, "seg{number}.{}", standalone_extension(self.rendition)),
             FileKind::Part(number) => write!(f, "part{number}.mp4"),
         }
     }
+}
+
+const fn standalone_extension(rendition: Rendition) -> &'static str {
+    if matches!(rendition, Rendition::Captions) { "vtt" } else { "ts" }
 }
 
 /// Parses a number without a sign or leading zeros.
@@ -153,6 +168,7 @@ mod tests {
             "0005a1b2c3d4_main_init.mp4",
             "0005a1b2c3d4_video1_seg17.mp4",
             "0005a1b2c3d4_main_seg0.ts",
+            "0005a1b2c3d4_captions_seg3.vtt",
             "ffffffffffff_audio2_part18446744073709551615.mp4",
         ] {
             assert_eq!(MediaFile::parse(name).unwrap().to_string(), name);
@@ -166,6 +182,7 @@ mod tests {
             "",
             "_",
             "0005a1b2c3d4_main_init.ts",
+            "0005a1b2c3d4_main_seg3.vtt",
             "0005A1b2c3d4_main_seg1.mp4",
             "0005a1b2c3d4_main_seg01.mp4",
             "0005a1b2c3d4_main_seg+1.mp4",

@@ -9,7 +9,7 @@ use std::collections::VecDeque;
 use smallvec::SmallVec;
 
 use super::rendition::{Rendition, Variant};
-use super::segmenter::SegmenterInput;
+use super::segmenter::{SegmentMessage, SegmenterInput};
 use crate::id::Epoch;
 use crate::media::{Marks, Tracks, Unit};
 
@@ -36,6 +36,8 @@ pub(super) struct DelayedUnit {
     tracks: Tracks,
     pub(super) publication: u32,
     pub(super) is_omitted: bool,
+    /// What the unit holds, if it is timed data.
+    pub(super) message: Option<Box<SegmentMessage>>,
     /// For each playlist that this mark waits for, the fewest frames that have yet to overtake it.
     awaited: SmallVec<Option<u8>, 4>,
 }
@@ -73,7 +75,13 @@ impl MarkDelay {
     }
 
     /// Adds a unit, and returns those that no longer wait.
-    pub(super) fn push(&mut self, input: &SegmenterInput<'_>, publication: u32, is_omitted: bool) -> Vec<DelayedUnit> {
+    pub(super) fn push(
+        &mut self,
+        input: &SegmenterInput<'_>,
+        publication: u32,
+        is_omitted: bool,
+        message: Option<Box<SegmentMessage>>,
+    ) -> Vec<DelayedUnit> {
         let SegmenterInput { epoch, unit, dts_micros, marks, tracks } = *input;
         if let Some(segment) = marks.and_then(|marks| marks.segment) {
             self.spreads_audio = segment.spreads_audio.0;
@@ -89,6 +97,7 @@ impl MarkDelay {
             tracks: tracks.clone(),
             publication,
             is_omitted,
+            message,
             awaited,
         };
         let is_break = marks.is_some() && !new.waits()

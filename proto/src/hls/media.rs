@@ -3,6 +3,7 @@
 use core::fmt;
 
 use super::browser::SegmentOutline;
+use super::date_range::put_date_ranges;
 use super::file::{FileKind, MediaFile};
 use super::rendition::{Rendition, Variant};
 use super::template::PlaylistTemplate;
@@ -69,6 +70,11 @@ pub fn media_playlist(playlist: &MediaPlaylist<'_>) -> PlaylistTemplate {
     // The tag covers only the listed segments, because later ones may be dependent (section 4.4.2.1).
     if listed.iter().all(|segment| segment.mark.independent) {
         text.line(format_args!("#EXT-X-INDEPENDENT-SEGMENTS"));
+    }
+    if let Some(first) = listed.first() {
+        // A delta update of the first kind skips no date range (section 6.2.5.1).
+        let of_skipped = listed[..skipped].iter().flat_map(|segment| &segment.date_ranges);
+        put_date_ranges(&mut text, window.date_ranges_before(first).into_iter().chain(of_skipped));
     }
     let mut before = None;
     for (segment, behind) in listed.iter().zip(&behind).skip(skipped) {
@@ -168,6 +174,7 @@ pub(super) fn put_segment_head(
         date,
         parts: 0..0,
         parts_end: 0,
+        date_ranges: 0..0,
         follows_pause: segment.place.breaks > 0 && jump > Some(DATE_JUMP_MICROS),
         can_start: playlist.variant == Variant::LowLatency
             && segment.mark.independent
@@ -212,13 +219,19 @@ pub(super) fn put_whole_segment(
     duration: i64,
 ) {
     let rendition = playlist.renditions[playlist.index];
+    let start = text.plain().len();
+    put_date_ranges(text, &segment.date_ranges);
+    let end = text.plain().len();
+    if let Some(outline) = text.outline.segments.last_mut() {
+        outline.date_ranges = start..end;
+    }
     if segment.is_gap(playlist.index) {
         text.line(format_args!("#EXT-X-GAP"));
     }
     text.line(format_args!("#EXTINF:{},", Seconds(duration)));
     let number = segment.mark.number;
     let kind = match playlist.variant {
-        Variant::Mpegts => FileKind::TsSegment(number),
+        Variant::Mpegts => FileKind::Standalone(number),
         _ => FileKind::Segment(number),
     };
     text.uri(format_args!("{}", MediaFile { id: segment.whole_id(), rendition, kind }));
@@ -243,7 +256,7 @@ fn put_tail(text: &mut PlaylistTemplate, playlist: &MediaPlaylist<'_>, last: Opt
 }
 
 /// Formats microseconds as seconds with six decimal places.
-struct Seconds(i64);
+pub(super) struct Seconds(pub(super) i64);
 
 impl fmt::Display for Seconds {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -253,7 +266,7 @@ impl fmt::Display for Seconds {
 }
 
 /// ISO 8601 with milliseconds, in UTC.
-struct DateTime(WallClock);
+pub(super) struct DateTime(pub(super) WallClock);
 
 impl fmt::Display for DateTime {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

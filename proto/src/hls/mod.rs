@@ -7,6 +7,8 @@
 //!   for Apple's players.
 //! - A path with `renditions` is a group, whose [members](GroupMember) are made separately. [`VideoAligner`] cuts their
 //!   video at the path's marks, and [`group_playlist`] lists them.
+//! - Timed data goes into the segments. Cues of SCTE-35 also become a [`DateRange`], and captions a rendition of
+//!   [WebVTT](CaptionCues).
 //! - [`RemotePlaylist`] parses the playlists of other servers.
 //!
 //! # Segment boundaries
@@ -29,6 +31,7 @@ mod aligner;
 mod alignment;
 mod apple;
 mod browser;
+mod date_range;
 mod file;
 mod group;
 mod language_names;
@@ -42,12 +45,14 @@ mod rendition;
 mod segmenter;
 mod template;
 mod track_change;
+mod webvtt;
 mod window;
 
 pub use aligner::VideoAligner;
 pub use alignment::{Alignment, AlignmentHistory};
 pub use apple::apple_playlist;
 pub use browser::{BrowserRequest, browser_playlist};
+pub use date_range::DateRange;
 pub use file::{BlockingReload, FileKind, MediaFile, ReloadError, init_id};
 pub use group::{BitRates, GroupFacts, GroupMember, MemberFacts, PlannedVideo, group_playlist};
 pub use media::{MediaPlaylist, media_playlist};
@@ -57,8 +62,9 @@ pub use read::{
     RemoteMedia, RemoteMultivariant, RemotePlaylist, RemoteVariant, Resource, TrackerAction,
 };
 pub use rendition::{Rendition, Variant, left_out, renditions};
-pub use segmenter::{Segmenter, SegmenterEvent, SegmenterInput};
+pub use segmenter::{SegmentMessage, Segmenter, SegmenterEvent, SegmenterInput, SpliceCue};
 pub use template::PlaylistTemplate;
+pub use webvtt::{CaptionCues, SUBTITLES_ATTRIBUTE, SUBTITLES_TAG, with_subtitles};
 pub use window::{
     DiscontinuityCount, FileLookup, Part, PartBody, PlaylistEdge, ReloadDecision, Segment, Window, WindowLimits,
     WindowSnapshot,
@@ -68,6 +74,8 @@ pub use window::{
 mod cut_off_tests;
 #[cfg(test)]
 mod group_tests;
+#[cfg(test)]
+mod message_tests;
 #[cfg(test)]
 mod player_tests;
 #[cfg(test)]

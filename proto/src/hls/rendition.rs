@@ -34,6 +34,8 @@ pub enum Rendition {
     Mute,
     /// A member of the group of a path with `renditions`.
     Member(GroupMember),
+    /// The path's captions in WebVTT. Like MPEG-TS, it has only whole segments.
+    Captions,
 }
 
 impl fmt::Display for Rendition {
@@ -44,6 +46,7 @@ impl fmt::Display for Rendition {
             Self::Video => f.write_str("video1"),
             Self::Member(member) => member.fmt(f),
             Self::Mute => f.write_str("mute"),
+            Self::Captions => f.write_str("captions"),
             Self::Converted => f.write_str("aac"),
             Self::Audio(index) => write!(f, "audio{}", u16::from(*index) + 1),
         }
@@ -58,6 +61,7 @@ impl FromStr for Rendition {
             "main" => Ok(Self::Main),
             "video1" => Ok(Self::Video),
             "mute" => Ok(Self::Mute),
+            "captions" => Ok(Self::Captions),
             "aac" => Ok(Self::Converted),
             other => {
                 let index = other.strip_prefix("audio").and_then(|number| number.parse::<u8>().ok()?.checked_sub(1));
@@ -154,6 +158,7 @@ impl Rendition {
             Self::Video | Self::Member(GroupMember::Track(_) | GroupMember::Path(_)) => (video, None, false),
             Self::Audio(index) | Self::Member(GroupMember::Audio(index)) => (None, audio(index.into()), false),
             Self::Member(GroupMember::Aac) => (None, aac(), false),
+            Self::Captions => (None, None, false),
             Self::Mute => (video, None, variant == Variant::Mpegts),
             Self::Converted => (video, aac(), variant == Variant::Mpegts),
             Self::Main if variant == Variant::Mpegts => (video, audio(0), true),
@@ -177,7 +182,10 @@ impl Rendition {
 
     /// Whether it has no audio, whatever the stream's tracks are.
     pub const fn is_without_audio(self) -> bool {
-        matches!(self, Self::Video | Self::Mute | Self::Member(GroupMember::Track(_) | GroupMember::Path(_)))
+        matches!(
+            self,
+            Self::Video | Self::Mute | Self::Captions | Self::Member(GroupMember::Track(_) | GroupMember::Path(_))
+        )
     }
 
     /// Whether it is an audio playlist that variants share.

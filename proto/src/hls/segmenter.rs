@@ -1,10 +1,14 @@
 //! Cuts units into parts and segments at their marks.
 
+mod messages;
+
 use bytes::Bytes;
 
+pub use self::messages::{SegmentMessage, SpliceCue};
 use super::mark_delay::{DelayedUnit, MarkDelay};
 use super::rendition::{Rendition, Variant};
 use super::track_change::{LastTimes, TrackChange};
+use super::webvtt::CaptionCues;
 use crate::bitstream::Captions;
 use crate::id::Epoch;
 use crate::limits::HLS_PARTS_MAX;
@@ -61,11 +65,15 @@ pub enum SegmenterEvent {
         duration_micros: i64,
         /// Number of units of the leading track.
         units: u32,
-        /// The MPEG-TS segments. Empty for MP4, where a segment is the concatenation of its parts.
+        /// The segments of MPEG-TS or WebVTT. Empty for MP4, where a segment is the concatenation of its parts.
         bodies: Vec<Option<Bytes>>,
         /// Whether a new epoch interrupted the segment.
         cut_short: bool,
     },
+    /// A cue of SCTE-35 has arrived.
+    Splice(SpliceCue),
+    /// The boxes of a message for the open part. Only a segmenter without renditions passes them on like this.
+    EventBoxes(Bytes),
     /// This node missed part of the segment, so the rest must not be served.
     Broken,
     /// The segment exceeded the size limit, as it does on every node, and must not be served.
@@ -91,6 +99,9 @@ pub struct Segmenter {
     inits: Option<(Tracks, Vec<Option<Bytes>>)>,
     /// Set if audio has playlists of its own.
     delay: Option<MarkDelay>,
+    /// The streams for timed data that segments of MPEG-TS have.
+    message_streams: ts::MessageStreams,
+    caption_cues: CaptionCues,
 }
 
 /// The segment under construction.
@@ -144,6 +155,8 @@ impl Segmenter {
             publication: 0,
             is_omitted: false,
             inits: None,
+            message_streams: ts::MessageStreams::default(),
+            caption_cues: CaptionCues::default(),
         }
     }
 
@@ -204,13 +217,13 @@ impl Segmenter {
         }
     }
 
-    /// Processes the next unit of the log. The payload of a message must have been replaced with its `emsg` boxes.
+    /// Processes the next unit of the log. Timed data goes to [`Self::push_message`] instead.
     pub fn push(&mut self, piece: &SegmenterInput<'_>, out: &mut Vec<SegmenterEvent>) {
         if piece.unit.is_covered_audio(piece.tracks) {
             return;
         }
         let Some(delay) = &mut self.delay else { return self.add(piece, self.publication, self.is_omitted, out) };
-        let ready = delay.push(piece, self.publication, self.is_omitted);
+        let ready = delay.push(piece, self.publication, self.is_omitted, None);
         self.add_delayed(&ready, out);
     }
 
@@ -221,7 +234,10 @@ impl Segmenter {
 
     fn add_delayed(&mut self, units: &[DelayedUnit], out: &mut Vec<SegmenterEvent>) {
         for unit in units {
-            self.add(&unit.input(), unit.publication, unit.is_omitted, out);
+            match &unit.message {
+                Some(message) => self.add_message(&unit.input(), message, out),
+                None => self.add(&unit.input(), unit.publication, unit.is_omitted, out),
+            }
         }
     }
 
@@ -245,10 +261,7 @@ impl Segmenter {
         if is_omitted && self.renditions.iter().any(is_carried) {
             return self.abandon(out);
         }
-        if piece.unit.is_message() {
-            open.bytes += piece.unit.payload.len();
-            open.event_boxes.extend(piece.unit.payload.frames().flat_map(|frame| frame.slices()).flatten());
-        } else if piece.tracks.is_same_list(&open.tracks) {
+        if piece.tracks.is_same_list(&open.tracks) {
             open.add(piece.unit.clone());
         } else {
             let mut change = open.change.take().unwrap_or_else(|| TrackChange::new(&open.tracks));
@@ -256,6 +269,11 @@ impl Segmenter {
             units.into_iter().for_each(|unit| open.add(unit));
             open.change = Some(change);
         }
+        self.limit_size(out);
+    }
+
+    fn limit_size(&mut self, out: &mut Vec<SegmenterEvent>) {
+        let Some(open) = &mut self.open else { return };
         if open.bytes > self.segment_bytes_max || open.parts >= HLS_PARTS_MAX {
             open.broken = true;
             open.units = Vec::new();
@@ -419,9 +437,12 @@ impl Segmenter {
         let bodies = match self.variant {
             Variant::Mpegts if !open.broken => {
                 let make = |rendition: &Rendition| {
+                    if *rendition == Rendition::Captions {
+                        return Some(self.caption_cues.segment(open.start_micros..end_micros).into());
+                    }
                     let tracks = rendition.tracks(self.variant, &open.tracks);
                     let muxer = ts::TsMuxer::tagged(tracks, |id| open.tracks.tags(id))?;
-                    Some(Bytes::from(ts::segment(muxer, &open.units)))
+                    Some(Bytes::from(ts::segment(muxer.with_messages(self.message_streams), &open.units)))
                 };
                 self.renditions.iter().map(make).collect()
             }
@@ -472,7 +493,7 @@ impl OpenSegment {
 
 /// Whether marks are stamped on units of this track.
 fn leads(tracks: &Tracks, track: TrackId) -> bool {
-    tracks.leading().is_none_or(|leading| leading == track)
+    track != TrackId::MESSAGES && tracks.leading().is_none_or(|leading| leading == track)
 }
 
 /// Returns the end of the last leading unit in microseconds of path time. A part without a successor ends there.

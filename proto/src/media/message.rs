@@ -16,6 +16,10 @@ pub mod names {
     pub const KLV: &str = "klv";
     /// The XML of an ONVIF metadata stream.
     pub const ONVIF: &str = "onvif";
+    /// A section of SCTE 35.
+    pub const SCTE35: &str = "scte35";
+    /// A tag of ID3.
+    pub const ID3: &str = "id3";
     /// RTMP's `onCuePoint`.
     pub const CUE: &str = "cue";
     /// Text for viewers.
@@ -37,7 +41,7 @@ pub(super) static MESSAGE_TRACK: Track = Track {
         fmtp: None,
         in_band: None,
     }),
-    clock_rate: ClockRate::new(1_000_000).unwrap(),
+    clock_rate: ClockRate::MICROS,
 };
 
 /// A message with its date.
@@ -47,6 +51,15 @@ pub struct TimedMessage {
     pub date: WallClock,
     /// Its name and payload.
     pub content: MessageContent,
+}
+
+/// A message with its place in one reader's stream.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PlacedMessage {
+    /// The message.
+    pub message: TimedMessage,
+    /// The time that the reader's frame of that date has.
+    pub micros: i64,
 }
 
 /// A message without its date.
@@ -86,6 +99,9 @@ fn is_word(text: &str, bytes_max: usize, punctuation: &[u8]) -> bool {
 }
 
 impl MessageContent {
+    /// The longest duration.
+    pub const DURATION_MAX: Duration = Duration::from_hours(24);
+
     /// Creates one without a duration or a language.
     pub fn new(name: &str, format: MessageFormat, payload: impl Into<Bytes>) -> Self {
         Self { name: name.to_owned(), duration: None, language: None, format, payload: payload.into() }
@@ -97,7 +113,7 @@ impl MessageContent {
             Some("`name` must have 1 to 32 letters, digits, `-`, `_` or `.`")
         } else if self.language.as_ref().is_some_and(|tag| !is_word(tag, LANGUAGE_BYTES_MAX, b"-")) {
             Some("`language` must be a tag like `en` or `pt-BR`")
-        } else if self.duration.is_some_and(|duration| duration > Duration::from_hours(24)) {
+        } else if self.duration.is_some_and(|duration| duration > Self::DURATION_MAX) {
             Some("`duration` must be at most a day")
         } else {
             (self.payload.len() > MESSAGE_BYTES_MAX).then_some("a message may have at most 64 KB")

@@ -6,6 +6,7 @@ mod codec;
 pub mod dates;
 pub mod marks;
 pub mod message;
+mod message_queue;
 mod message_tracks;
 pub(crate) mod pause;
 mod payload;
@@ -23,7 +24,8 @@ pub use codec::{
 };
 pub use dates::{DateState, UnitDate};
 pub use marks::{Marks, PartMark, SegmentMark};
-pub use message::{MessageContent, MessageFormat, TimedMessage};
+pub use message::{MessageContent, MessageFormat, PlacedMessage, TimedMessage};
+pub use message_queue::{MessageQueue, StampedMessage};
 pub use message_tracks::MessageAssembler;
 pub use payload::{Frame, Payload, PayloadBuilder};
 pub use tags::{AudioRole, Language, TrackTags};

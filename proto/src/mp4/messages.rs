@@ -16,8 +16,14 @@ use crate::time::WallClock;
 /// Tells the block from another writer's padding.
 const BLOCK_START: &[u8] = b"weftdata";
 
-/// MISB ST 1910.1.
-const KLV_SCHEME: &str = "urn:misb:KLV:bin:1910.1";
+/// The names that have a standard form, each with its scheme and value: MISB ST 1910.1, SCTE 214-3, and AOMedia's
+/// "Carriage of ID3 Timed Metadata in CMAF". The first row of a name is the one that is written.
+pub(super) const STANDARD_SCHEMES: [(&str, &str, &str); 4] = [
+    (names::KLV, "urn:misb:KLV:bin:1910.1", "KLV1:01FC"),
+    (names::SCTE35, "urn:scte:scte35:2013:bin", ""),
+    (names::ID3, "https://aomedia.org/emsg/ID3", ""),
+    (names::ID3, "https://developer.apple.com/streaming/emsg-id3", ""),
+];
 
 /// The value is the message's name, and the data is its JSON.
 const JSON_SCHEME: &str = "urn:weft:data";
@@ -39,8 +45,10 @@ pub fn event_boxes(content: &MessageContent, json: &str, id: u32, micros: i64) -
     let event = EventBox { id, micros, duration: content.duration };
     let mut out = Vec::new();
     event.put(&mut out, [JSON_SCHEME, &content.name], json.as_bytes());
-    if content.name == names::KLV && content.format == MessageFormat::Binary {
-        event.put(&mut out, [KLV_SCHEME, "KLV1:01FC"], &content.payload);
+    if content.format == MessageFormat::Binary
+        && let Some((_, scheme, value)) = STANDARD_SCHEMES.iter().find(|(name, ..)| *name == content.name)
+    {
+        event.put(&mut out, [scheme, value], &content.payload);
     }
     out.into()
 }

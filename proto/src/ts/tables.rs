@@ -36,14 +36,14 @@ pub(super) struct PsiTables {
 }
 
 impl PsiTables {
-    pub(super) fn new(tracks: &[PmtStream], pcr_pid: u16) -> Self {
+    pub(super) fn new(tracks: &[PmtStream], pcr_pid: u16, descriptors: &[u8]) -> Self {
         let mut body = Vec::new();
         body.extend_from_slice(&PROGRAM.to_be_bytes());
         body.extend_from_slice(&(0xe000 | PMT_PID).to_be_bytes());
         let pat = section(0, 1, &body);
         let mut body = (0xe000 | pcr_pid).to_be_bytes().to_vec();
-        // No program-level descriptors.
-        body.extend_from_slice(&[0xf0, 0]);
+        body.extend_from_slice(&(0xf000 | descriptors.len() as u16).to_be_bytes());
+        body.extend_from_slice(descriptors);
         for track in tracks {
             body.push(track.stream_type);
             body.extend_from_slice(&(0xe000 | track.pid).to_be_bytes());

@@ -1,18 +1,19 @@
 //! Muxes tracks into a single-program transport stream.
 
 use super::access::{self, AccessUnitWriter, StreamMapping};
+use super::messages::{MessageStreams, MessageWriter};
 use super::packet::{AdaptationField, PACKET_BYTES, PidWriter};
 use super::pcr::{FILE_LEAD, LEAD_MIN, ProgramClock};
 use super::tables::{FIRST_PID, PmtStream, PsiTables};
-use crate::media::{Codec, Kind, Track, TrackId, TrackTags, Tracks, Unit};
-use crate::time::ClockRate;
+use crate::media::{Codec, Kind, TimedMessage, Track, TrackId, TrackTags, Tracks, Unit};
+use crate::time::{ClockRate, WallClock};
 
 /// Offset added to all timestamps, in 90 kHz ticks. The first timestamps may be slightly negative, and the PCR is
 /// earlier still.
 const TIMESTAMP_OFFSET: i64 = 10 * 90_000;
 
 /// Timestamps have 33 bits.
-const TIME_MASK: i64 = (1 << 33) - 1;
+pub(super) const TIME_MASK: i64 = (1 << 33) - 1;
 
 /// Whether a transport stream can carry the codec.
 pub fn carries(codec: &Codec) -> bool {
@@ -27,6 +28,7 @@ pub struct TsMuxer {
     /// The track whose packets carry the PCR.
     pcr_track: TrackId,
     clock: ProgramClock,
+    messages: MessageWriter,
     scratch: Vec<u8>,
 }
 
@@ -79,7 +81,22 @@ impl TsMuxer {
         }
         let pcr_track = streams.iter().find(|stream| stream.track.codec.has_dependent_units()).or(streams.first())?.id;
         let clock = clock_of(&streams, pcr_track, LEAD_MIN);
-        Some(Self { tables: tables_of(&streams, pcr_track), streams, pcr_track, clock, scratch: Vec::new() })
+        let messages = MessageWriter::new(MessageStreams::default());
+        let tables = tables_of(&streams, pcr_track, messages.streams);
+        Some(Self { tables, streams, pcr_track, clock, messages, scratch: Vec::new() })
+    }
+
+    /// Adds streams of messages to the program. The unit of a message must have the time of its frame.
+    #[must_use]
+    pub fn with_messages(self, streams: MessageStreams) -> Self {
+        if streams == self.messages.streams {
+            return self;
+        }
+        Self {
+            tables: tables_of(&self.streams, self.pcr_track, streams),
+            messages: MessageWriter::new(streams),
+            ..self
+        }
     }
 
     /// Sets the PCR far enough back for audio that lags, since a file's player need not wait for it.
@@ -135,15 +152,18 @@ impl TsMuxer {
                 None => PidWriter::new(free.next().unwrap_or(FIRST_PID)),
             };
         }
-        self.tables = tables_of(&self.streams, self.pcr_track);
+        self.tables = tables_of(&self.streams, self.pcr_track, self.messages.streams);
         self.tables.continue_from(&old.tables);
         self.clock.continue_from(&old.clock);
     }
 
     /// Writes a unit. With `to_wrap`, it uses enough packets for the track's next counter to be 0.
     fn put(&mut self, unit: &Unit, to_wrap: bool, out: &mut Vec<u8>) {
+        if let Some(message) = TimedMessage::of_unit(unit, WallClock::default()) {
+            return self.messages.write(&message.content, unit.pts, out);
+        }
         let Some(stream) = self.streams.iter_mut().find(|stream| stream.id == unit.track) else { return };
-        let ticks = |time: i64| to_90khz(stream.track.clock_rate, time) + TIMESTAMP_OFFSET;
+        let ticks = |time: i64| timestamp(stream.track.clock_rate, time);
         let (pts, dts) = (ticks(unit.pts), ticks(unit.dts));
         self.scratch.clear();
         pes_header(stream.mapping.stream_id, pts, dts, &mut self.scratch);
@@ -161,12 +181,13 @@ impl TsMuxer {
 /// Writes a self-contained segment: the tables, then the units. The output depends only on the arguments.
 ///
 /// Continuity counters start at 0, and each track's last unit is spread over enough packets to wrap its counter, so
-/// that the next segment continues this one. Only the tables' counters jump, and they signal a discontinuity.
+/// that the next segment continues this one. Only the counters of tables and messages jump, and they signal that.
 pub fn segment(muxer: TsMuxer, units: &[Unit]) -> Vec<u8> {
     let mut writer = muxer.for_file();
     let bytes: usize = units.iter().map(|unit| unit.payload.len()).sum();
     let mut out = Vec::with_capacity(bytes + bytes / 16 + units.len() * PACKET_BYTES + 32 * PACKET_BYTES);
     writer.tables.write(true, &mut out);
+    writer.messages.begin_segment();
     let last = |id: TrackId| units.iter().rposition(|unit| unit.track == id);
     let lasts: Vec<Option<usize>> = writer.streams.iter().map(|stream| last(stream.id)).collect();
     for (index, unit) in units.iter().enumerate() {
@@ -175,14 +196,15 @@ pub fn segment(muxer: TsMuxer, units: &[Unit]) -> Vec<u8> {
     out
 }
 
-fn tables_of(streams: &[MuxerStream], pcr_track: TrackId) -> PsiTables {
+fn tables_of(streams: &[MuxerStream], pcr_track: TrackId, messages: MessageStreams) -> PsiTables {
     let entry = |MuxerStream { packets, mapping, .. }: &MuxerStream| PmtStream {
         pid: packets.pid,
         stream_type: mapping.stream_type,
         descriptors: mapping.descriptors.clone(),
     };
     let pcr_pid = streams.iter().find(|stream| stream.id == pcr_track).map_or(FIRST_PID, |stream| stream.packets.pid);
-    PsiTables::new(&streams.iter().map(entry).collect::<Vec<_>>(), pcr_pid)
+    let entries: Vec<_> = streams.iter().map(entry).chain(messages.entries()).collect();
+    PsiTables::new(&entries, pcr_pid, &messages.program_descriptors())
 }
 
 fn clock_of(streams: &[MuxerStream], pcr_track: TrackId, lead: i64) -> ProgramClock {
@@ -190,13 +212,14 @@ fn clock_of(streams: &[MuxerStream], pcr_track: TrackId, lead: i64) -> ProgramCl
     ProgramClock::new(lead, audio.map(|stream| stream.id))
 }
 
-fn to_90khz(rate: ClockRate, time: i64) -> i64 {
+/// Converts a time of the stream to a timestamp, which may still exceed 33 bits.
+pub(super) fn timestamp(rate: ClockRate, time: i64) -> i64 {
     let hertz = i128::from(rate.hertz());
-    (i128::from(time) * 90_000 + hertz / 2).div_euclid(hertz) as i64
+    (i128::from(time) * 90_000 + hertz / 2).div_euclid(hertz) as i64 + TIMESTAMP_OFFSET
 }
 
 /// Writes a PES header (section 2.4.3.6): start code, stream ID, length placeholder, alignment flag and timestamps.
-fn pes_header(stream_id: u8, pts: i64, dts: i64, out: &mut Vec<u8>) {
+pub(super) fn pes_header(stream_id: u8, pts: i64, dts: i64, out: &mut Vec<u8>) {
     out.extend_from_slice(&[0, 0, 1, stream_id, 0, 0, 0x84]);
     if pts == dts {
         out.extend_from_slice(&[0x80, 5]);

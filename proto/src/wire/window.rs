@@ -9,7 +9,9 @@ use bytes::{BufMut as _, Bytes, BytesMut};
 use super::group::AlignmentRequest;
 use super::relay::{decode_tracks, encode_tracks};
 use super::{from_bytes, from_bytes_with_rest, messages, to_bytes};
-use crate::hls::{DiscontinuityCount, MediaFile, Part, PartBody, Rendition, Segment, Variant, WindowSnapshot};
+use crate::hls::{
+    DateRange, DiscontinuityCount, MediaFile, Part, PartBody, Rendition, Segment, Variant, WindowSnapshot,
+};
 use crate::id::PathName;
 use crate::limits::HLS_PARTS_MAX;
 use crate::media::marks::Zero;
@@ -201,21 +203,32 @@ pub fn encode_window(renditions: &[Rendition], snapshot: &WindowSnapshot) -> Vec
         part_target_micros: snapshot.part_target_micros,
         heads,
     });
-    bytes.extend(encode_dates(&snapshot.segments));
+    bytes.extend(encode_extensions(&snapshot.segments));
     bytes
 }
 
-/// Encodes each segment's date reference; empty if none is known. This is appended as an extension.
-fn encode_dates(segments: &[Segment]) -> Vec<u8> {
+/// Encodes each segment's date reference, and then its date ranges. Both are left out as far as they are empty.
+fn encode_extensions(segments: &[Segment]) -> Vec<u8> {
     let zeros: Vec<Option<i64>> =
         segments.iter().map(|segment| segment.mark.zero.wall().map(WallClock::unix_micros)).collect();
-    if zeros.iter().any(Option::is_some) { to_bytes(&zeros) } else { Vec::new() }
+    let ranges: Vec<&Vec<DateRange>> = segments.iter().map(|segment| &segment.date_ranges).collect();
+    if ranges.iter().any(|ranges| !ranges.is_empty()) {
+        to_bytes(&(zeros, ranges))
+    } else if zeros.iter().any(Option::is_some) {
+        to_bytes(&zeros)
+    } else {
+        Vec::new()
+    }
 }
 
-fn decode_dates(bytes: &[u8], segments: &mut [Segment]) {
-    let zeros: Vec<Option<i64>> = from_bytes(bytes).unwrap_or_default();
+fn decode_extensions(bytes: &[u8], segments: &mut [Segment]) {
+    let (zeros, rest): (Vec<Option<i64>>, _) = from_bytes_with_rest(bytes).unwrap_or_default();
     for (segment, zero) in segments.iter_mut().zip(zeros) {
         segment.mark.zero = zero.map_or_else(Zero::default, |micros| Zero::new(WallClock::from_unix_micros(micros)));
+    }
+    let ranges: Vec<Vec<DateRange>> = from_bytes(rest).unwrap_or_default();
+    for (segment, ranges) in segments.iter_mut().zip(ranges) {
+        segment.date_ranges = ranges;
     }
 }
 
@@ -226,7 +239,7 @@ pub fn decode_window(bytes: &[u8]) -> Option<(Vec<Rendition>, WindowSnapshot)> {
     let renditions: Option<Vec<Rendition>> = wire.renditions.iter().map(|name| name.parse().ok()).collect();
     let renditions = renditions.filter(|list| !list.is_empty() && list.len() <= RENDITIONS_MAX)?;
     let mut segments = wire.heads.take(renditions.len())?;
-    decode_dates(rest, &mut segments);
+    decode_extensions(rest, &mut segments);
     let follow = |pair: &[Segment]| pair[0].mark.number.checked_add(1) == Some(pair[1].mark.number);
     if !segments.windows(2).all(follow) {
         return None;
@@ -240,7 +253,7 @@ pub fn encode_segment(segment: &Segment) -> Option<Vec<Bytes>> {
     let mut heads = WireSegments::default();
     heads.put(segment);
     let mut head = to_bytes(&heads);
-    head.extend(encode_dates(core::slice::from_ref(segment)));
+    head.extend(encode_extensions(core::slice::from_ref(segment)));
     let mut start = BytesMut::with_capacity(LENGTH_BYTES + head.len());
     start.put_u32(u32::try_from(head.len()).ok()?);
     start.put_slice(&head);
@@ -262,7 +275,7 @@ pub fn decode_segment(mut bytes: Bytes, renditions: usize) -> Option<Segment> {
     let head = bytes.split_to_checked(length)?;
     let (heads, rest): (WireSegments, _) = from_bytes_with_rest(&head)?;
     let mut segments = heads.take(renditions)?;
-    decode_dates(rest, &mut segments);
+    decode_extensions(rest, &mut segments);
     let mut segment = segments.pop().filter(|_| segments.is_empty())?;
     let own = segment.parts.iter_mut().flat_map(|part| &mut part.bodies).chain(&mut segment.streams);
     for body in own {
@@ -389,6 +402,7 @@ impl WireSegment {
             inits: self.inits.iter().map(init).collect::<Option<_>>()?,
             parts: self.parts.iter().map(part).collect(),
             streams: self.streams.iter().copied().map(away).collect(),
+            date_ranges: Vec::new(),
             units: self.units,
             broken: self.broken,
             guessed: false,

@@ -29,6 +29,7 @@ fn segment(number: u64) -> Segment {
         inits: vec![Some((42, Bytes::from_static(b"init"))), None],
         parts: vec![part(0), part(1)],
         streams: vec![],
+        date_ranges: vec![],
         units: 50,
         broken: false,
         guessed: false,

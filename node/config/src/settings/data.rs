@@ -1,5 +1,6 @@
 //! The rules for the key `data`.
 
+use weft_proto::id::PathName;
 use weft_proto::media::message::is_message_name;
 
 use super::auth::Action;
@@ -11,6 +12,12 @@ use crate::keys::section::Violation;
 const NAMES_MAX: usize = 32;
 
 impl Config {
+    /// The names of the messages that readers of a path get. A transcoded output has those of its original.
+    pub fn data_names(&self, path: &PathName) -> &[String] {
+        let original = path.split_transcoded().map(|(original, _)| original);
+        self.path(original.as_ref().unwrap_or(path)).map_or(&[], |(_, path)| &path.data_names)
+    }
+
     /// Whether a path or a permission concerns timed data, which nodes of 0.5.0 do not know.
     pub fn uses_data(&self) -> bool {
         let mut rules = self.auth.users().iter().map(|user| &user.rule).chain(&self.auth.anonymous);

@@ -19,7 +19,7 @@ use weft_proto::media::{Codec, Payload, Tracks, Unit};
 use weft_proto::wire::window::{AudioRequest, ConvertedAudio, ConvertedFrame, HlsRequest};
 use weft_serve::session::Services;
 
-use super::task::input_of;
+use super::task::{input_of, push};
 
 /// How long the owner may take to respond. It may first have to convert its backlog.
 const AUDIO_TIMEOUT: Duration = Duration::from_secs(1);
@@ -243,7 +243,7 @@ impl AudioMerger {
             let (tracks, converted) = self.tracks.map(&entry.tracks);
             let input = SegmenterInput { tracks, ..input_of(entry, self.uses_capture_time, segmenter, cuts) };
             if converted != Some(entry.unit.track) {
-                segmenter.push(&input, cuts);
+                push(entry, &input, segmenter, cuts);
                 continue;
             }
             segmenter.push_marks(&input, cuts);

@@ -223,7 +223,7 @@ fn may_be_elsewhere(window: &Window, file: &MediaFile) -> bool {
     let Some(first) = window.listed().next() else { return true };
     match file.kind {
         FileKind::Init => true,
-        FileKind::Segment(number) | FileKind::TsSegment(number) => {
+        FileKind::Segment(number) | FileKind::Standalone(number) => {
             (first.mark.number..=window.live_edge().segment).contains(&number)
         }
         FileKind::Part(number) => window.next_part().is_some_and(|next| {

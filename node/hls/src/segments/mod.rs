@@ -5,7 +5,7 @@
 //! together when it is ready.
 //!
 //! A path whose audio is converted has a second muxer for that (`converted`). A path with `renditions` has one for each
-//! member of its group that is requested (`aligned`, `groups`).
+//! member of its group that is requested (`aligned`, `groups`). Captions have one too, which needs only the marks.
 //!
 //! All nodes serve the same playlists. A new muxer adopts another node's window, fetches the bodies and appends its own
 //! segments. Segments lost in transit are fetched too (`peers`, `fetch`, `responder`).
@@ -41,6 +41,7 @@ use weft_media::convert;
 use weft_media::convert::converted_tracks;
 use weft_proto::hls::{GroupMember, MediaFile, Rendition, Variant, WindowLimits, left_out, renditions};
 use weft_proto::id::PathName;
+use weft_proto::media::message::names;
 use weft_proto::media::{Codec, Tracks, VideoSet};
 use weft_serve::io::worker::Worker;
 use weft_serve::session::Services;
@@ -172,7 +173,8 @@ impl Muxers {
     }
 
     async fn later_rest_of_peers(&self, key: &MuxerKey) -> Option<EndedMuxer> {
-        let (fabric, config) = (&self.services.fabric, self.config.load_full());
+        let fabric = &self.services.fabric;
+        let config = self.config_for(key);
         let peers = PeerClient::new(fabric.clone(), key, config.variant, config.segment_bytes_max);
         let (PeerWindow { renditions, snapshot }, age) = peers.ended_window().await?;
         if self.ended_for(key).is_some_and(|own| own < age + END_SPREAD_MAX) {
@@ -219,6 +221,21 @@ impl Muxers {
         self.config.store(Arc::new(config));
     }
 
+    /// The settings of a new muxer. Those for WebVTT are the same whatever the media's are.
+    fn config_for(&self, key: &MuxerKey) -> Arc<MuxerConfig> {
+        let config = self.config.load_full();
+        if key.output != MuxerOutput::Captions {
+            return config;
+        }
+        // Its segments stand alone, as those of MPEG-TS do.
+        Arc::new(MuxerConfig { variant: Variant::Mpegts, directory: None, ..MuxerConfig::clone(&config) })
+    }
+
+    /// Whether a path carries captions, and so has a rendition for them.
+    pub(crate) fn has_captions(&self, path: &PathName) -> bool {
+        self.services.config.load().data_names(path).iter().any(|name| name == names::CAPTIONS)
+    }
+
     /// Whether a path has `useAbsoluteTimestamp`.
     fn uses_capture_time(&self, path: &PathName) -> bool {
         self.services.config.load().path(path).is_some_and(|(_, path)| path.uses_capture_time)
@@ -250,9 +267,10 @@ impl Muxers {
             return Ok(muxer);
         }
         let (fabric, path) = (&self.services.fabric, &key.path);
-        let config = self.config.load_full();
+        let config = self.config_for(key);
         let variant = config.variant;
         let aligned = match key.output {
+            MuxerOutput::Captions if !self.has_captions(path) => return Err(OpenError::NoMember),
             MuxerOutput::Member(_) if variant == Variant::Mpegts => return Err(OpenError::NoMember),
             MuxerOutput::Member(member @ (GroupMember::Track(_) | GroupMember::Path(_))) => {
                 Some(AlignedVideo::open(self.clone(), worker, path, member, config.segment_bytes_max).await?)
@@ -278,6 +296,7 @@ impl Muxers {
             }
             MuxerOutput::Mute => Vec::new(),
             MuxerOutput::Converted => vec![Rendition::Converted],
+            MuxerOutput::Captions => vec![Rendition::Captions],
             MuxerOutput::Member(GroupMember::Audio(index)) if usize::from(index) >= tracks.len() => {
                 return Err(OpenError::NoMember);
             }
@@ -324,6 +343,7 @@ impl Muxers {
         match key.member() {
             Some(GroupMember::Track(track)) => VideoSet::only(track),
             Some(_) => VideoSet::NONE,
+            None if key.output == MuxerOutput::Captions => VideoSet::NONE,
             None if self.services.renditions_of(&key.path).is_empty() => VideoSet::ALL,
             None => VideoSet::only(0),
         }
@@ -387,7 +407,11 @@ pub(crate) const fn session_info() -> SessionInfo {
 fn log_start(key: &MuxerKey, variant: Variant, tracks: &Tracks) {
     let (path, member) = (&key.path, key.member().map(tracing::field::display));
     tracing::info!(%path, ?variant, converted = key.is_converted(), member, "HLS muxer started");
-    let out = if key.member().is_some() { Vec::new() } else { left_out(variant, tracks) };
+    let out = if key.member().is_some() || key.output == MuxerOutput::Captions {
+        Vec::new()
+    } else {
+        left_out(variant, tracks)
+    };
     if !out.is_empty() {
         let hint = hint_if_without_video(tracks, |_, track| variant.carries(&track.codec));
         let tracks = labels(out.iter().map(|(_, track)| track.codec.label()));

@@ -10,11 +10,12 @@ use std::time::Duration;
 use tracing::{info, warn};
 use weft_cluster::Subscription;
 use weft_cluster::path::EndReason;
-use weft_cluster::stream::{DateQueue, Delivery, Entry};
+use weft_cluster::stream::{DateQueue, Entry};
 use weft_cluster::task::spawn_local;
-use weft_proto::hls::{Segmenter, SegmenterEvent, SegmenterInput, Variant};
+use weft_proto::hls::{SegmentMessage, Segmenter, SegmenterEvent, SegmenterInput};
 use weft_proto::media::marks::Zero;
-use weft_proto::media::{DateState, Marks, Payload};
+use weft_proto::media::{DateState, Marks};
+use weft_proto::ts::MessageStreams;
 use weft_serve::data::live_event_boxes;
 use weft_serve::io::worker::{ReaderWaker, Worker};
 
@@ -58,10 +59,7 @@ pub(super) async fn run(
     worker: Rc<Worker>,
 ) {
     // The segmenter omits covered audio, but must learn of a loss before it.
-    let mut subscription = subscription.with_covered_audio();
-    if config.variant != Variant::Mpegts && aligned.is_none() {
-        subscription = subscription.with_messages();
-    }
+    let mut subscription = subscription.with_covered_audio().with_messages();
     let segmenter = match aligned {
         Some(_) => Segmenter::new(config.variant, Vec::new(), usize::MAX),
         None => Segmenter::new(config.variant, muxer.renditions().to_vec(), config.segment_bytes_max),
@@ -79,6 +77,8 @@ pub(super) async fn run(
     let begun = clock.now();
     let (why, rests) = loop {
         let uses_capture_time = muxers.uses_capture_time(muxer.path());
+        let streams = MessageStreams::of_names(muxers.services.config.load().data_names(muxer.path()));
+        pipeline.segmenter.set_message_streams(streams);
         feed(&muxer, &mut subscription, &mut pipeline, uses_capture_time).await;
         if muxer.is_settling() && clock.now().since(begun) > SETTLE_TIMEOUT {
             muxer.settle();
@@ -173,7 +173,7 @@ async fn feed(
             merger.iter_mut().for_each(AudioMerger::discard);
             aligned.iter_mut().for_each(AlignedVideo::lost);
         }
-        let entries = dated(dates, batch.drain(..).map(with_event_boxes)).into_iter();
+        let entries = dated(dates, batch.drain(..).map(|delivery| delivery.entry)).into_iter();
         match merger {
             Some(merger) => {
                 merger.uses_capture_time = uses_capture_time;
@@ -181,7 +181,7 @@ async fn feed(
             }
             None => entries.for_each(|entry| {
                 let input = input_of(&entry, uses_capture_time, segmenter, &mut cuts);
-                segmenter.push(&input, &mut cuts);
+                push(&entry, &input, segmenter, &mut cuts);
                 aligned.iter_mut().for_each(|aligned| aligned.push(&entry));
             }),
         }
@@ -204,13 +204,19 @@ async fn feed(
     }
 }
 
-/// Replaces the payload of a message with its boxes, as the segmenter expects.
-fn with_event_boxes(mut delivery: Delivery) -> Arc<Entry> {
-    if delivery.entry.unit.is_message() {
-        let boxes = live_event_boxes(&delivery.entry, None);
-        Arc::make_mut(&mut delivery.entry).unit.payload = Payload::from_frames(boxes);
+/// Passes an entry to the segmenter, as its media or as its message.
+pub(super) fn push(
+    entry: &Entry,
+    input: &SegmenterInput<'_>,
+    segmenter: &mut Segmenter,
+    cuts: &mut Vec<SegmenterEvent>,
+) {
+    if !entry.unit.is_message() {
+        segmenter.push(input, cuts);
+    } else if let Some(placed) = entry.placed_message() {
+        let event_boxes = live_event_boxes(entry, &placed);
+        segmenter.push_message(input, SegmentMessage { placed, event_boxes }, cuts);
     }
-    delivery.entry
 }
 
 /// Holds the first entries of a path until its burst has been dated back, because a listed date cannot be changed.

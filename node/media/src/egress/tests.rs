@@ -134,7 +134,7 @@ fn mux_all<'a>(reader: &mut TsReader, deliveries: impl IntoIterator<Item = &'a D
 #[actix::test]
 async fn late_ts_reader_rejoins_the_shared_packets() {
     let ((subscription, all), egresses) = (delivered_for_ts(&[10_000; 60]).await, TsEgresses::default());
-    let [mut first, mut late] = [(); 2].map(|()| egresses.reader(subscription.stream()));
+    let [mut first, mut late] = [(); 2].map(|()| egresses.reader(subscription.stream(), Default::default()));
     let (shared, again) = (mux_all(&mut first, &all), mux_all(&mut late, &all));
     assert_eq!(shared, again);
     assert_ne!(shared[0].as_ptr(), again[0].as_ptr(), "old packets are freed");
@@ -144,7 +144,7 @@ async fn late_ts_reader_rejoins_the_shared_packets() {
 #[actix::test]
 async fn ts_reader_that_skips_has_tables_and_no_counter_jump() {
     let ((subscription, all), egresses) = (delivered_for_ts(&[1_000; 20]).await, TsEgresses::default());
-    let [mut first, mut skipping] = [(); 2].map(|()| egresses.reader(subscription.stream()));
+    let [mut first, mut skipping] = [(); 2].map(|()| egresses.reader(subscription.stream(), Default::default()));
     mux_all(&mut first, &all);
     let bytes = mux_all(&mut skipping, all.iter().skip(1).step_by(2)).concat();
     assert_eq!(bytes[..3], [0x47, 0x40, 0], "starts with the PAT");

@@ -2,7 +2,7 @@
 //!
 //! The first reader to reach a unit muxes it. A reader that joins gets older units, or other timestamps, from a muxer
 //! of its own. That one takes its continuity counters from the shared muxer's record, so the reader later continues
-//! with the shared bytes unchanged.
+//! with the shared bytes unchanged. Each reader writes its own packets of timed data, which have their own PIDs.
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::{Arc, Weak};
@@ -11,8 +11,9 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use weft_cluster::stream::{Delivery, Entry, Stream, StreamKey};
 use weft_proto::id::Position;
-use weft_proto::media::{Kind, Tracks, Unit};
-use weft_proto::ts::{PACKET_BYTES, TsContinuity, TsMuxer, TsRenumberer};
+use weft_proto::id3;
+use weft_proto::media::{Kind, PlacedMessage, TimedMessage, Tracks, Unit};
+use weft_proto::ts::{MessageStreams, MessageWriter, PACKET_BYTES, TsContinuity, TsMuxer, TsRenumberer};
 
 use super::worker_cache::{EgressId, WorkerCache};
 
@@ -30,11 +31,25 @@ const EARLIER_MAX: usize = 4;
 /// The interval of the tables, in microseconds.
 const TABLES_INTERVAL: u64 = 100_000;
 
-/// A node's transport streams, one per stream. Each lives as long as a reader holds it.
+/// The description of the ID3 frames that have a message as JSON.
+const JSON_DESCRIPTION: &str = "weft";
+
+/// The timed data that a reader gets.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct TsMessages {
+    /// The program's streams for it.
+    pub streams: MessageStreams,
+    /// If set, every message also becomes an ID3 tag with this text.
+    pub to_json: Option<fn(&TimedMessage) -> String>,
+}
+
+/// A node's transport streams, one per stream and set of message streams. Each lives as long as a reader holds it.
 #[derive(Debug, Default)]
 pub struct TsEgresses {
-    streams: Mutex<HashMap<StreamKey, Weak<Mutex<SharedTs>>>>,
+    streams: Mutex<HashMap<ProgramKey, Weak<Mutex<SharedTs>>>>,
 }
+
+type ProgramKey = (StreamKey, MessageStreams);
 
 /// One reader's transport stream.
 #[derive(Debug)]
@@ -44,6 +59,8 @@ pub struct TsReader {
     own: TsProgram,
     renumberer: TsRenumberer,
     has_tables: bool,
+    messages: MessageWriter,
+    to_json: Option<fn(&TimedMessage) -> String>,
 }
 
 #[derive(Debug, Default)]
@@ -73,36 +90,48 @@ struct TsProgram {
     muxer: Option<TsMuxer>,
     /// The position of the only audio track to carry.
     audio_index: Option<usize>,
+    message_streams: MessageStreams,
 }
 
 impl TsEgresses {
     /// Adds a reader to a stream.
-    pub fn reader(&self, stream: &Stream) -> TsReader {
+    pub fn reader(&self, stream: &Stream, messages: TsMessages) -> TsReader {
+        let key = (stream.key(), messages.streams);
         let mut streams = self.streams.lock();
-        let shared = streams.get(&stream.key()).and_then(Weak::upgrade).unwrap_or_else(|| {
+        let shared = streams.get(&key).and_then(Weak::upgrade).unwrap_or_else(|| {
             streams.retain(|_, shared| shared.strong_count() > 0);
-            let shared = Arc::default();
-            streams.insert(stream.key(), Arc::downgrade(&shared));
+            let shared = SharedTs::new(None, messages.streams);
+            streams.insert(key, Arc::downgrade(&shared));
             shared
         });
-        TsReader::new(shared)
+        TsReader::new(shared, messages)
     }
 }
 
 impl TsReader {
-    fn new(shared: Arc<Mutex<SharedTs>>) -> Self {
+    fn new(shared: Arc<Mutex<SharedTs>>, TsMessages { streams, to_json }: TsMessages) -> Self {
         let egress = shared.lock().id;
-        Self { egress, shared, own: TsProgram::default(), renumberer: TsRenumberer::default(), has_tables: false }
+        Self {
+            egress,
+            shared,
+            own: TsProgram::default(),
+            renumberer: TsRenumberer::default(),
+            has_tables: false,
+            messages: MessageWriter::new(streams),
+            to_json,
+        }
     }
 
     /// Creates a reader with a muxer of its own, for a program that has only the audio track at this position.
-    pub fn with_one_audio_track(index: usize) -> Self {
-        let program = TsProgram { audio_index: Some(index), ..TsProgram::default() };
-        Self::new(Arc::new(Mutex::new(SharedTs { program, ..SharedTs::default() })))
+    pub fn with_one_audio_track(index: usize, messages: TsMessages) -> Self {
+        Self::new(SharedTs::new(Some(index), messages.streams), messages)
     }
 
     /// The packets of a unit; `None` if MPEG-TS cannot carry its track.
     pub fn packets(&mut self, delivery: &Delivery) -> Option<Bytes> {
+        if delivery.entry.unit.is_message() {
+            return self.message_packets(&delivery.message()?);
+        }
         let (muxed, shared) = self.find_or_mux(&delivery.entry);
         let has_tables = muxed.is_some_and(|muxed| muxed.has_tables);
         let is_retimed = delivery.squeeze.is_some();
@@ -115,6 +144,19 @@ impl TsReader {
         };
         self.has_tables = true;
         Some(self.renumberer.pass(packets))
+    }
+
+    fn message_packets(&mut self, PlacedMessage { message, micros }: &PlacedMessage) -> Option<Bytes> {
+        // A demuxer would not know their PIDs yet.
+        if !self.has_tables {
+            return None;
+        }
+        let mut out = Vec::new();
+        self.messages.write(&message.content, *micros, &mut out);
+        if let Some(to_json) = self.to_json {
+            self.messages.write_tag(&id3::text_tag(JSON_DESCRIPTION, &to_json(message)), *micros, &mut out);
+        }
+        (!out.is_empty()).then(|| out.into())
     }
 
     /// Asks this worker's cache, and then the shared muxer.
@@ -149,6 +191,11 @@ impl TsReader {
 }
 
 impl SharedTs {
+    fn new(audio_index: Option<usize>, message_streams: MessageStreams) -> Arc<Mutex<Self>> {
+        let program = TsProgram { audio_index, message_streams, ..TsProgram::default() };
+        Arc::new(Mutex::new(Self { program, ..Self::default() }))
+    }
+
     /// Returns the record of a unit, unless it was passed over, and its packets if they are still there.
     fn find_or_mux(&mut self, entry: &Entry) -> (Option<MuxedUnit>, Option<Arc<Bytes>>) {
         if self.remembered.back().is_none_or(|last| last.position < entry.position) {
@@ -215,7 +262,8 @@ impl TsProgram {
                 sorted.retain(|(_, track)| track.kind() != Kind::Audio || positions.next() == Some(index));
             }
             sorted.sort_by_key(|(_, track)| (track.kind() != Kind::Video, track.kind() != Kind::Audio));
-            let mut next = TsMuxer::tagged(sorted, |id| tracks.tags(id));
+            let mut next =
+                TsMuxer::tagged(sorted, |id| tracks.tags(id)).map(|muxer| muxer.with_messages(self.message_streams));
             if let Some((next, old)) = next.as_mut().zip(self.muxer.as_ref()) {
                 next.continue_from(old);
             }

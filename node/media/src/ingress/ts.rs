@@ -141,8 +141,11 @@ impl TsIngress {
             self.publish(found.taken)?;
         }
         self.flush(batch_at)?;
-        if let (dropped @ 1.., Some(publication)) = (self.demuxer.take_dropped(), &mut self.publication) {
-            publication.lose(dropped);
+        if let Some(publication) = &mut self.publication {
+            self.demuxer.take_messages().into_iter().for_each(|message| publication.push_message(message));
+            if let dropped @ 1.. = self.demuxer.take_dropped() {
+                publication.lose(dropped);
+            }
         }
         Ok(None)
     }

@@ -115,7 +115,7 @@ async fn transcode(
     let join = Join { from: Start::Live, times: Times::True, pace: None };
     // This reader takes the other tracks, and keeps the video coming while no process runs.
     let mut original = match handle.and_then(|it| fabric.subscribe_to(Arc::new(it), VideoSet::only(0), join, &waker)) {
-        Ok(subscription) => subscription.with_covered_audio(),
+        Ok(subscription) => subscription.with_covered_audio().with_messages(),
         Err(error) => return error.to_string(),
     };
     let ((frames, mut encoded), plan) = (mpsc::channel(16), plans.borrow().clone());

@@ -1,4 +1,4 @@
-//! Publishes one output: the video from its current process, and the original's other tracks in step with it.
+//! Publishes one output: the video from its current process, and the original's other tracks and messages in step with it.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -7,7 +7,7 @@ use weft_cluster::Publication;
 use weft_cluster::stream::{Entry, Replaced, Stream};
 use weft_config::transcode::TranscodeProfile;
 use weft_proto::id::Position;
-use weft_proto::media::{Codec, Kind, Track, TrackId, TrackTags, Tracks, Unit};
+use weft_proto::media::{Codec, Kind, TimedMessage, Track, TrackId, TrackTags, Tracks, Unit};
 use weft_proto::time::ClockRate;
 
 use super::run::OutputFrame;
@@ -32,6 +32,8 @@ pub(super) struct Output {
     /// The original's tracks, as the publication has them.
     original: Tracks,
     waiting: VecDeque<Arc<Entry>>,
+    /// The messages that follow the staged units.
+    staged_messages: Vec<TimedMessage>,
     /// The last entry that came with the backlog.
     copied: Option<Position>,
     /// The first frames. They are published together, so that readers start at their end.
@@ -49,6 +51,7 @@ impl Output {
             codec: None,
             original,
             waiting: VecDeque::new(),
+            staged_messages: Vec::new(),
             copied: None,
             backlog: Vec::new(),
         }
@@ -112,7 +115,9 @@ impl Output {
     fn stage_video(&mut self, OutputFrame { unit, codec, .. }: OutputFrame) -> Result<(), Replaced> {
         let micros = ClockRate::VIDEO.to_micros(unit.pts);
         if self.codec.is_none() {
-            self.waiting.retain(|entry| entry.dts_micros > micros);
+            // Audio of the first frame's time began before it, but a message of that time describes it.
+            self.waiting
+                .retain(|entry| entry.dts_micros > micros || entry.dts_micros == micros && entry.unit.is_message());
         }
         self.last_ticks = Some(unit.pts);
         if self.codec.replace(codec.clone()).is_some_and(|known| known != codec) {
@@ -143,6 +148,10 @@ impl Output {
     fn release(&mut self, until_micros: i64) -> Result<(), Replaced> {
         while self.waiting.front().is_some_and(|it| it.dts_micros <= until_micros) {
             let Some(entry) = self.waiting.pop_front() else { break };
+            if entry.unit.is_message() {
+                self.staged_messages.extend(entry.message());
+                continue;
+            }
             if !entry.tracks.is_same_list(&self.original) {
                 self.original = entry.tracks.clone();
                 self.update_tracks()?;
@@ -155,7 +164,10 @@ impl Output {
     }
 
     fn flush(&mut self) -> Result<(), Replaced> {
-        self.publication.as_mut().map_or(Ok(()), Publication::flush)
+        let Some(publication) = &mut self.publication else { return Ok(()) };
+        publication.flush()?;
+        self.staged_messages.drain(..).for_each(|message| publication.copy_message(&message));
+        Ok(())
     }
 
     fn update_tracks(&mut self) -> Result<(), Replaced> {

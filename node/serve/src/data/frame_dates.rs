@@ -1,9 +1,9 @@
 //! Tells a reader the dates of its frames, whose timestamps may be compressed or shifted.
 
 use weft_cluster::stream::{Delivery, Entry};
-use weft_proto::query::parameter;
 use weft_proto::time::WallClock;
 
+use super::asks_for_data;
 use super::json::date_text;
 
 /// A client counts on from the last date, until that is wrong by more than this.
@@ -25,7 +25,7 @@ pub struct FrameDates {
 impl FrameDates {
     /// Creates it if the URL has `data=1`.
     pub fn of_query(query: &str) -> Option<Self> {
-        (parameter(query, "data") == Some("1")).then(Self::default)
+        asks_for_data(query).then(Self::default)
     }
 
     /// Returns the date of a frame, unless the client can derive it. `own_micros` is its time as the client sees it.

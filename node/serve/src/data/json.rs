@@ -9,11 +9,13 @@ use serde_json::value::{RawValue, to_raw_value};
 use weft_base::clock::{from_unix_micros, rfc3339};
 use weft_cluster::limits::{MESSAGE_BYTES_PER_SECOND_MAX, MESSAGES_PER_SECOND_MAX};
 use weft_cluster::stream::PostedMessage;
+use weft_proto::id3;
 use weft_proto::media::message::names;
 use weft_proto::media::{MessageContent, MessageFormat, TimedMessage};
 use weft_proto::misb::UasPosition;
 use weft_proto::query::query_value;
 use weft_proto::time::{WallClock, parse_iso8601};
+use weft_proto::ts::{Splice, SpliceRole};
 
 /// A message as it is posted and read.
 #[derive(Debug, Serialize, Deserialize)]
@@ -45,6 +47,14 @@ struct PositionJson {
     heading: Option<f64>,
     frame_center_latitude: Option<f64>,
     frame_center_longitude: Option<f64>,
+}
+
+/// `data` for SCTE-35.
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct SpliceJson {
+    splice: &'static str,
+    event_id: Option<u32>,
 }
 
 /// The names in `?name=`, or all of them.
@@ -82,8 +92,8 @@ impl MessageJson {
             micros.map(Duration::from_micros).ok_or("`duration` must not be negative")
         });
         let (format, payload) = match (self.data, self.base64) {
-            // KLV that was read has both, and can be posted again.
-            (Some(_), Some(_)) if self.name != names::KLV => {
+            // KLV and SCTE-35 that were read have both, and can be posted again.
+            (Some(_), Some(_)) if ![names::KLV, names::SCTE35].contains(&&*self.name) => {
                 return Err("a message has `data` or `base64`, but not both".to_owned());
             }
             (data, _) if self.name == names::CAPTIONS => {
@@ -94,11 +104,9 @@ impl MessageJson {
             (Some(data), None) => (MessageFormat::Json, data.get().into()),
             (None, None) => return Err("a message needs `data` or `base64`".to_owned()),
         };
-        let content = MessageContent {
-            duration: duration.transpose()?,
-            language: self.language,
-            ..MessageContent::new(&self.name, format, payload)
-        };
+        let plain = checked(MessageContent::new(&self.name, format, payload))?;
+        let duration = duration.transpose()?.or(plain.duration);
+        let content = MessageContent { duration, language: self.language, ..plain };
         Ok(PostedMessage { date: date.transpose()?, content })
     }
 
@@ -110,6 +118,9 @@ impl MessageJson {
             // JSON has line breaks only as white space. It is checked again, because it may come from a file or an edge.
             MessageFormat::Json => RawValue::from_string(text().replace(['\r', '\n'], " ")).ok(),
             MessageFormat::Text => to_raw_value(&text()).ok(),
+            MessageFormat::Binary if let Some(splice) = Splice::of_message(content) => {
+                to_raw_value(&SpliceJson::of(&splice)).ok()
+            }
             MessageFormat::Binary => {
                 UasPosition::parse(payload).and_then(|it| to_raw_value(&PositionJson::of(it)).ok())
             }
@@ -123,6 +134,30 @@ impl MessageJson {
             data,
         };
         serde_json::to_string(&json).unwrap_or_default()
+    }
+}
+
+/// Refuses what players and splicers could not read, although its name promises it.
+fn checked(content: MessageContent) -> Result<MessageContent, &'static str> {
+    match content.name.as_str() {
+        names::SCTE35 => {
+            let (_, cue) = Splice::message(content.payload)
+                .ok_or("`scte35` needs `base64` with one whole cue of SCTE 35 and a valid checksum")?;
+            Ok(cue)
+        }
+        names::ID3 if !id3::has_tag(&content.payload) => Err("`id3` needs `base64` with a whole ID3 tag"),
+        _ => Ok(content),
+    }
+}
+
+impl SpliceJson {
+    const fn of(splice: &Splice) -> Self {
+        let role = match splice.role {
+            SpliceRole::Out => "out",
+            SpliceRole::In => "in",
+            SpliceRole::Other => "other",
+        };
+        Self { splice: role, event_id: splice.event_id }
     }
 }
 
@@ -176,6 +211,10 @@ mod tests {
             r#"{"name":"a","date":"2027-01-02T03:04:05.000006Z","data":{"z":12345678901234567890123,"a":1.10}}"#,
             r#"{"name":"a","date":"2027-01-02T03:04:05Z","data":null}"#,
             r#"{"name":"a","date":"2027-01-02T03:04:05Z","base64":"AP8="}"#,
+            concat!(
+                r#"{"name":"scte35","date":"2027-01-02T03:04:05Z","data":{"splice":"in","eventId":1207959694},"#,
+                r#""base64":"/DAvAAAAAAAA///wBQb+dGKQoAAZAhdDVUVJSAAAjn+fCAgAAAAALKChijUCAKnMZ1g="}"#
+            ),
             r#"{"name":"captions","date":"2027-01-02T03:04:05Z","duration":2.3,"language":"de","data":"<b>\n\nä"}"#,
         ] {
             assert_eq!(echo(line).unwrap(), [line]);
@@ -203,6 +242,8 @@ mod tests {
             (r#"{"name":"a","data":1,"duration":-1}"#, "`duration`"),
             (r#"{"name":"a","base64":"!"}"#, "`base64`"),
             (r#"{"name":"captions","data":{}}"#, "a string"),
+            (r#"{"name":"scte35","data":{"splice":"out"}}"#, "SCTE 35"),
+            (r#"{"name":"id3","base64":"SUQz"}"#, "ID3 tag"),
         ] {
             let error = echo(body).unwrap_err();
             assert!(error.contains(word), "{body}: {error}");

@@ -24,6 +24,7 @@ use weft_proto::time::Now;
 use super::status::ForwardStatus;
 use super::tracks::TrackRules;
 use super::{ForwardClient, ForwardEnd, LinkReport};
+use crate::data::DataForms;
 use crate::io::worker::Worker;
 use crate::io::worker::tcp::WriteQueue;
 use crate::pull::Dialer;
@@ -46,6 +47,8 @@ pub struct ForwardContext {
     pub destination: Destination,
     /// The tracks of the subscription to send. There is at least one.
     pub tracks: Vec<TrackId>,
+    /// The forms in which the destination gets timed data.
+    pub data_forms: DataForms,
     /// The configuration when the attempt began.
     pub config: Arc<Config>,
     /// The node's clock.
@@ -142,7 +145,11 @@ impl ForwardContext {
 
     /// Creates the muxer for a destination that takes MPEG-TS.
     pub fn ts_reader(&self, egresses: &TsEgresses, subscription: &Subscription) -> TsReader {
-        self.audio_index.map_or_else(|| egresses.reader(subscription.stream()), TsReader::with_one_audio_track)
+        let messages = self.data_forms.in_transport_stream();
+        match self.audio_index {
+            Some(index) => TsReader::with_one_audio_track(index, messages),
+            None => egresses.reader(subscription.stream(), messages),
+        }
     }
 
     /// Records that the destination refuses an audio codec. Fails if another connection could try a different one.

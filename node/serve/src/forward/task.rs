@@ -19,6 +19,7 @@ use super::context::audio_index;
 use super::status::ForwardStatus;
 use super::tracks::{TrackPlan, TrackRules};
 use super::{ForwardClient, ForwardContext, ForwardEnd};
+use crate::data::DataForms;
 use crate::io::worker::Worker;
 use crate::pull::labels;
 use crate::retry::{ReconnectBackoff, redact, without_errno};
@@ -124,11 +125,16 @@ impl ForwardTask {
         let audio_index = is_filtered.then(|| audio_index(subscription.tracks(), &tracks).unwrap_or(0));
         let subscription = subscription.relying_on(tracks.iter().copied()).tolerating(self.client.tolerance());
         let subscription = subscription.holding_backlog(config.write_timeout);
+        let query = self.url.split_once('?').map_or("", |(_, query)| query);
+        let permit = self.services.unchecked_permit(self.status.path.clone(), "", "");
+        let subscription =
+            self.services.viewer(&permit, session_info()).with_messages(subscription, worker.gate()).await;
         let forward = ForwardContext {
             path: self.status.path.clone(),
             url: self.url.clone(),
             destination: self.status.destination.clone(),
             tracks,
+            data_forms: DataForms::new(config.data_names(&self.status.path), query),
             config,
             clock: self.services.fabric.clock(),
             worker: worker.clone(),
@@ -148,8 +154,7 @@ impl ForwardTask {
 
     /// Opens the subscription. A forward is no viewer: no limit applies to it, and it starts no source but its rendition's.
     async fn subscribe(&self, worker: &Worker) -> Result<Subscription, SubscribeError> {
-        let identity = Identity { user: String::new(), address: None };
-        let info = SessionInfo { kind: super::READER_KIND, id: String::new(), identity };
+        let info = session_info();
         let join = Join { from: Start::NewestGroup, times: Times::True, pace: Some(BURST_BYTES_PER_SECOND) };
         let (Services { fabric, renditions, config, .. }, path) = (&*self.services, &self.status.path);
         let named = self.status.destination.video.as_ref().and_then(|entry| config.load().rendition(path, entry));
@@ -186,6 +191,14 @@ impl ForwardTask {
         if !labels.is_empty() {
             self.status.warn(&format!("forward skips tracks that its protocol cannot carry: {}", labels.join(", ")));
         }
+    }
+}
+
+const fn session_info() -> SessionInfo {
+    SessionInfo {
+        kind: super::READER_KIND,
+        id: String::new(),
+        identity: Identity { user: String::new(), address: None },
     }
 }
 

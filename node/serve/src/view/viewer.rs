@@ -12,6 +12,7 @@ use weft_proto::query::parameter;
 
 use super::catalog::ReadTarget;
 use super::choose::{self, CodecSupport, FixedChoice};
+use crate::data::DataForms;
 use crate::session::Services;
 use crate::session::permit::{Permit, Refusal};
 
@@ -41,8 +42,8 @@ impl Services {
 }
 
 impl Viewer<'_> {
-    /// Subscribes to the rendition that the query names, or else to the best one that the client plays. The other
-    /// methods are its steps, for protocols that take them separately.
+    /// Subscribes to the rendition that the query names, or else to the best one that the client plays, and to the path's
+    /// messages. The other methods are its steps, for protocols that take them separately.
     pub async fn subscribe<S: Into<CodecSupport>>(
         &self,
         start: (Join, &Arc<WorkerWaker>),
@@ -54,7 +55,7 @@ impl Viewer<'_> {
         }
         let accepts = |track: &Track| support(track).into() > CodecSupport::No;
         let subscription = self.read(self.attend(&target).await?, &target, start, accepts).await?;
-        Ok(self.list(subscription, &target))
+        Ok(self.list(self.with_messages(subscription, start.1).await, &target))
     }
 
     /// Subscribes to the path's timed data, for which no relay needs to carry video.
@@ -68,10 +69,30 @@ impl Viewer<'_> {
     /// The same for a viewer that is counted already. Returns `None` if the path has no timed data.
     pub async fn subscribe_beside(&self, waker: &Arc<WorkerWaker>) -> Option<Subscription> {
         let path = &self.permit.path;
-        self.services.config.load().path(path).filter(|(_, path)| !path.data_names.is_empty())?;
+        if self.services.config.load().data_names(path).is_empty() {
+            return None;
+        }
         let handle =
             self.services.fabric.register(path.clone(), self.info.clone(), ReaderRole::Internal, VideoSet::NONE);
         self.read_data(Arc::new(handle.await.ok()?), waker).ok()
+    }
+
+    /// Gives a subscription to any rendition the messages of the requested path.
+    pub async fn with_messages(&self, subscription: Subscription, waker: &Arc<WorkerWaker>) -> Subscription {
+        let read = subscription.stream().path();
+        let is_copy = read.split_transcoded().is_some_and(|(original, _)| original == self.permit.path);
+        if *read == self.permit.path || is_copy {
+            return subscription.with_messages();
+        }
+        match Box::pin(self.subscribe_beside(waker)).await {
+            Some(messages) => subscription.with_messages_of(messages),
+            None => subscription,
+        }
+    }
+
+    /// The forms in which it gets them, if its protocol is not made for them.
+    pub fn data_forms(&self) -> DataForms {
+        DataForms::new(self.services.config.load().data_names(&self.permit.path), &self.permit.query)
     }
 
     fn read_data(&self, handle: Arc<ReaderHandle>, waker: &Arc<WorkerWaker>) -> Result<Subscription, SubscribeError> {

@@ -7,6 +7,7 @@ use weft_cluster::stream::{Delivery, StreamKey};
 use weft_proto::media::{Codec, Kind, Payload, Track, TrackId, Unit};
 use weft_proto::rtmp::message::kind;
 use weft_proto::rtmp::tag::{TagFormat, on_metadata, write_config, write_unit};
+use weft_serve::data::{DataForms, ScriptData};
 
 use super::format::{BodyCache, BodyKey, StreamWriter};
 use super::reader::MuxedBatch;
@@ -25,15 +26,28 @@ pub(super) struct FlvWriter {
     /// The bytes before the next tag: the file's header, or the size of the last tag.
     pending: BytesMut,
     zero_millis: Option<i64>,
+    data_forms: DataForms,
 }
 
 impl FlvWriter {
-    pub(super) fn new(stream: StreamKey, tracks: &[(TrackId, &Track)], bodies: Rc<BodyCache>) -> Self {
+    pub(super) fn new(
+        stream: StreamKey,
+        tracks: &[(TrackId, &Track)],
+        bodies: Rc<BodyCache>,
+        data_forms: DataForms,
+    ) -> Self {
         // Players wait for every track that the header announces.
         let flags = tracks.iter().map(|(_, track)| if track.kind() == Kind::Video { 1 } else { 4 }).sum();
         let mut pending = BytesMut::from(&[b'F', b'L', b'V', 1, flags, 0, 0, 0, 9, 0, 0, 0, 0][..]);
         put_tag(&mut pending, kind::DATA, 0, &on_metadata(tracks.iter().map(|(_, track)| (TagFormat::First, *track))));
-        Self { stream, bodies, tracks: tracks.iter().map(|(id, _)| (*id, None)).collect(), pending, zero_millis: None }
+        Self {
+            stream,
+            bodies,
+            tracks: tracks.iter().map(|(id, _)| (*id, None)).collect(),
+            pending,
+            zero_millis: None,
+            data_forms,
+        }
     }
 
     /// The media of a unit's tag, and the tag's size after it.
@@ -55,8 +69,7 @@ impl StreamWriter for FlvWriter {
             return;
         };
         let (rate, tag_kind) = (track.clock_rate, if track.kind() == Kind::Video { kind::VIDEO } else { kind::AUDIO });
-        let [dts, pts] =
-            [delivery.dts(rate), delivery.pts(rate)].map(|it| (rate.to_micros(it) + 500).div_euclid(1_000));
+        let [dts, pts] = [delivery.dts(rate), delivery.pts(rate)].map(|it| millis_of(rate.to_micros(it)));
         let timestamp = (dts - *self.zero_millis.get_or_insert(dts)).max(0) as u32;
         let mut head = BytesMut::new();
         if sent.as_ref() != Some(&track.codec) {
@@ -76,6 +89,22 @@ impl StreamWriter for FlvWriter {
         self.pending.put_slice(&head[..layout.head_bytes]);
         out.pieces.extend([self.pending.split().freeze(), media]);
     }
+
+    fn write_message(&mut self, delivery: &Delivery, out: &mut MuxedBatch) {
+        let (Some(zero), Some(ScriptData { micros, bodies })) =
+            (self.zero_millis, self.data_forms.script_data(delivery))
+        else {
+            return;
+        };
+        for body in bodies {
+            put_tag(&mut self.pending, kind::DATA, (millis_of(micros) - zero).max(0) as u32, &body);
+            out.pieces.push(self.pending.split().freeze());
+        }
+    }
+}
+
+const fn millis_of(micros: i64) -> i64 {
+    micros.saturating_add(500).div_euclid(1_000)
 }
 
 fn put_tag_header(out: &mut BytesMut, tag_kind: u8, timestamp: u32, bytes: usize) {

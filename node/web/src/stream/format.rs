@@ -15,7 +15,7 @@ use weft_proto::media::{Codec, Kind, Track, TrackId, Tracks};
 use weft_proto::query::parameter;
 use weft_proto::rtmp::tag::codec_support;
 use weft_proto::{opaque, ts};
-use weft_serve::data::FrameDates;
+use weft_serve::data::{DataForms, FrameDates};
 use weft_serve::http::ErrorCode;
 use weft_serve::pull::labels;
 use weft_serve::session::registry::SessionRecord;
@@ -197,6 +197,7 @@ impl<'a> TrackChoice<'a> {
         subscription: Subscription,
         port: &WebPort,
         record: &SessionRecord,
+        data_forms: DataForms,
     ) -> Result<(Subscription, Box<dyn StreamWriter>), WebError> {
         let tracks = subscription.tracks().clone();
         let taken = || tracks.iter().filter(|(_, track)| self.accepts(track));
@@ -218,21 +219,26 @@ impl<'a> TrackChoice<'a> {
         }
         let (key, bodies) = (subscription.key(), port.bodies.get());
         let writer: Box<dyn StreamWriter> = match self.format {
-            Container::Flv => Box::new(FlvWriter::new(key, &chosen, bodies)),
+            Container::Flv => Box::new(FlvWriter::new(key, &chosen, bodies, data_forms)),
             Container::Mp4 => {
                 let is_vlc = record.status().user_agent.contains("LibVLC");
                 Box::new(Mp4Writer::new(key, &chosen, bodies, is_vlc, FrameDates::of_query(self.query)))
             }
             Container::Mjpeg => Box::new(MjpegWriter::new(key, chosen[0], bodies)),
-            Container::Ts => Box::new(port.transport_streams.reader(subscription.stream())),
+            Container::Ts => {
+                Box::new(port.transport_streams.reader(subscription.stream(), data_forms.in_transport_stream()))
+            }
         };
-        let subscription = if self.format == Container::Mp4 { subscription.with_messages() } else { subscription };
         Ok((subscription.relying_on(ids).tolerating(TrackTolerance::Parameters), writer))
     }
 }
 
 impl StreamWriter for TsReader {
     fn write(&mut self, delivery: &Delivery, _: TrackId, out: &mut MuxedBatch) {
+        out.pieces.extend(self.packets(delivery));
+    }
+
+    fn write_message(&mut self, delivery: &Delivery, out: &mut MuxedBatch) {
         out.pieces.extend(self.packets(delivery));
     }
 }

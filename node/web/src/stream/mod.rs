@@ -103,7 +103,7 @@ async fn open(
         let join = library.join(if library == ClientLibrary::Other { format.burst_rate() } else { None });
         let subscription = viewer.subscribe((join, port.worker.gate()), |track| choice.support(track)).await?;
         let left_out = choice.left_out(subscription.tracks());
-        let (subscription, writer) = choice.writer(subscription, port, &record)?;
+        let (subscription, writer) = choice.writer(subscription, port, &record, viewer.data_forms())?;
         (subscription, writer, left_out)
     } else {
         let (subscription, writer) = events::open(port, &viewer, &permit.path, &head.query).await?;

@@ -6,7 +6,7 @@
 use std::rc::Rc;
 
 use bytes::Bytes;
-use weft_cluster::stream::{Delivery, StreamKey, TimeCompression};
+use weft_cluster::stream::{Delivery, StreamKey};
 use weft_proto::media::{Kind, Payload, Track, TrackId, Unit};
 use weft_proto::mp4::{self, TrackRun};
 use weft_serve::data::{FrameDates, live_event_boxes};
@@ -30,8 +30,6 @@ pub(super) struct Mp4Writer {
     dates_all_tracks: bool,
     /// Set if the reader wants the dates of its frames.
     frame_dates: Option<FrameDates>,
-    /// The compression of the last burst.
-    squeeze: Option<TimeCompression>,
 }
 
 impl Mp4Writer {
@@ -43,16 +41,7 @@ impl Mp4Writer {
         frame_dates: Option<FrameDates>,
     ) -> Self {
         let tracks = tracks.iter().map(|(id, track)| (*id, (*track).clone())).collect();
-        Self {
-            stream,
-            bodies,
-            tracks,
-            is_described: false,
-            last_dts: None,
-            dates_all_tracks,
-            frame_dates,
-            squeeze: None,
-        }
+        Self { stream, bodies, tracks, is_described: false, last_dts: None, dates_all_tracks, frame_dates }
     }
 
     /// Does nothing until the parameters of all tracks are known.
@@ -93,7 +82,6 @@ impl StreamWriter for Mp4Writer {
             return;
         }
         let (number, pts, own_dts) = (index as u32 + 1, delivery.pts(rate), delivery.dts(rate));
-        self.squeeze = delivery.squeeze.or(self.squeeze);
         // The first track is the video, if there is one.
         if index == 0
             && let Some(dates) = &mut self.frame_dates
@@ -121,7 +109,7 @@ impl StreamWriter for Mp4Writer {
     fn write_message(&mut self, delivery: &Delivery, out: &mut MuxedBatch) {
         // No box may precede the initialisation segment.
         if self.is_described {
-            out.pieces.extend(live_event_boxes(&delivery.entry, delivery.squeeze.or(self.squeeze)));
+            out.pieces.extend(delivery.message().map(|placed| live_event_boxes(&delivery.entry, &placed)));
         }
     }
 }

@@ -3,8 +3,11 @@
 use core::time::Duration;
 use std::sync::Arc;
 
+use bytes::Bytes;
+
 use super::attributes::AttributeList;
 use super::{PlaylistError, tag};
+use crate::hex::from_hex;
 use crate::limits::{HLS_PLAYLIST_LINES_MAX, HLS_PLAYLIST_URI_BYTES_MAX};
 use crate::time::{WallClock, parse_iso8601};
 
@@ -27,6 +30,8 @@ pub struct RemoteMedia {
     pub open: Option<Box<MediaSegment>>,
     /// `EXT-X-PRELOAD-HINT`: the next part, unless its byte range is open-ended.
     pub hint: Option<Resource>,
+    /// `EXT-X-DATERANGE`: the sections of SCTE-35, each with the date of its splice.
+    pub splices: Vec<(WallClock, Bytes)>,
 }
 
 /// A segment.
@@ -136,6 +141,17 @@ pub(super) fn parse<'a>(lines: impl Iterator<Item = &'a str>) -> Result<RemoteMe
     parser.finish()
 }
 
+/// Section 4.3.2.7.1. The end of a break has the start of that break, unless it stands alone.
+fn splices(attributes: AttributeList<'_>) -> Vec<(WallClock, Bytes)> {
+    let date = |name| attributes.get(name).and_then(parse_iso8601);
+    let Some(start) = date("START-DATE") else { return Vec::new() };
+    let duration = attributes.get("DURATION").and_then(seconds).unwrap_or_default();
+    let after_duration = WallClock::from_unix_micros(start.unix_micros().saturating_add(duration.as_micros() as i64));
+    let end = date("END-DATE").unwrap_or(after_duration);
+    let section = |(name, date)| Some((date, from_hex(attributes.get(name)?.get("0x".len()..)?)?));
+    [("SCTE35-OUT", start), ("SCTE35-CMD", start), ("SCTE35-IN", end)].into_iter().filter_map(section).collect()
+}
+
 impl MediaPlaylistParser {
     fn tag(&mut self, name: &str, value: &str) -> Result<(), PlaylistError> {
         let number = |name| value.trim().parse::<u64>().map_err(|_| PlaylistError::Tag(name));
@@ -172,6 +188,7 @@ impl MediaPlaylistParser {
             }
             "#EXT-X-PART" => self.part(AttributeList::new(value))?,
             "#EXT-X-PRELOAD-HINT" => self.playlist.hint = hint(AttributeList::new(value)).or(self.playlist.hint.take()),
+            "#EXT-X-DATERANGE" => self.playlist.splices.extend(splices(AttributeList::new(value))),
             "#EXT-X-ENDLIST" => self.playlist.is_ended = true,
             "#EXT-X-PLAYLIST-TYPE" => self.playlist.is_on_demand = value.trim() == "VOD",
             _ => {}

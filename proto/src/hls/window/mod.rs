@@ -1,5 +1,6 @@
 //! A sliding window of consecutive segments. Decides what is listed, what can still be fetched and what must wait.
 
+mod date_ranges;
 mod holes;
 mod run;
 mod segment;
@@ -190,6 +191,8 @@ impl Window {
                 self.trim();
             }
             _ if self.repeats => {}
+            SegmenterEvent::Splice(cue) => self.add_splice(&cue),
+            SegmenterEvent::EventBoxes(_) => {}
             SegmenterEvent::Part { mark, duration_micros, bodies, .. } => {
                 let bodies = bodies.into_iter().map(PartBody::from).collect();
                 let Some(open) = self.open_mut() else { return };
@@ -324,7 +327,7 @@ impl Window {
         match file.kind {
             FileKind::Part(number) => self.find_part(file.id, number, index),
             FileKind::Segment(number) => whole(number).map_or(FileLookup::Gone, |segment| segment.body(index)),
-            FileKind::TsSegment(number) => whole(number).map_or(FileLookup::Gone, |segment| segment.stream(index)),
+            FileKind::Standalone(number) => whole(number).map_or(FileLookup::Gone, |segment| segment.stream(index)),
             FileKind::Init => FileLookup::Unknown,
         }
     }
@@ -334,7 +337,7 @@ impl Window {
         let Some(first) = self.segments.front() else { return false };
         match kind {
             FileKind::Part(number) => first.parts.first().is_some_and(|part| number < part.mark.number),
-            FileKind::Segment(number) | FileKind::TsSegment(number) => number < first.mark.number,
+            FileKind::Segment(number) | FileKind::Standalone(number) => number < first.mark.number,
             FileKind::Init => false,
         }
     }
@@ -389,7 +392,7 @@ impl Window {
         }
         let kept = self.listed().len().max(self.limits.listed) * RETAINED;
         while self.segments.len() > kept {
-            self.segments.pop_front();
+            self.pop_oldest();
         }
         // MP4 parts are kept because they make up the segment's body. MPEG-TS parts have no bodies.
         for segment in self.segments.iter_mut().filter(|segment| segment.duration_micros.is_some()) {
@@ -407,7 +410,7 @@ impl Window {
     pub fn shed(&mut self, bytes: usize) {
         let mut left = bytes;
         while left > 0 && self.segments.iter().filter(|segment| segment.duration_micros.is_some()).count() > 1 {
-            left = left.saturating_sub(self.segments.pop_front().map_or(0, |segment| segment.held()));
+            left = left.saturating_sub(self.pop_oldest().map_or(0, |segment| segment.held()));
         }
     }
 

@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 
+use super::super::date_range::DateRange;
 use super::super::file::{MediaFile, init_id};
 use super::FileLookup;
 use crate::id::Epoch;
@@ -53,6 +54,8 @@ pub struct Segment {
     pub parts: Vec<Part>,
     /// The MPEG-TS segment of each rendition.
     pub streams: Vec<PartBody>,
+    /// The cues that arrived during the segment. The oldest segment also has those that outlasted theirs.
+    pub date_ranges: Vec<DateRange>,
     /// Number of units of the leading track.
     pub units: u32,
     /// Whether this node missed some of the segment.
@@ -88,6 +91,7 @@ impl Segment {
             inits: Vec::new(),
             parts: Vec::new(),
             streams: Vec::new(),
+            date_ranges: Vec::new(),
             units: 0,
             broken: false,
             guessed: false,

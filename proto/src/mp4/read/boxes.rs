@@ -118,6 +118,17 @@ impl<'a> FieldReader<'a> {
         Ok(())
     }
 
+    /// A string that ends with a zero, without that.
+    pub(super) fn text(&mut self) -> Result<&'a [u8], Mp4Error> {
+        let length = self.rest.iter().position(|byte| *byte == 0).ok_or(Mp4Error::Cut(self.kind))?;
+        let text = &self.rest[..length];
+        self.skip(length + 1).map(|()| text)
+    }
+
+    pub(super) const fn rest(&self) -> &'a [u8] {
+        self.rest
+    }
+
     pub(super) fn array<const N: usize>(&mut self) -> Result<[u8; N], Mp4Error> {
         let (array, rest) = self.rest.split_first_chunk().ok_or(Mp4Error::Cut(self.kind))?;
         self.rest = rest;

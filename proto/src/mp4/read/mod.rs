@@ -6,6 +6,7 @@
 
 mod boxes;
 mod entry;
+mod event;
 mod file;
 mod fragment;
 mod init;
@@ -16,15 +17,19 @@ mod seek;
 use std::collections::VecDeque;
 
 use crate::bitstream::{ElementaryStream, ElementaryUnit};
-use crate::limits::{MP4_FRAGMENT_BYTES_MAX, MP4_HEADERS_BYTES_MAX};
-use crate::media::{Track, TrackId};
+use crate::limits::{MESSAGE_BYTES_MAX, MP4_FRAGMENT_BYTES_MAX, MP4_HEADERS_BYTES_MAX};
+use crate::media::{StampedMessage, Track, TrackId};
 use crate::time::ClockRate;
 pub use boxes::BoxHeader;
 use boxes::TO_THE_END;
 pub(super) use entry::{aac_config, pcm_config};
+use event::EventReader;
 pub use fragment::Sample;
 use init::TrackHeader;
 pub use movie::Movie;
+
+/// A larger `emsg` cannot become a message, and is skipped.
+const EVENT_BYTES_MAX: usize = MESSAGE_BYTES_MAX + 1024;
 
 /// An error in MP4 input.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -62,6 +67,7 @@ pub struct Mp4Demuxer {
     /// The samples that the last `moof` announced.
     announced: Vec<Sample>,
     units: VecDeque<ElementaryUnit>,
+    events: EventReader,
     generation: u32,
     dropped: u32,
     foreign: Vec<String>,
@@ -117,6 +123,7 @@ impl Mp4Demuxer {
             let most = match &head.kind {
                 b"moov" | b"moof" => MP4_HEADERS_BYTES_MAX,
                 b"mdat" => MP4_FRAGMENT_BYTES_MAX,
+                b"emsg" if head.length <= EVENT_BYTES_MAX as u64 => EVENT_BYTES_MAX,
                 _ => {
                     let here = head.length.min(here as u64);
                     self.skip = head.length - here;
@@ -158,6 +165,11 @@ impl Mp4Demuxer {
         self.units.pop_front()
     }
 
+    /// The messages of timed data since the last call.
+    pub fn take_messages(&mut self) -> Vec<StampedMessage> {
+        self.events.messages.take()
+    }
+
     /// The tracks in the order of the initialisation segment; `None` until a track's parameters arrive.
     pub fn tracks(&self) -> impl ExactSizeIterator<Item = Option<Track>> {
         self.streams.iter().map(ElementaryStream::track)
@@ -190,6 +202,8 @@ impl Mp4Demuxer {
             b"moov" => self.describe(body),
             b"moof" if self.described.is_empty() => Err(Mp4Error::NoInit),
             b"moof" => self.announce(body),
+            // A damaged event must not cost the media after it.
+            b"emsg" => self.events.read(body).or(Ok(())),
             _ => {
                 self.samples(body, self.position + head.bytes as u64);
                 Ok(())
@@ -218,7 +232,10 @@ impl Mp4Demuxer {
     fn announce(&mut self, moof: &[u8]) -> Result<(), Mp4Error> {
         self.dropped += self.announced.len() as u32;
         self.announced.clear();
-        fragment::parse(moof, self.position, &mut self.traks, &mut self.announced)
+        fragment::parse(moof, self.position, &mut self.traks, &mut self.announced)?;
+        let micros = |sample: &Sample| self.traks[sample.track].described.rate.to_micros(sample.pts);
+        self.events.begin_fragment(self.announced.iter().map(micros).min().unwrap_or_default());
+        Ok(())
     }
 
     /// Turns the pending samples into units. `data` begins at offset `start` of the segment.

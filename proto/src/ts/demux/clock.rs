@@ -43,12 +43,25 @@ impl ProgramTimeline {
             self.offset = expected().or(self.last.filter(has_jumped)).map_or(self.offset, |time| time - decode_time);
         }
         let offset = if base == self.base { self.offset } else { self.previous_offset };
-        // Sign-extends the 33-bit difference.
-        let near = |ticks: i64, last: i64| last + ((ticks.wrapping_add(offset).wrapping_sub(last) << 31) >> 31);
+        let near = |ticks: i64, last: i64| unwrap_near(ticks.wrapping_add(offset), last);
         let first = self.last.map_or(decode_time, |last| near(decode_time, last));
         self.last = Some(first);
         (near(pts as i64, first), dts.map(|_| first))
     }
+
+    /// Returns the time of a timestamp without moving the timeline, or else the present time.
+    pub(super) fn locate(&self, pts: Option<u64>) -> Option<i64> {
+        let last = self.last?;
+        Some(match pts {
+            Some(pts) if !self.is_splicing => unwrap_near((pts as i64).wrapping_add(self.offset), last),
+            _ => last,
+        })
+    }
+}
+
+/// Sign-extends the 33-bit difference.
+const fn unwrap_near(ticks: i64, last: i64) -> i64 {
+    last + ((ticks.wrapping_sub(last) << 31) >> 31)
 }
 
 #[cfg(test)]

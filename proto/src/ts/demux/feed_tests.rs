@@ -35,7 +35,7 @@ impl Feed {
             stream_type,
             descriptors: descriptors.to_vec(),
         };
-        let mut tables = PsiTables::new(&(0x100..).zip(streams).map(entry).collect::<Vec<_>>(), 0x100);
+        let mut tables = PsiTables::new(&(0x100..).zip(streams).map(entry).collect::<Vec<_>>(), 0x100, &[]);
         tables.set_state([counter; 3]);
         tables.write(false, &mut self.bytes);
     }

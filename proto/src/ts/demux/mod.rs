@@ -10,6 +10,7 @@ mod audio;
 mod clock;
 mod frames;
 mod header;
+mod messages;
 mod opaque;
 mod packed_audio;
 mod parser;
@@ -26,7 +27,7 @@ use smallvec::SmallVec;
 use super::PACKET_BYTES;
 use crate::bitstream::ElementaryUnit;
 use crate::limits::{TS_PENDING_BYTES_MAX, UNIT_BYTES_MAX};
-use crate::media::{Kind, Track, TrackId, TrackTags};
+use crate::media::{Kind, MessageQueue, StampedMessage, Track, TrackId, TrackTags};
 use clock::ProgramTimeline;
 use header::{TsHeader, discontinuous_pid};
 pub use packed_audio::PackedAudioDemuxer;
@@ -56,6 +57,7 @@ pub struct TsDemuxer {
     listed: Vec<ListedStream>,
     has_new_list: bool,
     units: VecDeque<DemuxedUnit>,
+    messages: MessageQueue,
     generation: u32,
     dropped: u32,
     foreign: Vec<String>,
@@ -135,6 +137,7 @@ impl TsDemuxer {
             self.finish(at, true);
             self.program.slots[at].pes.forget_counter();
         }
+        self.program.message_streams.iter_mut().for_each(|(_, reader)| reader.forget_counter());
         self.association.forget_counter();
         self.map.forget_counter();
     }
@@ -142,6 +145,11 @@ impl TsDemuxer {
     /// Returns the next unit.
     pub fn take(&mut self) -> Option<DemuxedUnit> {
         self.units.pop_front()
+    }
+
+    /// Returns the messages of SCTE-35 and ID3 since the last call.
+    pub fn take_messages(&mut self) -> Vec<StampedMessage> {
+        self.messages.take()
     }
 
     /// Unwraps timestamps relative to `ticks` (90 kHz), so that they share another stream's timeline. Only has an
@@ -210,6 +218,8 @@ impl TsDemuxer {
             pid => {
                 if let Some(at) = self.program.slots.iter().position(|slot| slot.pid() == pid) {
                     self.elementary(at, &header, payload);
+                } else if let Some((_, reader)) = self.program.message_streams.iter_mut().find(|(own, _)| *own == pid) {
+                    reader.packet(&header, payload, &self.timeline, &mut self.messages);
                 }
             }
         }
@@ -254,7 +264,7 @@ impl TsDemuxer {
             }
         }
         self.generation += u32::from(!is_same || slots.iter().map(DemuxerStream::pid).ne(pids));
-        self.program = Program { map: Some(map), slots };
+        self.program = Program { message_streams: map.message_streams(), map: Some(map), slots };
         self.listed = self.streams().collect();
         self.has_new_list = true;
     }

@@ -9,7 +9,10 @@ use super::DemuxedUnit;
 use super::audio::{AudioFraming, AudioParser};
 use super::clock::ProgramTimeline;
 use super::parser::ParserOutput;
-use crate::media::{Track, TrackId};
+use crate::id3;
+use crate::media::message::names;
+use crate::media::{MessageContent, MessageFormat, MessageQueue, StampedMessage, Track, TrackId};
+use crate::time::ClockRate;
 
 /// A streaming demuxer for packed audio segments.
 #[derive(Debug, Default)]
@@ -23,15 +26,13 @@ pub struct PackedAudioDemuxer {
     /// The first frame's timestamp, from the tags.
     time: Option<i64>,
     units: VecDeque<DemuxedUnit>,
+    messages: MessageQueue,
     generation: u32,
     dropped: u32,
 }
 
 /// The owner identifier of the `PRIV` frame that holds the timestamp.
 const OWNER: &[u8] = b"com.apple.streaming.transportStreamTimestamp\0";
-
-/// Size of a tag header, and of a frame header within a tag (ID3 version 2.4 sections 3.1 and 4).
-const HEAD_BYTES: usize = 10;
 
 /// The maximum tag size, which leaves room for cover art. Larger tags are not parsed.
 const TAG_BYTES_MAX: usize = 1 << 20;
@@ -55,16 +56,15 @@ impl PackedAudioDemuxer {
         }
         self.head.extend_from_slice(bytes);
         while self.head.starts_with(b"ID3") {
-            let Some(length) = tag_length(&self.head) else { return };
+            let Some(length) = id3::tag_length(&self.head) else { return };
             if self.head.len() < length {
                 if length > TAG_BYTES_MAX {
                     (self.head, self.is_open, self.dropped) = (Vec::new(), true, self.dropped + 1);
                 }
                 return;
             }
-            let ticks = time_of(&self.head[HEAD_BYTES..length]);
-            self.time = ticks.map(|ticks| self.clock.place((ticks, None), 0, || None).0).or(self.time);
-            self.head.drain(..length);
+            let tag = self.head.drain(..length).collect();
+            self.read_tag(tag);
         }
         // Three bytes are needed to tell a tag from a frame.
         if self.head.len() < 3 {
@@ -79,6 +79,18 @@ impl PackedAudioDemuxer {
         let is_first = self.generation == 0 && self.units.is_empty() && self.track().is_none();
         let time = time.or_else(|| is_first.then(|| self.clock.last.unwrap_or_default()));
         self.frames(&body, time);
+    }
+
+    fn read_tag(&mut self, tag: Vec<u8>) {
+        if let Some(ticks) = id3::frames(&tag).find_map(timestamp_of) {
+            self.time = Some(self.clock.place((ticks, None), 0, || None).0);
+        }
+        // Radio stations put the title beside the timestamp.
+        let has_metadata = id3::frames(&tag).any(|frame| timestamp_of(frame).is_none());
+        if has_metadata && let Some(ticks) = self.clock.last {
+            let content = MessageContent::new(names::ID3, MessageFormat::Binary, tag);
+            self.messages.push(StampedMessage { content, micros: ClockRate::VIDEO.to_micros(ticks) });
+        }
     }
 
     fn frames(&mut self, bytes: &[u8], time: Option<i64>) {
@@ -100,6 +112,11 @@ impl PackedAudioDemuxer {
     /// Returns the next unit.
     pub fn take(&mut self) -> Option<DemuxedUnit> {
         self.units.pop_front()
+    }
+
+    /// Returns the tags since the last call that have more than a timestamp.
+    pub fn take_messages(&mut self) -> Vec<StampedMessage> {
+        self.messages.take()
     }
 
     /// Unwraps timestamps relative to `ticks`; see [`super::TsDemuxer::follow`].
@@ -135,35 +152,14 @@ fn framing(bytes: &[u8]) -> Option<AudioFraming> {
     }
 }
 
-/// Returns a tag's size including header and footer, or `None` if the header is incomplete.
-fn tag_length(tag: &[u8]) -> Option<usize> {
-    const HAS_FOOT: u8 = 0x10;
-    let head: &[u8; HEAD_BYTES] = tag.first_chunk()?;
-    let foot = if head[5] & HAS_FOOT == 0 { 0 } else { HEAD_BYTES };
-    Some(HEAD_BYTES + synchsafe(&head[6..]) + foot)
-}
-
-/// Decodes a synchsafe integer, which has seven bits per byte.
-fn synchsafe(bytes: &[u8]) -> usize {
-    bytes.iter().fold(0, |sum, byte| sum << 7 | usize::from(byte & 0x7f))
-}
-
-/// Finds the timestamp in a tag's frames, in 90 kHz ticks.
-fn time_of(mut frames: &[u8]) -> Option<u64> {
+/// Returns the timestamp in 90 kHz ticks, if this frame of a tag holds it.
+fn timestamp_of((name, content): (&[u8], &[u8])) -> Option<u64> {
     /// Timestamps have 33 bits.
     const TICKS: u64 = (1 << 33) - 1;
-    while let Some((head, rest)) = frames.split_first_chunk::<HEAD_BYTES>() {
-        let length = synchsafe(&head[4..8]);
-        let body = rest.get(..length)?;
-        if head.starts_with(b"PRIV")
-            && let Some(time) = body.strip_prefix(OWNER)
-        {
-            return Some(u64::from_be_bytes(*time.first_chunk()?) & TICKS);
-        }
-        // Padding may follow the last frame.
-        frames = if head[0] == 0 { &[] } else { &rest[length..] };
+    if name != b"PRIV" {
+        return None;
     }
-    None
+    Some(u64::from_be_bytes(*content.strip_prefix(OWNER)?.first_chunk()?) & TICKS)
 }
 
 #[cfg(test)]
@@ -203,6 +199,8 @@ mod tests {
                 packed.flush();
             }
             assert_eq!(times, [48_000, 49_024, 50_048, 51_072, 144_000], "{portion}");
+            let titles = packed.take_messages().into_iter().map(|it| (it.micros, it.content.payload.to_vec()));
+            assert_eq!(Vec::from_iter(titles), [(1_000_000, tag(90_000)), (3_000_000, tag(270_000))]);
             assert!(matches!(packed.track().unwrap().codec, Codec::Aac(_)));
             assert_eq!((packed.take_dropped(), packed.generation()), (0, 0));
         }

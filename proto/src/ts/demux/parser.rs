@@ -48,9 +48,8 @@ impl StreamParser {
             0x81 => audio(AudioFraming::Ac3),
             0x06 => private(entry),
             // MISB ST 1402: synchronous metadata, wrapped in metadata access units.
-            0x15 if entry.is_klv() => Ok(Self::Klv(OpaquePacketizer::klv(true))),
+            0x15 if entry.has_format(b"KLVA") => Ok(Self::Klv(OpaquePacketizer::klv(true))),
             0x15 => Err("timed metadata".to_owned()),
-            0x86 => Err("SCTE-35".to_owned()),
             0x87 => Err("E-AC-3".to_owned()),
             other => Err(format!("stream type {other:#04x}")),
         }

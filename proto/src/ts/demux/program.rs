@@ -1,16 +1,24 @@
 //! The program map table (section 2.4.4.8), and the demuxing state of the program's streams.
 
+use super::messages::{MessageReader, TagReader};
 use super::parser::StreamParser;
 use super::pes::PesAssembler;
+use super::section::SectionAssembler;
 use super::{ListedStream, section};
 use crate::limits::TRACKS_MAX;
 use crate::media::{AudioRole, Language, TrackTags};
+use crate::ts::messages::{METADATA_STREAM_TYPE, SCTE35_STREAM_TYPE};
+
+/// The most streams of timed data that are read. Broadcasts have one of each kind.
+const MESSAGE_STREAMS_MAX: usize = 4;
 
 /// The program being demuxed.
 #[derive(Debug, Default)]
 pub(super) struct Program {
     pub(super) map: Option<Pmt>,
     pub(super) slots: Vec<DemuxerStream>,
+    /// The streams of timed data, by PID.
+    pub(super) message_streams: Vec<(u16, MessageReader)>,
 }
 
 /// A program map.
@@ -85,7 +93,7 @@ impl Pmt {
         let (mut slots, mut foreign): (Vec<DemuxerStream>, Vec<String>) = (Vec::new(), Vec::new());
         for entry in &self.entries {
             let is_known = slots.iter().any(|slot| slot.entry.pid == entry.pid);
-            if is_known || slots.len() == TRACKS_MAX {
+            if is_known || slots.len() == TRACKS_MAX || entry.message_reader().is_some() {
                 continue;
             }
             if let Some(at) = before.iter().position(|slot| entry.continues(&slot.entry)) {
@@ -98,6 +106,12 @@ impl Pmt {
             }
         }
         (slots, foreign)
+    }
+
+    /// Returns the streams of timed data.
+    pub(super) fn message_streams(&self) -> Vec<(u16, MessageReader)> {
+        let streams = self.entries.iter().filter_map(|entry| Some((entry.pid, entry.message_reader()?)));
+        streams.take(MESSAGE_STREAMS_MAX).collect()
     }
 }
 
@@ -117,7 +131,6 @@ impl PmtEntry {
         const LANGUAGE: u8 = 0x0a;
         const EXTENSION: u8 = 0x7f;
         const SUPPLEMENTARY_AUDIO: u8 = 6;
-        const SYNCHRONOUS_METADATA: u8 = 0x15;
         let (code, number) = match self.descriptor(LANGUAGE) {
             Some(&[a, b, c, number, ..]) => ([a, b, c], number),
             _ => Default::default(),
@@ -132,7 +145,7 @@ impl PmtEntry {
             (Some(2), _) => AudioRole::HearingImpaired,
             _ => AudioRole::numbered(number),
         };
-        TrackTags { language: Language::new(code), role, is_synchronous: self.stream_type == SYNCHRONOUS_METADATA }
+        TrackTags { language: Language::new(code), role, is_synchronous: self.stream_type == METADATA_STREAM_TYPE }
     }
 
     /// Yields the tag and content of each descriptor (section 2.6).
@@ -158,11 +171,18 @@ impl PmtEntry {
         self.descriptor(REGISTRATION)?.first_chunk()
     }
 
-    /// Whether a registration or metadata descriptor (section 2.6.60) declares KLV.
-    pub(super) fn is_klv(&self) -> bool {
+    /// Whether a registration or metadata descriptor (section 2.6.60) declares this format.
+    pub(super) fn has_format(&self, format: &[u8; 4]) -> bool {
         const METADATA: u8 = 0x26;
-        let names_klv = |content: &[u8]| content.windows(4).any(|name| name == b"KLVA");
-        self.registration() == Some(b"KLVA") || self.descriptor(METADATA).is_some_and(names_klv)
+        let names_it = |content: &[u8]| content.windows(4).any(|name| name == format);
+        self.registration() == Some(format) || self.descriptor(METADATA).is_some_and(names_it)
+    }
+
+    fn message_reader(&self) -> Option<MessageReader> {
+        if self.stream_type == SCTE35_STREAM_TYPE {
+            return Some(MessageReader::Scte35(SectionAssembler::default()));
+        }
+        self.has_format(b"ID3 ").then(|| MessageReader::Id3(TagReader::default()))
     }
 }
 

@@ -104,12 +104,13 @@ fn packed_aac_frames_get_even_times() {
 }
 
 #[test]
-fn scte35_is_skipped_beside_latm() {
+fn scte35_is_no_track_beside_latm() {
     let latm = |byte| crate::ts::latm::element(&[0x11, 0x90], &[byte; 4]).unwrap();
     let mut feed = Feed::default();
     feed.pat(&[(1, 32)]).pmt((1, 32), &[(0x86, 69, &registration(b"CUEI")), (0x11, 70, &[])]);
     feed.pes(70, Some(0), &latm(1)).put(69, &section(0xfc, 0, &[0; 12])).pes(70, Some(1_920), &latm(2));
     let mut demuxer = TsDemuxer::new();
     assert_eq!(feed.demux(&mut demuxer), [(1, 0), (2, 1_024)]);
-    assert_eq!(demuxer.take_foreign(), Some("SCTE-35"));
+    assert_eq!(demuxer.tracks().len(), 1);
+    assert_eq!(demuxer.take_foreign(), None);
 }

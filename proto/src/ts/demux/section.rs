@@ -1,10 +1,8 @@
 //! Reassembles and verifies table sections, which may span several packets (section 2.4.4).
 
 use super::header::TsHeader;
+use crate::ts::splice::SECTION_BYTES_MAX;
 use crate::ts::tables::crc32;
-
-/// The maximum size of a PAT or PMT section, including its header (sections 2.4.4.4 and 2.4.4.9).
-const SECTION_BYTES_MAX: usize = 3 + 1021;
 
 /// Reassembles the sections of one PID.
 #[derive(Clone, Debug, Default)]
