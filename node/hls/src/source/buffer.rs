@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use tokio::sync::Notify;
 use weft_proto::bitstream::ElementaryUnit;
-use weft_proto::media::Track;
+use weft_proto::media::{StampedMessage, Track};
 
 use crate::limits::{HLS_AHEAD_BYTES_MAX, HLS_AHEAD_MAX};
 
@@ -33,12 +33,15 @@ pub(super) struct BufferedUnit {
     pub(super) micros: i64,
     /// The discontinuity sequence number.
     pub(super) discontinuity: u64,
+    /// The timed data that came before it, on the same timeline.
+    pub(super) messages: Vec<StampedMessage>,
 }
 
 impl BufferedUnit {
     /// The memory used, including overhead, because a payload may be a single byte.
     pub(super) fn bytes(&self) -> usize {
-        self.taken.unit.payload.len() + size_of::<Self>()
+        let message_bytes: usize = self.messages.iter().map(StampedMessage::bytes).sum();
+        self.taken.unit.payload.len() + message_bytes + size_of::<Self>()
     }
 }
 

@@ -2,7 +2,7 @@
 
 use weft_media::ingress::ts::TsIngressError;
 use weft_proto::bitstream::ElementaryUnit;
-use weft_proto::media::Track;
+use weft_proto::media::{StampedMessage, Track};
 use weft_proto::mp4;
 use weft_proto::ts::{PackedAudioDemuxer, TsDemuxer};
 
@@ -85,6 +85,16 @@ impl SegmentDemuxer {
             Self::Ts(demuxer) => demuxer.take().map(|found| (found.generation, found.taken)),
             Self::Packed(packed) => packed.take().map(|found| (found.generation, found.taken)),
             Self::Mp4(reader) => reader.take().map(|taken| (reader.generation(), taken)),
+        }
+    }
+
+    /// Returns the timed data since the last call.
+    pub(super) fn take_messages(&mut self) -> Vec<StampedMessage> {
+        match self {
+            Self::Unknown => Vec::new(),
+            Self::Ts(demuxer) => demuxer.take_messages(),
+            Self::Packed(packed) => packed.take_messages(),
+            Self::Mp4(reader) => reader.take_messages(),
         }
     }
 

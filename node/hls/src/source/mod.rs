@@ -12,6 +12,7 @@ mod cookies;
 mod decrypt;
 mod demux;
 mod http;
+mod messages;
 mod mjpeg;
 mod playout;
 mod preload;

@@ -7,13 +7,14 @@ use tracing::info;
 use weft_cluster::Publication;
 use weft_cluster::path::{EndReason, PublisherEvent};
 use weft_cluster::stream::Replaced;
-use weft_proto::media::{Track, TrackId, Tracks};
+use weft_proto::media::{StampedMessage, Track, TrackId, Tracks};
 use weft_proto::time::Now;
 use weft_serve::pull::{PullContext, SourceEnd};
 
 use super::buffer::{PlayoutBuffer, PlayoutState};
 use super::clock::PlayoutClock;
 use super::labels;
+use super::messages::MessagePacer;
 use super::timeline::{Timeline, TrackTiming};
 
 /// The polling interval while nothing is due.
@@ -34,6 +35,7 @@ pub(super) struct Playout<'a> {
     playout_clock: PlayoutClock,
     /// The timestamp of the very first unit.
     first_micros: Option<i64>,
+    messages: MessagePacer,
 }
 
 /// A track of a rendition.
@@ -65,6 +67,7 @@ impl<'a> Playout<'a> {
             timeline: Timeline::default(),
             playout_clock: PlayoutClock::default(),
             first_micros: None,
+            messages: MessagePacer::default(),
         }
     }
 
@@ -261,6 +264,13 @@ impl<'a> Playout<'a> {
             publication.set_codec(id, codec).map_err(replaced)?;
         }
         publication.push(unit);
+        for StampedMessage { content, micros } in buffered.messages {
+            self.messages.push(StampedMessage { content, micros: micros.saturating_add(head.shift) });
+        }
+        for message in self.messages.take_due(head.micros) {
+            publication.flush().map_err(replaced)?;
+            publication.push_message(message);
+        }
         self.timeline.record_output(head.micros);
         Ok(())
     }

@@ -13,6 +13,7 @@ use url::Url;
 use weft_media::ingress::ts::configured_program;
 use weft_proto::bitstream::ElementaryUnit;
 use weft_proto::hls::{EncryptionKey, MediaSegment, PlaylistTracker, RemoteMedia, Resource, TrackerAction};
+use weft_proto::media::MessageQueue;
 use weft_proto::time::{ClockRate, Now, WallClock};
 use weft_serve::pull::{PullContext, SourceEnd};
 
@@ -20,6 +21,7 @@ use super::buffer::{BufferedUnit, PlayoutBuffer};
 use super::decrypt::DecryptError;
 use super::demux::SegmentDemuxer;
 use super::http::Client;
+use super::messages::listed_cues;
 use super::preload::PreloadHints;
 use super::track_gate::TrackGate;
 
@@ -53,6 +55,11 @@ pub(super) struct RenditionLoader<'a> {
     buffer: Rc<PlayoutBuffer>,
     media: SegmentDemuxer,
     gate: TrackGate<BufferedUnit>,
+    /// The timed data that goes with the next unit.
+    messages: MessageQueue,
+    /// The cues in the playlist, and whether they were searched since the last download began.
+    listed_splices: Vec<(WallClock, Bytes)>,
+    has_searched_splices: bool,
     /// The last download was a part, so a unit may continue in the next one.
     is_divided: bool,
     discontinuity: Option<u64>,
@@ -112,6 +119,9 @@ impl<'a> RenditionLoader<'a> {
             buffer,
             media: SegmentDemuxer::default(),
             gate: TrackGate::default(),
+            messages: MessageQueue::default(),
+            listed_splices: Vec::new(),
+            has_searched_splices: false,
             is_divided: false,
             discontinuity: None,
             number: None,
@@ -131,7 +141,7 @@ impl<'a> RenditionLoader<'a> {
         let clock = self.pull.fabric.clock();
         let mut tracker = PlaylistTracker::default();
         match first {
-            Some((playlist, asked)) => tracker.take(playlist, asked, clock.now()),
+            Some((playlist, asked)) => self.take_playlist(&mut tracker, playlist, asked),
             None => self.load(&mut tracker, None).await?,
         }
         let mut edge_skips = EDGE_SKIPS;
@@ -309,6 +319,7 @@ impl<'a> RenditionLoader<'a> {
             self.announce_tracks(false);
         }
         self.active_map = segment.map.clone();
+        self.has_searched_splices = false;
         if let Some(wall) = segment.date {
             self.date = Some(ProgramDateTime { wall, micros: None });
         }
@@ -341,8 +352,10 @@ impl<'a> RenditionLoader<'a> {
 
     /// Moves demuxed units to the buffer.
     fn drain(&mut self, is_over: bool) {
+        self.messages.extend(self.media.take_messages());
         while let Some((generation, taken)) = self.media.take() {
-            let (bytes, buffered) = (taken.unit.payload.len(), self.store(taken));
+            let buffered = self.store(taken);
+            let bytes = buffered.bytes() - size_of::<BufferedUnit>();
             if let Some(buffered) = self.gate.admit(generation, buffered, bytes) {
                 self.buffer.put(buffered);
             }
@@ -375,10 +388,20 @@ impl<'a> RenditionLoader<'a> {
             let from = *date.micros.get_or_insert(shown);
             taken.unit.captured = Some(WallClock::from_unix_micros(date.wall.unix_micros() + shown - from));
         }
+        if let Some(date) = taken.unit.captured
+            && !core::mem::replace(&mut self.has_searched_splices, true)
+        {
+            self.messages.extend(listed_cues(&self.listed_splices, date, shown));
+        }
         if self.media.wraps() {
             self.buffer.shared().near.set(Some(ClockRate::VIDEO.from_micros(micros)));
         }
-        BufferedUnit { taken, micros, discontinuity: self.discontinuity.unwrap_or_default() }
+        BufferedUnit {
+            taken,
+            micros,
+            discontinuity: self.discontinuity.unwrap_or_default(),
+            messages: self.messages.take(),
+        }
     }
 
     fn join(&self, uri: &str) -> Result<Url, SourceEnd> {

@@ -1,6 +1,7 @@
 //! Playlist requests: initial loads, reloads and blocking reloads.
 
-use weft_proto::hls::{PlaylistTracker, RemotePlaylist, Resource};
+use weft_proto::hls::{PlaylistTracker, RemoteMedia, RemotePlaylist, Resource};
+use weft_proto::time::Now;
 use weft_serve::pull::SourceEnd;
 
 use super::super::preload::PreloadHints;
@@ -67,8 +68,14 @@ impl RenditionLoader<'_> {
         self.base = base;
         // A blocking reload is current as of its arrival.
         let asked = if awaited.is_some() { clock.now() } else { asked };
-        tracker.take(playlist, asked, clock.now());
+        self.take_playlist(tracker, playlist, asked);
         Ok(())
+    }
+
+    /// Follows a playlist that was requested at this time.
+    pub(super) fn take_playlist(&mut self, tracker: &mut PlaylistTracker, mut playlist: RemoteMedia, asked: Now) {
+        self.listed_splices = core::mem::take(&mut playlist.splices);
+        tracker.take(playlist, asked, self.pull.fabric.clock().now());
     }
 
     /// Reloads the playlist, retrying until the read timeout.
