@@ -18,6 +18,7 @@ use weft_serve::forward::{ForwardClient, ForwardContext, ForwardEnd};
 use weft_serve::session::reading::Reading;
 use weft_serve::session::registry::SessionCounters;
 
+use super::data_track;
 use super::play::{MediaTransport, Player};
 use super::server::RtspServer;
 use super::source::client::Client;
@@ -64,7 +65,10 @@ async fn run(
         let (_, channel) = channels.iter().find(|(set_up, _)| *set_up == id)?;
         Some((*channel, sdp::payload_type(id, track)))
     };
-    let reader = RtpReader::with_setup(egress, &tracks, stream.zero(), setup);
+    let mut reader = RtpReader::with_setup(egress, &tracks, stream.zero(), setup);
+    if let Some((_, channel)) = channels.iter().find(|(id, _)| *id == data_track::id_after(&tracks)) {
+        reader.add_own_track(*channel, data_track::payload_type_after(&tracks));
+    }
     let reading = Reading::for_rtp(subscription, &forward.worker);
     let mut player = Player::new(reading, reader, MediaTransport::Interleaved, Rc::default());
     let Err(end) = send(forward, &mut client, &mut player).await;
@@ -85,12 +89,15 @@ async fn record(
     tracks: &Tracks,
 ) -> Result<Vec<(TrackId, u8)>, ForwardEnd> {
     let delivery = WriteDelivery::Unicast(Ipv4Addr::UNSPECIFIED.into());
+    let listed = data_track::added_to(tracks, forward.data_forms.has_json);
+    let mut sent = forward.tracks.clone();
+    sent.extend(listed.iter().skip(tracks.len()).map(|(id, _)| id));
     let description =
-        sdp::write_some(&WriteParams { title: "", tracks, delivery }, |id| forward.tracks.contains(&id), |_| None);
+        sdp::write_some(&WriteParams { title: "", tracks: &listed, delivery }, |id| sent.contains(&id), |_| None);
     let announce = client.machine.announce(description);
     ask(forward, client, "no answer to ANNOUNCE", announce).await?;
     let mut channels = Vec::new();
-    for id in &forward.tracks {
+    for id in &sent {
         // With these channels, the shared packets are sent unchanged.
         let wanted = Channels { rtp: id.0 * 2, rtcp: id.0 * 2 + 1 };
         let (lower, mode) = (LowerTransport::Tcp, Some(Mode::Record));

@@ -8,6 +8,7 @@
 mod api;
 mod auth;
 mod config;
+mod data_track;
 mod forward;
 mod keying;
 mod limits;

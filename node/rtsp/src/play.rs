@@ -17,6 +17,7 @@ use weft_proto::rtp::rtcp;
 use weft_proto::rtsp::machine::RtpInfo;
 use weft_proto::rtsp::write_interleaved_header;
 use weft_proto::time::Now;
+use weft_serve::data::MessageJson;
 use weft_serve::io::worker::tcp::WriteQueue;
 use weft_serve::io::worker::udp::gso_runs;
 use weft_serve::session::reading::Reading;
@@ -110,7 +111,7 @@ impl Player {
     ) {
         let mut sent = 0;
         for delivery in batch.drain(..) {
-            let Some((id, rewritten)) = self.reader.rewrite(&delivery) else { continue };
+            let Some((id, rewritten)) = self.packets_of(&delivery) else { continue };
             if self.reader.take_report_due() {
                 self.send_reports(write_queue, counters);
             }
@@ -124,6 +125,17 @@ impl Player {
         if !self.is_interleaved() {
             SessionCounters::add(&counters.outbound_bytes, sent);
         }
+    }
+
+    fn packets_of(&mut self, delivery: &Delivery) -> Option<(TrackId, ReaderPackets)> {
+        if !delivery.entry.unit.is_message() {
+            return self.reader.rewrite(delivery);
+        }
+        if !self.reader.has_own_track() {
+            return None;
+        }
+        let placed = delivery.message()?;
+        self.reader.pack_document(MessageJson::line(&placed.message).as_bytes(), placed.micros)
     }
 
     fn send(

@@ -20,6 +20,7 @@ use weft_proto::rtp::mikey::TAG_BYTES;
 use weft_proto::rtsp::machine::{Action, Outcome, PendingRequest, State};
 use weft_proto::rtsp::{Delivery, Ports, Request, StatusCode, Transport};
 use weft_proto::sdp::{self, WriteDelivery, WriteParams, payload_type};
+use weft_serve::data::asks_for_data;
 use weft_serve::io::worker::bind::MULTICAST_TTL;
 use weft_serve::pull::labels;
 use weft_serve::session::SessionEnd;
@@ -29,6 +30,7 @@ use weft_serve::session::reading::Reading;
 use weft_serve::view::ReadTarget;
 
 use super::auth::AccessRequest;
+use super::data_track;
 use super::multicast::MulticastGroup;
 use super::play::{MediaTransport, Player, UdpTarget};
 use super::publish::{Publisher, announced};
@@ -178,8 +180,9 @@ impl Session {
             if !tracks.iter().any(|(_, track)| sdp::is_described(&track.codec)) {
                 return Err(Refusal::Unsupported(format!("RTSP supports none of the tracks ({})", labels(&tracks))));
             }
+            let listed = data_track::added_to(&tracks, asks_for_data(&permit.query));
             let sdp =
-                sdp::write_secure(&WriteParams { title: permit.path.as_str(), tracks: &tracks, delivery }, |track| {
+                sdp::write_secure(&WriteParams { title: permit.path.as_str(), tracks: &listed, delivery }, |track| {
                     srtp.as_ref()?.borrow_mut().offer(track.0.into(), clock.wall()).ok()
                 });
             Ok((Outcome::Described { sdp }, Some((permit.path, tracks))))
@@ -219,7 +222,11 @@ impl Session {
         let work = async move {
             let (permit, target, tracks) = readable.await?;
             let own_tracks = local.server.services.reader_tracks(&target, &permit.query, &tracks)?;
-            let index = track_index(track, own_tracks.len());
+            let has_data = asks_for_data(&permit.query);
+            let index = track_index(track, data_track::added_to(&own_tracks, has_data).len());
+            if is_multicast && has_data {
+                return Err(Refusal::Unsupported("multicast is shared, so it cannot have `?data=1`".into()));
+            }
             let reader_slot = match reader_slot {
                 Some(reader_slot) => reader_slot,
                 None => {
@@ -349,7 +356,10 @@ impl Session {
             // SETUP has checked the permission.
             let permit = services.unchecked_permit(path, &status.query, &status.user);
             let viewer = services.viewer(&permit, info);
-            let subscription = viewer.read(reader_slot, &target, start, |_| true).await?;
+            let mut subscription = viewer.read(reader_slot, &target, start, |_| true).await?;
+            if asks_for_data(&status.query) {
+                subscription = viewer.with_messages(subscription, local.worker.gate()).await;
+            }
             Ok(viewer.list(subscription, &target))
         };
         self.reply_later(pending, Role::Reader, status.path, work, Self::start_playing);
@@ -361,7 +371,7 @@ impl Session {
             info!(path = %self.machine.path(), peer = %self.record.peer, "reader refused: {}", EndReason::TracksChanged.as_str());
             return Outcome::refused(StatusCode::SERVICE_UNAVAILABLE);
         }
-        let Some(media_transport) = self.media_transport(tracks.len(), self.uses_udp()) else {
+        let Some(media_transport) = self.media_transport(tracks.len() + 1, self.uses_udp()) else {
             return Outcome::refused(StatusCode::UNSUPPORTED_TRANSPORT);
         };
         let is_secure = self.record.details.is_secure.load(Ordering::Relaxed);
@@ -369,11 +379,16 @@ impl Session {
             if is_secure { (&server.secure_egresses, TAG_BYTES) } else { (&server.egresses, 0) };
         let egress = egresses.of(subscription.stream(), &tracks, server.settings.load().packet_bytes_max - tag_bytes);
         let reader_tracks = self.reader_tracks(&tracks, &egress);
-        let mut reader = RtpReader::new(egress, tracks, reader_tracks, subscription.stream().zero());
+        let mut reader = RtpReader::new(egress, tracks.clone(), reader_tracks, subscription.stream().zero());
         if ClientLibrary::from_user_agent(&self.record.status().user_agent) == ClientLibrary::Libavformat {
             reader.keep_reports_steady();
         }
         let subscription = subscription.relying_on(reader.tracks().map(|(id, _)| id));
+        if asks_for_data(&self.record.status().query)
+            && let Some(channel) = self.channel_of(data_track::id_after(&tracks))
+        {
+            reader.add_own_track(channel, data_track::payload_type_after(&tracks));
+        }
         let path_micros = self.path_micros(subscription.stream());
         let mut player =
             Player::new(Reading::for_rtp(subscription, &self.local.worker), reader, media_transport, self.srtp.clone());
@@ -417,9 +432,8 @@ impl Session {
             .iter()
             .zip(rtp_streams)
             .map(|((id, track), rtp_stream)| {
-                let set_up = self.machine.tracks().iter().find(|set_up| set_up.track == usize::from(id.0))?;
                 Some(ReaderTrack {
-                    channel: set_up.transport.interleaved.map_or(0, |channels| channels.rtp),
+                    channel: self.channel_of(id)?,
                     payload_type: payload_type(id, track),
                     rate: track.clock_rate,
                     rtp_stream: rtp_stream.unwrap_or(RtpStream { ssrc: 0, payload_type: 0, offset: 0 }),
@@ -429,6 +443,12 @@ impl Session {
                 })
             })
             .collect()
+    }
+
+    /// The interleaved channel of a track, if it is set up. Over UDP it is 0.
+    fn channel_of(&self, id: TrackId) -> Option<u8> {
+        let set_up = self.machine.tracks().iter().find(|set_up| set_up.track == usize::from(id.0))?;
+        Some(set_up.transport.interleaved.map_or(0, |channels| channels.rtp))
     }
 
     fn media_transport(&self, tracks: usize, udp: bool) -> Option<MediaTransport> {

@@ -68,6 +68,26 @@ pub struct PackedUnit {
 }
 
 impl PackedUnit {
+    /// Splits a document that only one reader gets into packets like `header`. The last one has the marker bit.
+    pub(super) fn of_document(document: &[u8], header: Header, channel: u8, packet_bytes_max: usize) -> Self {
+        let base = header.timestamp;
+        let mut sink = PacketWriter { header, base, channel, buffer: Vec::new(), ends: Vec::new(), start: 0 };
+        let mut payloads = document.chunks(packet_bytes_max - HEADER_BYTES).peekable();
+        while let Some(payload) = payloads.next() {
+            sink.begin(0);
+            sink.put(payload);
+            sink.end(payloads.peek().is_none());
+        }
+        Self {
+            framed: sink.buffer.into(),
+            ends: sink.ends.into(),
+            rtp_stream: TrackId::MESSAGES,
+            shared: RtpStream { ssrc: header.ssrc, payload_type: header.payload_type, offset: 0 },
+            first_sequence: header.sequence,
+            plain: OnceLock::new(),
+        }
+    }
+
     /// All packets, each prefixed with `$`, channel and length.
     pub const fn framed(&self) -> &Bytes {
         &self.framed
@@ -134,7 +154,7 @@ pub struct RtpStream {
 #[derive(Debug)]
 pub struct RtpEgress {
     id: EgressId,
-    packet_bytes_max: usize,
+    pub(super) packet_bytes_max: usize,
     /// Whether a frame's fragments have nearly equal sizes, instead of the largest.
     is_even: bool,
     state: Mutex<State>,

@@ -1,13 +1,14 @@
 //! Adapts the shared packets to one reader's channels, payload types, sequence numbers and timestamps.
 
+use std::hash::{BuildHasher as _, RandomState};
 use std::sync::Arc;
 
 use bytes::Bytes;
 use weft_cluster::stream::Delivery;
 use weft_proto::media::dates::slew;
 use weft_proto::media::{Track, TrackId, Tracks};
-use weft_proto::rtp::HEADER_BYTES;
 use weft_proto::rtp::rtcp::SenderInfo;
+use weft_proto::rtp::{HEADER_BYTES, Header};
 use weft_proto::time::{ClockRate, NtpTime, WallClock};
 
 use super::rtp::{FRAME_BYTES, PackedUnit, RtpEgress, RtpStream};
@@ -80,6 +81,14 @@ pub struct RtpReader {
     slewed_until: Option<i64>,
 }
 
+impl ReaderTrack {
+    fn count_sent(&mut self, first_sequence: u16, packed: &PackedUnit) {
+        self.next_sequence = Some(first_sequence.wrapping_add(packed.count()));
+        self.packets = self.packets.wrapping_add(u32::from(packed.count()));
+        self.octets = self.octets.wrapping_add(packed.payload_bytes() as u32);
+    }
+}
+
 impl RtpReader {
     /// Creates a reader that joined with the tracks `joined` and set up `tracks`.
     pub fn new(
@@ -124,6 +133,41 @@ impl RtpReader {
         });
         let tracks = tracks.collect();
         Self::new(egress, joined.clone(), tracks, zero)
+    }
+
+    /// Adds a track after those that it joined with, for [documents](Self::pack_document) that only this reader gets.
+    pub fn add_own_track(&mut self, channel: u8, payload_type: u8) {
+        let ssrc = RandomState::new().hash_one(channel) as u32;
+        self.tracks.push(Some(ReaderTrack {
+            channel,
+            payload_type,
+            rate: ClockRate::VIDEO,
+            rtp_stream: RtpStream { ssrc, payload_type, offset: 0 },
+            next_sequence: None,
+            packets: 0,
+            octets: 0,
+        }));
+    }
+
+    /// Whether it has such a track.
+    pub fn has_own_track(&self) -> bool {
+        self.tracks.len() > self.joined.len()
+    }
+
+    /// The packets of a document on that track, for a time of the reader's stream in microseconds.
+    pub fn pack_document(&mut self, document: &[u8], micros: i64) -> Option<(TrackId, ReaderPackets)> {
+        let index = self.joined.len();
+        let track = self.tracks.get_mut(index)?.as_mut()?;
+        let header = Header {
+            marker: false,
+            payload_type: track.payload_type,
+            sequence: track.next_sequence.unwrap_or_default(),
+            timestamp: track.rate.from_micros(micros) as u32,
+            ssrc: track.rtp_stream.ssrc,
+        };
+        let packed = PackedUnit::of_document(document, header, track.channel, self.egress.packet_bytes_max);
+        track.count_sent(header.sequence, &packed);
+        Some((TrackId(index as u8), ReaderPackets::Shared(Arc::new(packed))))
     }
 
     /// The tracks that were set up.
@@ -173,9 +217,7 @@ impl RtpReader {
         track.rtp_stream.offset = packed.shared.offset;
         let sequence = track.next_sequence.unwrap_or(packed.first_sequence);
         let shift = delivery.pts(track.rate).wrapping_sub(entry.unit.pts) as u32;
-        track.next_sequence = Some(sequence.wrapping_add(packed.count()));
-        track.packets = track.packets.wrapping_add(u32::from(packed.count()));
-        track.octets = track.octets.wrapping_add(packed.payload_bytes() as u32);
+        track.count_sent(sequence, &packed);
         self.latest_micros = Some(track.rate.to_micros(entry.unit.pts));
         Some(SequencedUnit { track: id, packed, sequence, shift })
     }
