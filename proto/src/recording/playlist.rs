@@ -9,6 +9,7 @@ use core::ops::Range;
 use super::TRACK_LAG_MICROS_MAX;
 use super::chunk::{Chunk, ChunkIndex};
 use super::run::SegmentSummary;
+use crate::hls::DateRange;
 use crate::time::{CivilTime, WallClock};
 use crate::ts::PesStart;
 
@@ -24,6 +25,7 @@ pub struct RecordedPlaylist {
     /// Whether the next entry is the first of its run.
     begins_run: bool,
     gaps: Vec<Range<i64>>,
+    date_ranges: Vec<DateRange>,
 }
 
 #[derive(Debug)]
@@ -52,7 +54,15 @@ const CONTINUOUS_MICROS: u64 = 1_000_000;
 impl RecordedPlaylist {
     /// Creates an empty playlist for an interval in Unix time.
     pub const fn new(interval: Range<i64>) -> Self {
-        Self { interval, entries: Vec::new(), position_micros: 0, previous: None, begins_run: true, gaps: Vec::new() }
+        Self {
+            interval,
+            entries: Vec::new(),
+            position_micros: 0,
+            previous: None,
+            begins_run: true,
+            gaps: Vec::new(),
+            date_ranges: Vec::new(),
+        }
     }
 
     /// Announces the files of the next run.
@@ -109,6 +119,11 @@ impl RecordedPlaylist {
         }
     }
 
+    /// Sets the ad breaks, in the order of their dates. Each tag precedes the chunk that has its date.
+    pub fn set_date_ranges(&mut self, ranges: Vec<DateRange>) {
+        self.date_ranges = ranges;
+    }
+
     /// Whether its chunks reach the end of the interval.
     pub fn is_complete(&self) -> bool {
         self.covered_micros() >= self.interval.end
@@ -154,6 +169,7 @@ impl RecordedPlaylist {
              #EXT-X-PLAYLIST-TYPE:EVENT\n#EXT-X-START:TIME-OFFSET={:.3},PRECISE=YES\n",
             hidden as f64 / 1e6
         );
+        let mut ranges = self.date_ranges.iter().peekable();
         // Writing to a string cannot fail.
         for entry in &self.entries {
             if entry.is_discontinuous {
@@ -168,6 +184,9 @@ impl RecordedPlaylist {
                 let date =
                     format!("{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}.{:03}Z", micros / 1000);
                 let _ = writeln!(out, "#EXT-X-PROGRAM-DATE-TIME:{date}");
+            }
+            while let Some(range) = ranges.next_if(|range| range.date().unix_micros() < entry.dates.end) {
+                let _ = writeln!(out, "{}", range.line());
             }
             let _ = writeln!(out, "#EXTINF:{:.5},\n{}", micros(entry) as f64 / 1e6, uri(&entry.chunk));
         }

@@ -15,6 +15,7 @@ use super::body::{DownloadSlot, MediaFiles, Piece};
 use super::clip_messages;
 use super::error::PlaybackError;
 use super::fragmented::{event_boxes, fragment};
+use super::replay_messages;
 use super::state::PlaybackState;
 use super::timeline::read_movie;
 use super::tracks::{KeptTracks, TrackChoice};
@@ -34,6 +35,8 @@ pub(super) enum ChunkContent {
     Keyframes,
     /// Its MPEG-TS packets.
     Packets,
+    /// Its captions, as WebVTT.
+    Captions,
 }
 
 /// Reads the boxes of a chunk without their media.
@@ -87,6 +90,10 @@ pub(super) async fn respond(
             let numbered = (1..).zip(parts.into_iter().filter(|part| !part.samples.is_empty()));
             let media = numbered.flat_map(|(number, part)| fragment(number, &tracks.entries, part));
             (events.chain(media).collect(), "video/mp4")
+        }
+        ChunkContent::Captions => {
+            let text = replay_messages::captions(state, &permit.path, &segment.summary, chunk).await?;
+            (vec![Piece::Generated(text.into())], "text/vtt; charset=utf-8")
         }
         ChunkContent::Packets => {
             // Each chunk must begin with the tables (RFC 8216 section 3.2).

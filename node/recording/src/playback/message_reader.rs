@@ -37,6 +37,7 @@ pub(super) struct MessageReader {
     archive: Archive,
     scans: Arc<Mutex<ScanCache>>,
     wanted: Range<i64>,
+    wants_only_cues: bool,
     /// The dates of the frames with which such messages can have been stored.
     stored: Range<i64>,
     /// The date of the frames with which the last block was stored.
@@ -64,6 +65,7 @@ impl MessageReader {
             archive: state.archive.clone(),
             scans: state.scans.clone(),
             wanted,
+            wants_only_cues: false,
             reached: stored.start,
             stored,
             segments,
@@ -76,6 +78,11 @@ impl MessageReader {
         Ok((reader, timeline))
     }
 
+    /// Skips the blocks that are known to have no SCTE-35, so that the reload of a playlist reads only the new ones.
+    pub(super) fn only_cues(self) -> Self {
+        Self { wants_only_cues: true, ..self }
+    }
+
     /// The date before which all messages have been returned.
     pub(super) const fn complete_before(&self) -> i64 {
         self.reached.saturating_sub(LATE_MICROS_MAX)
@@ -86,6 +93,15 @@ impl MessageReader {
         let mut all = Vec::new();
         while let Some(messages) = self.next().await? {
             all.extend(messages);
+        }
+        Ok(all)
+    }
+
+    /// Returns all messages with this name.
+    pub(super) async fn read_named(mut self, name: &str) -> Result<Vec<TimedMessage>, ArchiveError> {
+        let mut all = Vec::new();
+        while let Some(messages) = self.next().await? {
+            all.extend(messages.into_iter().filter(|message| message.content.name == name));
         }
         Ok(all)
     }
@@ -116,7 +132,11 @@ impl MessageReader {
     fn next_batch<'a>(&mut self, blocks: &'a [MessageBlock]) -> &'a [MessageBlock] {
         // A message just outside the interval must be seen too, or its twin in a copy would count as new.
         let near = self.wanted.start.saturating_sub(1)..self.wanted.end.saturating_add(1);
-        let is_needed = |block: &MessageBlock| overlap(&block.part, &self.stored) && block.may_have(&near);
+        let is_needed = |block: &MessageBlock| {
+            overlap(&block.part, &self.stored)
+                && block.may_have(&near)
+                && (!self.wants_only_cues || block.may_have_cue())
+        };
         let rest = &blocks[self.next_block..];
         let Some(skipped) = rest.iter().position(is_needed) else { return &[] };
         let first = &rest[skipped];

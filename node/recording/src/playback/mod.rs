@@ -14,6 +14,7 @@
 //! | `fragmented`, `plain` | `GET /get` as fragmented and as plain MP4 |
 //! | `data` | `GET /data` |
 //! | `message_reader`, `clip_messages` | Find the messages of an interval; place them in an export or a chunk |
+//! | `replay_messages` | The ad breaks and the WebVTT captions of a playlist |
 //! | `tracks` | Chooses the audio for `language` and for renditions |
 //! | `snapshot` | `GET /snapshot.jpg` |
 //! | `plan` | Lays out a plain MP4, so that any range of it can be served |
@@ -38,6 +39,7 @@ mod plain;
 mod plan;
 mod playlist;
 mod query;
+mod replay_messages;
 mod request;
 mod scan;
 mod seek;

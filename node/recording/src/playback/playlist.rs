@@ -9,6 +9,8 @@ use futures_util::stream;
 use hyper::header::{CACHE_CONTROL, CONTENT_LENGTH, CONTENT_TYPE};
 use weft_base::clock::from_unix_micros;
 use weft_config::record::RecordConfig;
+use weft_proto::hls::{SUBTITLES_ATTRIBUTE, SUBTITLES_TAG};
+use weft_proto::media::message::names;
 use weft_proto::mp4::{self, Mp4Demuxer, TrackEntry};
 use weft_proto::recording::{Chunk, RecordedPlaylist, RecordingFormat, runs};
 
@@ -16,11 +18,11 @@ use super::aac::OutputTracks;
 use super::body::DownloadSlot;
 use super::error::PlaybackError;
 use super::query::PlaybackAudio;
-use super::scan;
 use super::session::PlaylistSession;
 use super::state::PlaybackState;
 use super::timeline::{interval_headers, name_missing, read_movie};
 use super::tracks::{KeptTracks, TrackChoice, TrackFilter, language_header, rendition_names};
+use super::{replay_messages, scan};
 use crate::archive::Gathered;
 use crate::holder::OverlapQuery;
 use crate::limits::PLAYBACK_PLAYLIST_BYTES_MAX;
@@ -36,6 +38,8 @@ const ENTRY_BYTES: usize = 128;
 pub(super) enum PlaylistKind {
     Multivariant,
     Media,
+    /// That of the WebVTT rendition.
+    Captions,
 }
 
 /// Returns a playlist of the session's interval as it is recorded now.
@@ -49,7 +53,7 @@ pub(super) async fn respond(
     let slot = DownloadSlot::take(state)?;
     // Taken before the search, so that a slow one does not make a growing file look finished.
     let past = SystemTime::now() - FINISHED_AFTER - config.options.part_duration;
-    let is_poll = kind == PlaylistKind::Media;
+    let is_poll = kind != PlaylistKind::Multivariant;
     let query = OverlapQuery { is_poll, ..OverlapQuery::new(&session.permit.path, session.interval.clone()) };
     let Gathered { found, missing } = state.archive.segments(&query).await?;
     let runs = runs(&found, &session.interval, |_, _| true);
@@ -81,9 +85,21 @@ pub(super) async fn respond(
     let is_described = kind == PlaylistKind::Multivariant && format == RecordingFormat::Fmp4;
     let tracks =
         if is_described { read_movie(first).await.map(|it| it.tracks).unwrap_or_default() } else { Vec::new() };
+    let path = &session.permit.path;
+    let carries = |name| format == RecordingFormat::Fmp4 && replay_messages::carries(state, path, name);
     let text = match kind {
-        PlaylistKind::Media => media(&playlist, session, format, has_ended),
-        PlaylistKind::Multivariant => multivariant(&tracks, choice, playlist.peak_bits_per_second(), &session.query),
+        PlaylistKind::Media => {
+            if let Some(dates) = playlist.dates()
+                && carries(names::SCTE35)
+            {
+                playlist.set_date_ranges(replay_messages::date_ranges(state, path, dates).await?);
+            }
+            media(&playlist, session, format, has_ended)
+        }
+        PlaylistKind::Captions => playlist.write(has_ended, |chunk| session.chunk_uri("captions.vtt", chunk), |_| None),
+        PlaylistKind::Multivariant => {
+            multivariant(&tracks, choice, playlist.peak_bits_per_second(), &session.query, carries(names::CAPTIONS))
+        }
     };
     let headers = [(CONTENT_TYPE, "application/vnd.apple.mpegurl"), (CACHE_CONTROL, "no-store")];
     let dates = playlist.dates().map(|dates| interval_headers(&dates, playlist.gaps()));
@@ -104,7 +120,13 @@ fn media(
 }
 
 /// Offers each of several audio tracks as a rendition, unless the client has chosen one.
-fn multivariant(stored: &[TrackEntry], choice: TrackChoice, bits_per_second: u64, query: &str) -> String {
+fn multivariant(
+    stored: &[TrackEntry],
+    choice: TrackChoice,
+    bits_per_second: u64,
+    query: &str,
+    has_captions: bool,
+) -> String {
     let uri = |filter| format!("playlist.m3u8?{query}{}", TrackChoice { filter, ..choice }.parameters());
     let kept = KeptTracks::new(stored, choice.filter).entries(stored);
     let mut attributes = format!("BANDWIDTH={}", bits_per_second.max(1));
@@ -123,6 +145,10 @@ fn multivariant(stored: &[TrackEntry], choice: TrackChoice, bits_per_second: u64
         }
         attributes += ",AUDIO=\"audio\"";
         variant = if audio.len() < kept.len() { TrackFilter::Video } else { TrackFilter::Audio(0) };
+    }
+    if has_captions {
+        text += &format!("{SUBTITLES_TAG}URI=\"captions.m3u8?{query}\"\n");
+        attributes += SUBTITLES_ATTRIBUTE;
     }
     format!("{text}#EXT-X-STREAM-INF:{attributes}\n{}\n", uri(variant))
 }

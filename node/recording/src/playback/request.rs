@@ -115,6 +115,8 @@ impl PlaybackHandler {
                 "/data" => self.data(request).await,
                 "/snapshot.jpg" => self.snapshot(request).await,
                 "/playlist.m3u8" => self.playlist(request, self.session(request).await?, PlaylistKind::Media).await,
+                "/captions.m3u8" => self.playlist(request, self.session(request).await?, PlaylistKind::Captions).await,
+                "/captions.vtt" => self.chunk(request, ChunkContent::Captions).await,
                 "/init.mp4" => self.chunk(request, ChunkContent::Init).await,
                 "/chunk.mp4" => self.chunk(request, ChunkContent::Fragments).await,
                 "/keyframes.mp4" => self.chunk(request, ChunkContent::Keyframes).await,
@@ -230,7 +232,7 @@ impl PlaybackHandler {
         let config = request.config.record(&session.permit.path);
         let choice = match kind {
             PlaylistKind::Multivariant => request.tracks(&session.permit.path)?,
-            PlaylistKind::Media => request.session_tracks(&session.permit.path)?,
+            PlaylistKind::Media | PlaylistKind::Captions => request.session_tracks(&session.permit.path)?,
         };
         if kind == PlaylistKind::Media {
             session.query.push_str(&choice.parameters());

@@ -6,6 +6,7 @@ use std::sync::{Arc, OnceLock};
 
 use parking_lot::Mutex;
 use weft_proto::media::TimedMessage;
+use weft_proto::media::message::names;
 use weft_proto::mp4::Movie;
 use weft_proto::recording::{ChunkIndex, RecordingFormat, SegmentSummary};
 use weft_proto::ts::PesStart;
@@ -40,8 +41,16 @@ pub(super) struct MessageBlock {
     pub(super) bytes_before: u64,
     /// The dates of the fragment's frames.
     pub(super) part: Range<i64>,
-    /// The dates of its messages, once it has been read.
-    dates: OnceLock<Range<i64>>,
+    /// Known once it has been read.
+    content: OnceLock<BlockContent>,
+}
+
+#[derive(Clone)]
+struct BlockContent {
+    /// The dates of its messages.
+    dates: Range<i64>,
+    /// Whether one of them is SCTE-35.
+    has_cue: bool,
 }
 
 /// Two generations of scans. When `recent` has half of the limit, it replaces `older`.
@@ -89,14 +98,20 @@ impl MessageBlock {
 
     /// Whether it is unread, or has messages around these dates.
     pub(super) fn may_have(&self, dates: &Range<i64>) -> bool {
-        self.dates.get().is_none_or(|own| overlap(own, dates))
+        self.content.get().is_none_or(|content| overlap(&content.dates, dates))
+    }
+
+    /// Whether it is unread, or has SCTE-35.
+    pub(super) fn may_have_cue(&self) -> bool {
+        self.content.get().is_none_or(|content| content.has_cue)
     }
 
     /// Remembers the dates of its messages. Otherwise each chunk of a playlist would read a minute of blocks again.
     pub(super) fn note_content(&self, messages: &[TimedMessage]) {
         let dates = messages.iter().map(|message| message.date.unix_micros());
         if let Some((first, last)) = dates.clone().min().zip(dates.max()) {
-            self.dates.get_or_init(|| first..last.saturating_add(1));
+            let has_cue = messages.iter().any(|message| message.content.name == names::SCTE35);
+            self.content.get_or_init(|| BlockContent { dates: first..last.saturating_add(1), has_cue });
         }
     }
 }
@@ -148,7 +163,7 @@ impl Scan {
                     bytes,
                     bytes_before,
                     part,
-                    dates: OnceLock::new(),
+                    content: OnceLock::new(),
                 });
             }
         }

@@ -1,0 +1,69 @@
+//! The messages that an HLS replay has besides its `emsg` boxes: ad breaks in the playlist, and captions as WebVTT.
+
+use std::ops::Range;
+
+use weft_proto::hls::{CaptionCues, DateRange};
+use weft_proto::id::PathName;
+use weft_proto::media::message::names;
+use weft_proto::mp4::HEAD_START_MICROS;
+use weft_proto::recording::{Chunk, SegmentSummary};
+
+use super::message_reader::MessageReader;
+use super::state::PlaybackState;
+use crate::archive::ArchiveError;
+use crate::holder::OverlapQuery;
+
+/// Captions this near to a chunk are read too. An earlier one may still be shown, and a later one may cut one short.
+const CAPTION_REACH_MICROS: i64 = 10_000_000;
+
+/// Whether the path has this name in its key `data`.
+pub(super) fn carries(state: &PlaybackState, path: &PathName, name: &str) -> bool {
+    state.archive.config().data_names(path).iter().any(|listed| listed == name)
+}
+
+/// Returns the tags for the cues of SCTE-35 with these dates, in the order of their dates.
+pub(super) async fn date_ranges(
+    state: &PlaybackState,
+    path: &PathName,
+    dates: Range<i64>,
+) -> Result<Vec<DateRange>, ArchiveError> {
+    let (reader, _) =
+        MessageReader::open(state, OverlapQuery { is_poll: true, ..OverlapQuery::new(path, dates) }).await?;
+    let mut cues = reader.only_cues().read_named(names::SCTE35).await?;
+    cues.sort_by_key(|cue| cue.date);
+    let mut ranges = Vec::new();
+    for cue in cues {
+        // A cue repeats or ends one of the last few, and the cost must not grow with the square of the interval.
+        let earlier = Vec::from_iter(&ranges[ranges.len().saturating_sub(64)..]);
+        let range = DateRange::new(&cue.content.payload, cue.date, &earlier);
+        ranges.extend(range);
+    }
+    Ok(ranges)
+}
+
+/// Returns the WebVTT segment that goes with a chunk of `file`.
+pub(super) async fn captions(
+    state: &PlaybackState,
+    path: &PathName,
+    file: &SegmentSummary,
+    chunk: &Chunk,
+) -> Result<String, ArchiveError> {
+    let start = file.start_micros.saturating_add(chunk.micros.start);
+    let end = file.start_micros.saturating_add(chunk.micros.end.min(file.duration_micros));
+    let near = start.saturating_sub(CAPTION_REACH_MICROS)..end.saturating_add(CAPTION_REACH_MICROS);
+    let (reader, _) =
+        MessageReader::open(state, OverlapQuery { is_poll: true, ..OverlapQuery::new(path, near) }).await?;
+    let mut captions = reader.read_named(names::CAPTIONS).await?;
+    captions.sort_by_key(|caption| caption.date);
+
+    // The cues add the head start of live segments, which chunks do not have.
+    let shift = chunk.shift_micros.saturating_sub(file.start_micros).saturating_sub(HEAD_START_MICROS);
+    let mut cues = CaptionCues::default();
+    for caption in captions {
+        let micros = caption.date.unix_micros().saturating_add(shift);
+        cues.push(&caption.content, micros, micros..micros);
+    }
+    let span = start.saturating_add(shift)..end.saturating_add(shift);
+    cues.forget_until(span.start);
+    Ok(cues.segment(span))
+}
