@@ -22,17 +22,23 @@ const WAITING_DATES_MAX: usize = 512;
 pub(super) struct TimedData {
     /// `None` if the path carries no messages.
     messages: Option<Reading>,
+    /// The batch that was read with the first frame, until it is sent. `None` before that frame.
+    first_batch: Option<Vec<Delivery>>,
     frame_dates: FrameDates,
     waiting_dates: VecDeque<Bytes>,
 }
 
 impl TimedData {
     pub(super) const fn new(messages: Option<Reading>, frame_dates: FrameDates) -> Self {
-        Self { messages, frame_dates, waiting_dates: VecDeque::new() }
+        Self { messages, first_batch: None, frame_dates, waiting_dates: VecDeque::new() }
     }
 
     /// Notes a frame of video that is sent with this timestamp.
     pub(super) fn note_frame(&mut self, delivery: &Delivery, rtp_timestamp: u32) {
+        // A cursor starts with the group that is newest at its first read, and a keyframe may pass before the channel opens.
+        if let Some(reading) = &mut self.messages {
+            self.first_batch.get_or_insert_with(|| reading.read());
+        }
         if let Some(date) = self.frame_dates.date_if_new(delivery, ClockRate::VIDEO.to_micros(rtp_timestamp.into())) {
             if self.waiting_dates.len() == WAITING_DATES_MAX {
                 self.waiting_dates.pop_front();
@@ -44,14 +50,18 @@ impl TimedData {
     /// Returns what is new. Call it only while the channel is open; until then, the messages stay in the log.
     pub(super) fn take(&mut self, cx: &Context<'_>) -> Vec<Bytes> {
         let mut lines = Vec::from_iter(self.waiting_dates.drain(..));
+        lines.extend(json_lines(&std::mem::take(self.first_batch.get_or_insert_default())));
         if let Some(reading) = self.messages.as_mut().filter(|reading| reading.poll_readable(cx)) {
             let batch = reading.read();
-            let messages = batch.iter().filter_map(|delivery| delivery.entry.message());
-            lines.extend(messages.map(|message| Bytes::from(MessageJson::line(&message))));
+            lines.extend(json_lines(&batch));
             reading.recycle(batch);
             // The next call registers for the units after these.
             cx.waker().wake_by_ref();
         }
         lines
     }
+}
+
+fn json_lines(batch: &[Delivery]) -> impl Iterator<Item = Bytes> {
+    batch.iter().filter_map(|delivery| delivery.entry.message()).map(|message| MessageJson::line(&message).into())
 }
