@@ -1,9 +1,12 @@
 //! Timed data: posts, what publishers send, recordings and players.
 
+mod broadcast;
 mod browsers;
 mod posts;
 mod publishers;
 mod recordings;
+mod renditions;
+mod subtitles;
 
 use std::net::SocketAddr;
 use std::process::Command;
@@ -20,7 +23,13 @@ const USERS: &str = "authInternalUsers:
   - {user: any, permissions: [{action: api}, {action: publish}, {action: read}, {action: playback}]}
   - {user: detector, pass: secret, permissions: [{action: data}]}";
 
+const RECORD: &str = "record: yes, recordPath: 'r/%path/%Y-%m-%d_%H-%M-%S-%f'";
+
 const LOGIN: &str = "Authorization: Bearer detector:secret\r\n";
+
+/// A source of ffmpeg with ten frames a second. Each shows its number as eight bars.
+const NUMBERED_BARS: &str =
+    "color=size=128x64:rate=10,geq=lum='16+219*mod(floor(N/pow(2,floor(X/16))),2)':cb=128:cr=128";
 
 /// A node whose path `cam` has these further keys.
 fn setup(name: &str, keys: &str) -> Setup {
@@ -40,14 +49,26 @@ fn numbers(messages: &[Value]) -> Vec<u64> {
     messages.iter().filter_map(|message| message["data"]["number"].as_u64()).collect()
 }
 
+fn curl(url: &str) -> Command {
+    let mut curl = Command::new("curl");
+    curl.args(["--silent", "--show-error", "--fail", "--no-buffer", "--location", "--noproxy", "*", url]);
+    curl
+}
+
+/// Joins a path, whose name may have a query, and returns the media playlist whose name begins like this.
+fn media_playlist(hls: SocketAddr, path: &str, name: &str) -> String {
+    let (path, query) = path.split_once('?').unwrap_or((path, ""));
+    let index = tools::run(&mut curl(&format!("http://{hls}/{path}/index.m3u8?{query}")));
+    let uri = index.lines().find(|line| line.starts_with(name)).unwrap_or_else(|| panic!("no {name}: {index}"));
+    http::get(hls, &format!("/{path}/{uri}")).unwrap().body
+}
+
 /// A client of `data.sse`.
 struct EventReader(Process);
 
 impl EventReader {
     fn start(hls: SocketAddr, query: &str) -> Self {
-        let mut curl = Command::new("curl");
-        curl.args(["--silent", "--show-error", "--fail", "--no-buffer", "--noproxy", "*"]);
-        curl.arg(format!("http://{hls}/cam/data.sse?{query}"));
+        let curl = curl(&format!("http://{hls}/cam/data.sse?{query}"));
         let mut process = Process::start("curl reading events", curl);
         process.wait_output("the first comment", 30, |output| output.contains(":\n"));
         Self(process)
@@ -63,7 +84,7 @@ impl EventReader {
     }
 }
 
-/// Sends ten frames a second as MPEG-TS over UDP. Each shows its number as eight bars, and has KLV with that number.
+/// Sends numbered frames as MPEG-TS over UDP, each with KLV that has its number.
 struct Drone {
     port: u16,
     _process: Process,
@@ -75,9 +96,8 @@ impl Drone {
         let folder = tempfile::tempdir().unwrap();
         let port = ports::udp();
         klv_file(&folder.path().join("klv.ts"), 3_000);
-        let bars = "color=size=128x64:rate=10,geq=lum='16+219*mod(floor(N/pow(2,floor(X/16))),2)':cb=128:cr=128";
         let words = format!(
-            "-nostdin -loglevel warning -re -f lavfi -i {bars} -i klv.ts -map 0 -map 1 -c:d copy -c:v libx264 \
+            "-nostdin -loglevel warning -re -f lavfi -i {NUMBERED_BARS} -i klv.ts -map 0 -map 1 -c:d copy -c:v libx264 \
              -preset ultrafast -tune zerolatency -pix_fmt yuv420p -g 10 -omit_video_pes_length 0 -flush_packets 1 \
              -f mpegts udp://127.0.0.1:{port}?pkt_size=1316"
         );

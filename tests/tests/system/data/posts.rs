@@ -9,6 +9,8 @@ use weft_tests::deadline::Deadline;
 use weft_tests::{http, tools};
 
 use super::{EventReader, USERS, boxes, numbers, post, setup};
+use crate::cluster::edges::{edge_token, wait_rejoined};
+use crate::cluster::pool::start_ready;
 
 /// Posts these numbers at the nodes in turn.
 fn post_all(cluster: &Cluster, nodes: &[usize], all: std::ops::Range<u64>) {
@@ -44,6 +46,28 @@ fn post_to_any_node_reaches_readers_on_all() {
     let path = cluster.nodes[2].ask("/v3/paths/get/cam");
     assert_eq!((&path["data"][0]["name"], &path["data"][0]["messages"]), (&json!("boxes"), &json!(61)), "{path}");
     assert_eq!(path["tracks"], json!(["H264"]), "no output sees a further track");
+}
+
+#[test]
+fn edges_and_pool_nodes_take_and_get_messages() {
+    let _limit = Deadline::seconds(120);
+    let mut cluster = Cluster::with(&[setup("a", "")]);
+    let token = edge_token(&cluster);
+    let edge = cluster.add(&Setup::new("shop").with_all_protocols());
+    cluster.nodes[edge].start_with(&["--mode", "edge", "--join", &token]);
+    wait_rejoined(&cluster, edge);
+    let pool = cluster.add_pool_node(Setup::new("p").with_all_protocols());
+    start_ready(&mut cluster, pool, &[]);
+    for (owner, name) in [(0, "a"), (edge, "shop")] {
+        let publisher = cluster.publish_numbered(owner, "cam", 1);
+        cluster.wait_owner("cam", Some(name));
+        cluster.wait_readable("cam");
+        let mut readers = [0, edge, pool].map(|node| EventReader::start(cluster.nodes[node].hls_address(), ""));
+        post_all(&cluster, &[0, edge, pool], 0..12);
+        expect_all(&mut readers, 12);
+        drop((readers, publisher));
+        cluster.wait_owner("cam", None);
+    }
 }
 
 #[test]

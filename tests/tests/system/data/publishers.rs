@@ -6,6 +6,7 @@ use serde_json::{Value, json};
 use weft_proto::rtmp::amf0::{self, Value as Amf};
 use weft_tests::cluster::Cluster;
 use weft_tests::deadline::Deadline;
+use weft_tests::server::Server;
 use weft_tests::tools;
 
 use super::{Drone, EventReader, setup};
@@ -53,7 +54,7 @@ fn with_script_tags(flv: &[u8], script: impl Fn(u32) -> Vec<bytes::Bytes>) -> Ve
 }
 
 #[test]
-fn rtmp_cues_and_text_become_messages() {
+fn rtmp_cues_and_text_reach_readers_and_forwards() {
     let _limit = Deadline::seconds(90);
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("show.flv");
@@ -65,7 +66,9 @@ fn rtmp_cues_and_text_become_messages() {
         let caption = Amf::object([("text", text("Sold & gone")), ("language", text("eng"))]);
         vec![amf0::write_all(&[text("onCuePoint"), cue]), amf0::write_all(&[text("onTextData"), caption])]
     });
-    let cluster = Cluster::with(&[setup("a", "")]);
+    let names = "data: [cue, captions]";
+    let receiver = Server::with_paths("", &format!("  live/cam: {{{names}}}\n"));
+    let cluster = Cluster::with(&[setup("a", &format!("forward: [{{dest: '{}'}}]", receiver.rtmp("live/cam")))]);
     let mut encoder = weft_tests::rtmp::Connection::open(cluster.nodes[0].rtmp_address(), "cam", true, None).unwrap();
     let stream_id = encoder.wait_accepted().unwrap();
     let begun = std::time::Instant::now();
@@ -76,7 +79,16 @@ fn rtmp_cues_and_text_become_messages() {
         })
     });
     cluster.wait_readable("cam");
-    let all = EventReader::start(cluster.nodes[0].hls_address(), "").wait("three cues", |all| all.len() >= 6);
+    receiver.wait_ready("live/cam");
+    let puller = Server::with_paths("", &format!("  cam: {{{names}, source: '{}'}}\n", receiver.rtmp("live/cam")));
+    puller.wait_ready("cam");
+    // The second has them after a forward and a reader of RTMP.
+    for hls in [cluster.nodes[0].hls_address(), puller.hls_address()] {
+        assert_cues_and_text(&EventReader::start(hls, "").wait("three cues", |all| all.len() >= 6));
+    }
+}
+
+fn assert_cues_and_text(all: &[Value]) {
     let [cue, caption, next_cue, ..] = &all[2..] else { unreachable!() };
     assert_eq!((&cue["name"], &cue["data"]["name"]), (&json!("cue"), &json!("lot")));
     assert_eq!(next_cue["data"]["number"].as_u64(), cue["data"]["number"].as_u64().map(|number| number + 1));

@@ -11,12 +11,10 @@ use weft_tests::cluster::{Cluster, Setup};
 use weft_tests::deadline::Deadline;
 use weft_tests::{http, tools};
 
-use super::{Drone, EventReader, USERS, boxes, numbers, post, setup};
+use super::{Drone, EventReader, RECORD, USERS, boxes, numbers, post, setup};
 use crate::recording::messages::{event_boxes, replayed};
 use crate::recording::support::change;
 use crate::recording::{files, playback_address, publish, stored_files, wait_spans};
-
-const RECORD: &str = "record: yes, recordPath: 'r/%path/%Y-%m-%d_%H-%M-%S-%f'";
 
 fn recorded(playback: SocketAddr, query: &str) -> Vec<Value> {
     let response = http::get(playback, &format!("/data?path=cam&{query}")).unwrap();

@@ -37,7 +37,7 @@ fn audio_tracks(url: &str) -> Vec<String> {
     let report: serde_json::Value = serde_json::from_str(&tools::run(&mut ffprobe)).unwrap();
     let describe = |track: &serde_json::Value| {
         let language = track["tags"]["language"].as_str().unwrap();
-        format!("{} {}", track["sample_rate"].as_str().unwrap(), &language[..2].replace("sp", "es"))
+        format!("{} {}", track["sample_rate"].as_str().unwrap(), language[..2].replace("sp", "es"))
     };
     report["streams"].as_array().unwrap().iter().map(describe).collect()
 }

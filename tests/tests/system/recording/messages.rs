@@ -86,6 +86,7 @@ fn bytes_read(cluster: &Cluster, node: usize) -> u64 {
 }
 
 #[test]
+#[expect(clippy::print_stdout, reason = "prints measurements")]
 fn long_hour_of_data_needs_no_video() {
     let _limit = Deadline::seconds(300);
     let service = S3Service::start();
@@ -107,7 +108,9 @@ fn long_hour_of_data_needs_no_video() {
     let read = bytes_read(&cluster, 0) - read_before;
     println!("from another node: {:?}, which read {read} of {file_bytes} bytes", begun.elapsed());
     assert!(read < file_bytes / 10, "{read} of {file_bytes}");
-    cluster.nodes.iter_mut().for_each(|node| drop(node.kill()));
+    for node in &mut cluster.nodes {
+        node.kill();
+    }
 
     let keys = format!("recordPath: '{}/{RECORD_PATH}', recordDeleteAfter: 0s", folder.display());
     let keys = format!("{keys}, recordUploadPath: '{}'", service.location("video"));
