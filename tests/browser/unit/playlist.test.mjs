@@ -21,3 +21,37 @@ test('a repeated variant is offered once', () => {
   const text = ['high', 'low', 'low'].map((name) => `#EXT-X-STREAM-INF:BANDWIDTH=1\n${name}.m3u8\n`).join('');
   assert.equal(parseMultivariant(text, BASE).variants.length, 2);
 });
+
+const sound = (group, name, more) => `#EXT-X-MEDIA:TYPE=AUDIO,GROUP-ID="${group}",${more},URI="${name}"`;
+const file = (url) => url.pathname.split('/').pop();
+
+test('a language picks its rendition and its variant', () => {
+  const list = parseMultivariant([
+    sound('mp4a', 'english', 'LANGUAGE="en",DEFAULT=YES'),
+    sound('mp4a', 'described', 'LANGUAGE="de",CHARACTERISTICS="public.accessibility.describes-video"'),
+    sound('mp4a', 'german', 'LANGUAGE="de"'),
+    sound('opus', 'spanish', 'LANGUAGE="es",DEFAULT=YES'),
+    sound('ac-3', 'french', 'LANGUAGE="fr",DEFAULT=YES'),
+    '#EXT-X-MEDIA:TYPE=SUBTITLES,GROUP-ID="text",LANGUAGE="it",URI="italian"',
+    ...['mp4a', 'opus', 'ac-3'].map((codec) => `#EXT-X-STREAM-INF:BANDWIDTH=1,CODECS="avc1,${codec}",AUDIO="${codec}"\nvideo`),
+  ].join('\n'), BASE);
+  const chosen = (language) => choose(list, (codec) => codec !== 'ac-3', language);
+  assert.deepEqual(chosen('').languages, ['en', 'de', 'es']);
+  const files = ['', 'ger', 'es-MX', 'fr', '<'].map((language) => file(chosen(language).sounds[0]));
+  assert.deepEqual(files, ['english', 'german', 'spanish', 'english', 'english']);
+});
+
+test('radio plays one language at a time', () => {
+  const sounds = [sound('a', 'english', 'LANGUAGE="en",DEFAULT=YES'), sound('a', 'german', 'LANGUAGE="de"')];
+  const list = parseMultivariant([...sounds, '#EXT-X-STREAM-INF:BANDWIDTH=1,CODECS="mp4a",AUDIO="a"', 'english'].join('\n'), BASE);
+  for (const [language, name] of [['', 'english'], ['de', 'german']]) {
+    const { qualities, sounds } = choose(list, () => true, language);
+    assert.deepEqual([file(qualities[0].url), sounds], [name, []]);
+  }
+});
+
+test('a date range is not a segment or its date', () => {
+  const range = '#EXT-X-DATERANGE:ID="1",START-DATE="2027-01-01T00:00:00Z",DURATION=30,SCTE35-OUT=0xFC';
+  const { segments } = parseMedia(['#EXT-X-PROGRAM-DATE-TIME:1970-01-01T00:00:01Z', '#EXTINF:2,', range, 's.mp4'].join('\n'), BASE);
+  assert.deepEqual(segments.map(({ date, duration }) => [date, duration]), [[1000, 2]]);
+});

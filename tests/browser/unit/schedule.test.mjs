@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { MessageSchedule, parseDate } from '../../../node/web/src/assets/player/schedule.js';
+import { FrameDates, MessageSchedule, parseDate } from '../../../node/web/src/assets/player/schedule.js';
 
 test('each message is due once, in order of time', () => {
   const schedule = new MessageSchedule();
@@ -21,12 +21,13 @@ test('a seek repeats later messages and skips earlier ones', () => {
 });
 
 test('dates count on from the last known one', () => {
-  const schedule = new MessageSchedule();
-  assert.equal(schedule.dateAt(1), null);
-  schedule.addDate(1, 5000);
-  schedule.addDate(2, 9000);
+  const dates = new FrameDates();
+  assert.equal(dates.at(1), null);
+  dates.add(1, 5000);
+  dates.add(2, 9000);
+  assert.deepEqual([dates.at(11, 10), dates.at(13, 10)], [18000, null]);
   assert.deepEqual(
-    [0.5, 1.5, 2.5].map((time) => schedule.dateAt(time)),
+    [0.5, 1.5, 2.5].map((time) => dates.at(time)),
     [4500, 5500, 9500],
   );
   assert.deepEqual(['1970-01-01T00:00:01.00025Z', '1970-01-01T00:00:02Z'].map(parseDate), [1000.25, 2000]);

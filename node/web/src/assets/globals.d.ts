@@ -21,4 +21,6 @@ interface Window {
 interface HTMLVideoElement {
   /** The only full screen of an iPhone. */
   webkitEnterFullscreen?(): void;
+  /** Only Safari has them. */
+  audioTracks?: ArrayLike<{ language: string; enabled: boolean }>;
 }

@@ -34,12 +34,16 @@ export interface WeftPlayerElement extends HTMLElement {
   nodes: string;
   /** Turns on `frameDate`, captions and the event `data`. */
   timedData: boolean;
+  /** Like `timedData`, and also shows the CEA-608 captions within live video. */
+  closedCaptions: boolean;
+  /** The audio language, such as `es`. If the stream lacks it, its first audio track plays. */
+  language: string;
   /** The seconds by which live video waits for late messages, up to 4. */
   delay: string;
   /** The value of the header, such as `Bearer TOKEN`. */
   authorization: string;
 
-  /** The event `statechange` fires when `state`, `code`, `transport` or `message` changes. */
+  /** The event `statechange` fires when `state`, `code`, `transport`, `message` or `languages` changes. */
   readonly state: WeftPlayerState;
   /** The state with its cause, for a page that has its own texts. */
   readonly code: WeftPlayerCode;
@@ -49,6 +53,8 @@ export interface WeftPlayerElement extends HTMLElement {
   readonly transport: string;
   readonly video: HTMLVideoElement;
   readonly paused: boolean;
+  /** The audio languages of what is playing. Empty unless there are several. */
+  readonly languages: string[];
   /** The date of the frame that is shown, in milliseconds since 1970. */
   readonly frameDate: number | null;
 

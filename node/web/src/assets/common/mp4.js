@@ -1,7 +1,7 @@
 // @ts-check
 // Parses initialization segments (ISO/IEC 14496-12), and removes tracks that the browser cannot play.
 
-/** @typedef {{ id: number, codec: string }} Described a track id and its codec string (RFC 6381) */
+/** @typedef {{ id: number, codec: string, timescale: number }} Described a track, with its codec string (RFC 6381) */
 
 /**
  * Yields the type and content of each box.
@@ -92,7 +92,12 @@ export function describeTracks(init) {
   const tracks = [...boxes(find(init, 'moov'))].filter(([type]) => type === 'trak').map(([, track]) => track);
   return tracks.map((track) => {
     const head = find(track, 'tkhd');
-    return { id: number(head, head[0] === 1 ? 20 : 12), codec: nameOf(find(track, 'mdia', 'minf', 'stbl', 'stsd')) };
+    const media = find(track, 'mdia', 'mdhd');
+    return {
+      id: number(head, head[0] === 1 ? 20 : 12),
+      codec: nameOf(find(track, 'mdia', 'minf', 'stbl', 'stsd')),
+      timescale: number(media, media[0] === 1 ? 20 : 12),
+    };
   }).filter(({ codec }) => codec);
 }
 
@@ -122,6 +127,20 @@ export function blank(bytes, ids) {
 export function tracksWithSamples(/** @type {Uint8Array} */ bytes) {
   const fragments = [...boxes(bytes)].filter(([type]) => type === 'moof').flatMap(([, content]) => [...boxes(content)]);
   return new Set(fragments.filter(([type]) => type === 'traf').map(([, content]) => number(find(content, 'tfhd'), 4)));
+}
+
+/**
+ * The decoding time of a track's first sample in the first fragment, in seconds.
+ * @type {(bytes: Uint8Array, track: Described) => number | null}
+ */
+export function decodingTime(bytes, { id, timescale }) {
+  for (const [type, fragment] of boxes(find(bytes, 'moof'))) {
+    if (type !== 'traf' || number(find(fragment, 'tfhd'), 4) !== id) continue;
+    const box = find(fragment, 'tfdt');
+    const ticks = box[0] === 1 ? number(box, 4) * 2 ** 32 + number(box, 8) : number(box, 4);
+    return ticks / timescale;
+  }
+  return null;
 }
 
 /** The `emsg` boxes in parts of a segment, with their times in seconds. Weft writes only version 1. */

@@ -7,6 +7,7 @@ import { isVideo, kindsOf } from '../common/codecs.js';
 import { Trouble } from '../common/trouble.js';
 import { delay, every } from '../common/waiting.js';
 import { Feeder, bufferedRanges, canFeed, openSource } from '../player/mse.js';
+import { FrameDates } from '../player/schedule.js';
 import { BurstMeter, steerLive } from '../player/steering.js';
 import { choose } from './playlist.js';
 import { Quality } from './quality.js';
@@ -33,8 +34,8 @@ export function reportCodecs(host, all, played) {
 export class HlsPlayback {
   /** @type {Track[]} */
   tracks = [];
-  /** The date of media time zero, in seconds. @type {number | null} */
-  shift = null;
+  /** The dates that the first track's playlist gives its media. */
+  dates = new FrameDates();
 
   /**
    * @param {LiveHost} host
@@ -51,7 +52,7 @@ export class HlsPlayback {
   async run() {
     const { video } = this;
     const list = await this.session.load(this.signal);
-    const { qualities, sounds } = choose(list, canFeed);
+    const { qualities, sounds, languages } = choose(list, canFeed, this.host.language);
     const quality = new Quality(qualities, video);
     const track = new Track(this, quality.current.url);
     if (list.renditions) track.variants = new VariantSwitch(quality, this.signal);
@@ -59,7 +60,7 @@ export class HlsPlayback {
     this.tracks = [...(isPlayed ? [track] : []), ...(sound ? [sound] : [])];
     const all = [...list.variants.flatMap(({ codecs }) => codecs), ...track.leftOut.map(({ codec }) => codec)];
     reportCodecs(this.host, all, this.tracks.flatMap(({ codecs }) => codecs));
-    this.host.report({ session: this, menu: quality.menu, date: () => this.shift && (video.currentTime + this.shift) * 1000 });
+    this.host.report({ session: this, menu: quality.menu, languages, date: (time) => this.dates.at(time) });
     await Promise.race([this.play(), ...(list.renditions ? [this.followRenditions(list, quality, track)] : [])]);
   }
 
@@ -79,7 +80,7 @@ export class HlsPlayback {
       list = await this.session.load(this.signal).catch(() => list);
       asked = performance.now();
       if (list.isFallback !== first.isFallback) throw new Trouble('');
-      if (list.renditions && !list.isFallback) quality.offer(choose(list, canFeed).qualities);
+      if (list.renditions && !list.isFallback) quality.offer(choose(list, canFeed, this.host.language).qualities);
     }
   }
 
@@ -107,17 +108,5 @@ export class HlsPlayback {
       steerLive(video, ranges, { reserve, skipFrom: reserve + 2 + burst, slowsDown: true });
     });
     await Promise.race(tracks.map((track) => track.run()));
-  }
-
-  /**
-   * Records the offset between wall-clock time and media time, after a segment with this date was appended.
-   * @param {number} date
-   * @param {number} before
-   * @param {TimeRanges} ranges
-   */
-  dated(date, before, ranges) {
-    let start = before;
-    for (let at = 0; at < ranges.length; at += 1) if (ranges.end(at) > before + 0.001) start = Math.max(before, ranges.start(at));
-    if (start > 0) this.shift = date / 1000 - start;
   }
 }

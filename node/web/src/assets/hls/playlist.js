@@ -2,6 +2,7 @@
 // Reads playlists (RFC 8216bis).
 
 import { isVideo } from '../common/codecs.js';
+import { findLanguage, offeredLanguages } from '../common/languages.js';
 import { Trouble } from '../common/trouble.js';
 
 /**
@@ -14,7 +15,7 @@ import { Trouble } from '../common/trouble.js';
  * @property {number} width
  * @property {number} height
  *
- * @typedef {{ url: URL, group: string, isDefault: boolean }} Sound
+ * @typedef {{ url: URL, group: string, language: string, isDefault: boolean, isMain: boolean }} Sound
  *
  * @typedef {{ url: URL, duration: number, independent: boolean, gap: boolean }} Part
  *
@@ -66,7 +67,13 @@ export function parseMultivariant(text, base) {
       if (variants.some((one) => one.url.href === url.href && one.group === values.AUDIO)) return;
       variants.push({ url, codecs, group: values.AUDIO, width, height, ...rates });
     } else if (line.startsWith('#EXT-X-MEDIA:') && values.TYPE === 'AUDIO' && values.URI) {
-      sounds.push({ url: new URL(values.URI, base), group: values['GROUP-ID'] || '', isDefault: values.DEFAULT === 'YES' });
+      sounds.push({
+        url: new URL(values.URI, base),
+        group: values['GROUP-ID'] || '',
+        language: values.LANGUAGE || '',
+        isDefault: values.DEFAULT === 'YES',
+        isMain: !values.CHARACTERISTICS,
+      });
     }
   });
   return { variants, sounds };
@@ -74,18 +81,28 @@ export function parseMultivariant(text, base) {
 
 /**
  * Picks the first fully playable variant, or else a partly playable one. Returns the variants that differ from it only
- * in quality, best first, and the URLs of their audio renditions in order of preference.
+ * in quality, best first, the URLs of their audio renditions in order of preference, and the playable languages.
  * @param {ReturnType<typeof parseMultivariant>} list
  * @param {(codec: string) => boolean} canPlay
+ * @param {string} [wantedLanguage]
  */
-export function choose({ variants, sounds }, canPlay) {
-  const best = variants.find(({ codecs }) => codecs.every(canPlay)) || variants.find(({ codecs }) => codecs.some(canPlay)) || variants[0];
+export function choose({ variants, sounds }, canPlay, wantedLanguage = '') {
+  const playable = variants.filter(({ codecs }) => codecs.every(canPlay));
+  const playableSounds = sounds.filter((sound) => playable.some(({ group }) => group === sound.group));
+  const languages = offeredLanguages(playableSounds.map((sound) => sound.language));
+  const language = findLanguage(languages, wantedLanguage);
+  // Each audio codec has its own variant, and the languages may differ in theirs.
+  const hasLanguage = (/** @type {Variant} */ { group }) => sounds.some((one) => one.group === group && one.language === language);
+  const best = playable.find(hasLanguage) || playable[0] || variants.find(({ codecs }) => codecs.some(canPlay)) || variants[0];
   if (!best) throw Trouble.of('beginning');
-  const own = sounds.filter(({ group, url }) => group === best.group && url.href !== best.url.href);
+  const rank = (/** @type {Sound} */ sound) => (sound.language === language ? 2 + Number(sound.isMain) : Number(sound.isDefault));
+  const own = sounds.filter(({ group }) => group === best.group).sort((a, b) => rank(b) - rank(a));
+  // Without video, the variant is one of its own audio renditions.
+  if (own.some(({ url }) => url.href === best.url.href)) return { qualities: [{ ...best, url: own[0].url }], sounds: [], languages };
   const families = (/** @type {Variant} */ { codecs }) => codecs.map((codec) => (isVideo(codec) ? 'video' : codec.split('.')[0])).join();
   const isAlike = (/** @type {Variant} */ one) => one.group === best.group && families(one) === families(best) && one.codecs.every(canPlay);
   const qualities = variants.filter((one) => one === best || isAlike(one)).sort((a, b) => b.average - a.average);
-  return { qualities, sounds: [...own.filter((one) => one.isDefault), ...own.filter((one) => !one.isDefault)].map(({ url }) => url) };
+  return { qualities, sounds: own.map(({ url }) => url), languages };
 }
 
 /**

@@ -7,7 +7,8 @@
 /** @import { HlsPlayback } from './playback.js' */
 /** @import { Media, Segment } from './playlist.js' */
 /** @import { VariantSwitch } from './switch.js' */
-import { blank, describeTracks } from '../common/mp4.js';
+import { isVideo } from '../common/codecs.js';
+import { blank, decodingTime, describeTracks } from '../common/mp4.js';
 import { Trouble } from '../common/trouble.js';
 import { canFeed } from '../player/mse.js';
 import { get, loadPlaylist } from './requests.js';
@@ -28,6 +29,8 @@ export class Track {
   codecs = [];
   /** The tracks that this browser cannot play. @type {Described[]} */
   leftOut = [];
+  /** The track at whose frames the server cuts segments and parts. @type {Described | undefined} */
+  leading;
   init = new Uint8Array();
   /** @type {Feeder | null} */
   feeder = null;
@@ -67,14 +70,25 @@ export class Track {
       if (segment.map && segment.map.pathname !== this.map) await this.change(feeder, segment);
       const bytes = new Uint8Array(await this.load(url));
       this.player.host.data?.readMp4(bytes);
+      if (this === this.player.tracks[0]) this.noteDate(segment, bytes);
       blank(bytes, this.leftOut.map(({ id }) => id));
-      const ahead = feeder.end;
       await (this.hasSwitched ? this.appendAfterSwitch(feeder, bytes) : feeder.append(bytes));
-      if (this.part === 0 && segment.date) this.player.dated(segment.date, ahead, feeder.buffer.buffered);
       if (isPart) this.part += 1;
       else this.go(this.number + 1, 0);
       if (isPart) this.parts += 1;
     }
+  }
+
+  /**
+   * A segment's date is that of its first decoding time. Playback may start in a later part, which counts on from there.
+   * @param {Segment} segment
+   * @param {Uint8Array} bytes the part that is next, or the whole segment
+   */
+  noteDate({ date, parts }, bytes) {
+    if (!date || !this.leading || (this.part > 0 && !parts[this.part]?.independent)) return;
+    const time = decodingTime(bytes, this.leading);
+    const passed = parts.slice(0, this.part).reduce((seconds, part) => seconds + part.duration, 0);
+    if (time !== null) this.player.dates.add(time, date + passed * 1000);
   }
 
   /** @param {boolean} wait whether to wait for the next part */
@@ -204,6 +218,7 @@ export class Track {
     const found = describeTracks(this.init);
     const plays = (/** @type {Described} */ { codec }) => canFeed(codec);
     this.codecs = found.filter(plays).map(({ codec }) => codec);
+    this.leading = found.find(({ codec }) => isVideo(codec)) ?? found[0];
     this.leftOut = found.filter((one) => !plays(one));
     blank(this.init, this.leftOut.map(({ id }) => id));
   }

@@ -3,6 +3,7 @@
 
 /** @import { LiveHost } from '../player/live.js' */
 import { mediaType } from '../common/codecs.js';
+import { findLanguage, offeredLanguages } from '../common/languages.js';
 import { Trouble } from '../common/trouble.js';
 import { nextEvent } from '../common/waiting.js';
 import { hasMse } from '../player/mse.js';
@@ -33,8 +34,18 @@ async function playNatively(/** @type {LiveHost} */ host, /** @type {HlsSession}
   const codecs = (await session.load(signal)).variants.flatMap((one) => one.codecs);
   if (codecs.length) reportCodecs(host, codecs, codecs.filter((codec) => video.canPlayType(mediaType([codec])) !== ''));
   signal.throwIfAborted();
+  video.addEventListener('loadedmetadata', () => chooseNativeAudio(host), { signal });
   video.src = session.url.href;
   // An iPhone loads nothing unless it is asked to.
   video.load();
   await nextEvent(video, 'ended', signal);
+}
+
+function chooseNativeAudio(/** @type {LiveHost} */ { video, language, report }) {
+  const tracks = Array.from(video.audioTracks ?? []);
+  const languages = offeredLanguages(tracks.map((track) => track.language));
+  report({ languages });
+  const wanted = findLanguage(languages, language);
+  const chosen = tracks.find((track) => track.language === wanted);
+  if (chosen) for (const track of tracks) track.enabled = track === chosen;
 }

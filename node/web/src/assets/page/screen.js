@@ -1,6 +1,6 @@
 // @ts-check
 // The page that plays a path. Around `<weft-player>`, it adds the login, a view for audio, and room for longer messages.
-// Query parameters: those of controls.js, nodes (comma-separated), rendition, user, pass, token.
+// Query parameters: those of controls.js, nodes (comma-separated), rendition, language, captions, user, pass, token.
 
 /** @import { WeftPlayer } from '../player/element.js' */
 /** @import { PageKind } from './ways.js' */
@@ -10,7 +10,7 @@ import { loginHeaders } from '../common/requests.js';
 import { definePlayer } from '../player/element.js';
 import { Controls } from './controls.js';
 import { login } from './login.js';
-import { beside, pageName, part } from './page.js';
+import { beside, flag, pageName, part } from './page.js';
 import { Poster } from './poster.js';
 import { alternatives } from './ways.js';
 
@@ -49,6 +49,7 @@ export class PlayerPage {
     player.addEventListener('statechange', () => player.state === 'refused' && login.ask().then(() => this.#connect()));
     player.setAttribute('src', beside('').href);
     player.setAttribute('transports', PAGE_TRANSPORTS[own]);
+    player.toggleAttribute('closed-captions', flag('captions', false));
     if (own === 'webrtc') player.setAttribute('nodes', new URLSearchParams(location.search).get('nodes') ?? '');
     Object.defineProperty(window, own === 'webrtc' ? 'reader' : 'player', { get: () => player.facts.session });
     this.#connect();

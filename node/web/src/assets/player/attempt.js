@@ -22,7 +22,8 @@ import { FrameProgress } from './progress.js';
  * @property {boolean} [hasAudio]
  * @property {string[]} [leftOut] the names of codecs
  * @property {() => number} [frames] counts the frames of a `MediaStream`, whose time runs on without them
- * @property {() => number | null} [date] the date of the frame that is shown
+ * @property {(time: number) => number | null} [date] the date of a time of the video
+ * @property {string[]} [languages] those of the audio, if there is a choice
  * @property {HTMLSelectElement} [menu] the choice of quality
  * @property {object} [session] the protocol's own state, for diagnosis
  *
@@ -95,8 +96,8 @@ export function runAttempt(name, transport, display, parent, options) {
     every(WATCH_INTERVAL, signal, watch);
     video.addEventListener('loadeddata', watch, { signal });
     const { onMessage } = display;
-    const roughDate = () => facts.date?.() ?? null;
-    const data = onMessage && new TimedData(video, { signal, isRecording: Boolean(options.isRecording), roughDate }, onMessage);
+    const playlistDate = (/** @type {number} */ time) => facts.date?.(time) ?? null;
+    const data = onMessage && new TimedData(video, { signal, isRecording: Boolean(options.isRecording), playlistDate }, onMessage);
     display.data = data;
     transport({ video, signal, report, leaveOut, data, keepFrame: () => display.keepFrame() }).then(() => end(Trouble.of('ended')), end);
   });

@@ -21,6 +21,8 @@ export class Display {
   trouble = null;
   /** @type {StreamFacts} */
   facts = {};
+  /** The audio languages. They outlast an attempt, so that their menu stays while another one starts. @type {string[]} */
+  languages = [];
   /** Gets each message of timed data, if the page wants them. @type {((message: WeftMessage) => void) | null} */
   onMessage = null;
   /** @type {TimedData | null} */
@@ -93,10 +95,12 @@ export class Display {
     this.still.width = 0;
     this.movedAt = null;
     this.facts = {};
+    this.languages = [];
   }
 
   describe(/** @type {StreamFacts} */ facts) {
     this.facts = facts;
+    this.languages = facts.languages ?? this.languages;
     this.changed();
   }
 

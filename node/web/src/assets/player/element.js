@@ -33,8 +33,10 @@ const ADMISSION_INTERVAL = 3000;
 const DELAY_MAX = 4;
 
 /** The attributes that are properties too: those with text, and those that are only present or absent. */
-const TEXT_ATTRIBUTES = { src: 'src', transports: 'transports', smallRendition: 'small-rendition', nodes: 'nodes', delay: 'delay' };
-const FLAG_ATTRIBUTES = { controls: 'controls', noAudio: 'no-audio', timedData: 'timed-data' };
+const TEXT_ATTRIBUTES = {
+  src: 'src', transports: 'transports', smallRendition: 'small-rendition', nodes: 'nodes', delay: 'delay', language: 'language',
+};
+const FLAG_ATTRIBUTES = { controls: 'controls', noAudio: 'no-audio', timedData: 'timed-data', closedCaptions: 'closed-captions' };
 
 /** @typedef {Omit<import('../weft-player.js').WeftPlayerElement, keyof typeof TEXT_ATTRIBUTES | keyof typeof FLAG_ATTRIBUTES>} DeclaredPlayer */
 
@@ -61,7 +63,7 @@ export class WeftPlayer extends HTMLElement {
   #isVisible = false;
   #isBlockedByPolicy = false;
   /** The state that `statechange` has last reported. */
-  #reported = 'stopped stopped  ';
+  #reported = 'stopped stopped   ';
   #timer = 0;
   /** @type {CameraButtons | null} */
   #buttons = null;
@@ -87,7 +89,9 @@ export class WeftPlayer extends HTMLElement {
 
   get frameDate() { return this.#display.data?.frameDate ?? null; }
 
-  /** For Weft's own pages, as are `facts`, `playRecording` and the event `draw`. */
+  get languages() { return [...this.#display.languages]; }
+
+  /** For Weft's own pages, as are `facts`, `wantedLanguage`, `playRecording` and the event `draw`. */
   get trouble() {
     const { trouble } = this.#display;
     // A blocked request looks like a failure of the network or the decoder.
@@ -95,6 +99,13 @@ export class WeftPlayer extends HTMLElement {
   }
 
   get facts() { return this.#display.facts; }
+
+  /** The attribute `language`, or else the parameter in `src`. */
+  get wantedLanguage() {
+    return this.getAttribute('language') || parseSource(this.getAttribute('src') ?? '').searchParams.get('language') || '';
+  }
+
+  get #wantsData() { return this.hasAttribute('timed-data') || this.hasAttribute('closed-captions'); }
 
   /** The value of the `Authorization` header, which keeps credentials out of URLs. */
   get authorization() { return this.#authorization; }
@@ -183,7 +194,7 @@ export class WeftPlayer extends HTMLElement {
     const recording = this.isConnected ? this.#recording : null;
     const request = !recording && this.#isWatched() ? this.#request() : null;
     this.video.controls = this.hasAttribute('controls') && !recording;
-    const next = recording ? 'recording' : request ? JSON.stringify(request) : '';
+    const next = recording ? `recording ${this.wantedLanguage} ${this.#wantsData}` : request ? JSON.stringify(request) : '';
     if (next === this.#current || (request && this.#awaitsAdmission(request, next))) return;
     this.#current = next;
     this.#playback.abort();
@@ -198,7 +209,7 @@ export class WeftPlayer extends HTMLElement {
     }
     this.#subject = subject;
     display.data = null;
-    display.onMessage = this.hasAttribute('timed-data') ? (detail) => this.dispatchEvent(new CustomEvent('data', { detail })) : null;
+    display.onMessage = this.#wantsData ? (detail) => this.dispatchEvent(new CustomEvent('data', { detail })) : null;
     const attempt = recording ? () => runAttempt('recording', recording, display, signal, { isRecording: true, acceptsAudioOnly: true })
       : request && liveRounds(request, display, signal);
     if (!attempt) return display.show('stopped', null);
@@ -257,7 +268,9 @@ export class WeftPlayer extends HTMLElement {
       transports: (this.getAttribute('transports') || DEFAULT_TRANSPORTS).toLowerCase().split(/[\s,]+/).filter(Boolean),
       rendition: (isSmall && this.getAttribute('small-rendition')) || '',
       wantsAudio: !this.hasAttribute('no-audio'),
-      wantsData: this.hasAttribute('timed-data'),
+      language: this.wantedLanguage,
+      wantsData: this.#wantsData,
+      wantsClosedCaptions: this.hasAttribute('closed-captions'),
       delay: Math.min(Math.max(Number(this.getAttribute('delay')) || 0, 0), DELAY_MAX),
       hasLoginForm: this.hasAttribute('data-page'),
       nodes: this.getAttribute('nodes')?.split(',').filter(Boolean) ?? null,
@@ -266,6 +279,7 @@ export class WeftPlayer extends HTMLElement {
 
   #draw() {
     this.message = this.#overlay.draw(this.trouble, this.#recording !== null);
+    this.#overlay.languageMenu.draw(this.languages, this.wantedLanguage);
     const buttons = this.#buttons;
     if (!this.hasAttribute('controls')) buttons?.root.remove();
     else if (buttons && !buttons.signal.aborted && this.state === 'playing') {
@@ -273,7 +287,7 @@ export class WeftPlayer extends HTMLElement {
       buttons.load();
     }
     this.dispatchEvent(new Event('draw'));
-    const state = `${this.state} ${this.code} ${this.transport} ${this.message}`;
+    const state = `${this.state} ${this.code} ${this.transport} ${this.message} ${this.languages}`;
     if (state === this.#reported) return;
     this.#reported = state;
     this.dispatchEvent(new Event('statechange'));

@@ -12,7 +12,7 @@ import { playWebRtc } from '../webrtc/transport.js';
 import { runAttempt } from './attempt.js';
 import { Display } from './display.js';
 import { TransportFallback } from './fallback.js';
-import { playMjpeg, playSocket } from './socket.js';
+import { followClosedCaptions, playMjpeg, playSocket } from './socket.js';
 
 /**
  * @typedef {object} PlayerRequest
@@ -21,7 +21,9 @@ import { playMjpeg, playSocket } from './socket.js';
  * @property {string[]} transports
  * @property {string} rendition preferred to the original
  * @property {boolean} wantsAudio
+ * @property {string} language of the audio; empty for the default
  * @property {boolean} wantsData
+ * @property {boolean} wantsClosedCaptions
  * @property {number} delay the seconds for which frames wait for their messages
  * @property {boolean} hasLoginForm a refusal then shows the form at once, although another protocol might be allowed
  * @property {string[] | null} nodes other nodes for WebRTC; null to stay on this one
@@ -63,7 +65,13 @@ export function liveRounds(request, display, lifetime) {
         const play = TRANSPORTS.get(name);
         if (!play) throw Trouble.of('off');
         const leaveOut = (/** @type {string[]} */ codecs) => host.leaveOut(codecs.filter((codec) => request.wantsAudio || isVideoName(codecName(codec))));
-        return play({ ...request, ...host, leaveOut, url, knownVideo, memory, lifetime });
+        const liveHost = { ...request, ...host, leaveOut, url, knownVideo, memory, lifetime };
+        // They are a viewer of their own, which must not take the place of the video on a path with a limit.
+        const addCaptions = () => followClosedCaptions(liveHost);
+        const once = { once: true, signal: host.signal };
+        const mayHaveCaptions = !isProbe && name !== 'mjpeg';
+        if (request.wantsClosedCaptions && mayHaveCaptions) host.video.addEventListener('loadedmetadata', addCaptions, once);
+        return play(liveHost);
       };
       return runAttempt(name, transport, isProbe ? new Display(() => {}) : display, signal, options);
     },

@@ -6,6 +6,7 @@
 import { codecName, missing } from '../common/codecs.js';
 import { element, write } from '../common/dom.js';
 import { lengthText } from '../common/time.js';
+import { LanguageMenu } from './language-menu.js';
 import { STALE_MIN } from './progress.js';
 
 export const PLAYER_STYLE = `
@@ -40,7 +41,6 @@ export class Overlay {
   #play = element('button', '', { part: 'play', hidden: '' }, 'Play');
   #fullScreen = element('button', 'full-screen', { hidden: '' });
   #menu = element('select');
-  parts = [this.#status, element('div', 'corner', {}, this.#age, this.#play, this.#menu, this.#notice), element('div', 'corner far', {}, this.#fullScreen)];
 
   /**
    * @param {HTMLElement} player
@@ -48,6 +48,9 @@ export class Overlay {
    */
   constructor(player, display) {
     this.display = display;
+    this.languageMenu = new LanguageMenu((language) => player.setAttribute('language', language));
+    const corner = element('div', 'corner', {}, this.#age, this.#play, this.#menu, this.languageMenu.root, this.#notice);
+    this.parts = [this.#status, corner, element('div', 'corner far', {}, this.#fullScreen)];
     this.#play.onclick = (event) => {
       // The player may be inside a link.
       event.preventDefault();

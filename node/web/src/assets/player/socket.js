@@ -1,11 +1,12 @@
 // @ts-check
-// MP4 and M-JPEG over WebSocket, for `<weft-player>`. stream/websocket.rs describes the subprotocol.
+// MP4, M-JPEG and closed captions over WebSocket, for `<weft-player>`. stream/websocket.rs describes the subprotocol.
 
 /** @import { TransportHost } from './attempt.js' */
 /** @import { LiveHost } from './live.js' */
 import { isVideo, kindsOf } from '../common/codecs.js';
 import { Trouble, isMixed, serverError } from '../common/trouble.js';
-import { childOf } from '../common/waiting.js';
+import { childOf, delay, unlessAborted } from '../common/waiting.js';
+import { CAPTION_CHANNELS } from './captions.js';
 import { Feeder, bufferedRanges, canFeed, hasMse, openSource } from './mse.js';
 import { steerLive } from './steering.js';
 
@@ -29,6 +30,9 @@ const LAG_MAX = 5;
 /** Bytes that may wait for a decoder that cannot keep up. */
 const SOCKET_BACKLOG_MAX = 32e6;
 
+/** Milliseconds between two requests for closed captions. */
+const CAPTIONS_RETRY = 3000;
+
 /**
  * Reads a stream until the connection fails.
  * @param {LiveHost} host
@@ -36,7 +40,7 @@ const SOCKET_BACKLOG_MAX = 32e6;
  * @param {(data: ArrayBuffer | string) => void} receive gets media, and the type of the media that follows
  * @returns {Promise<never>}
  */
-function readSocket({ signal, headers, leaveOut }, url, receive) {
+function readSocket({ signal, headers, leaveOut, report }, url, receive) {
   return new Promise((_, fail) => {
     if (isMixed(url)) throw Trouble.unanswered(url);
     const login = headers.Authorization && btoa(headers.Authorization).replace(/=/g, '').replace(/\+/g, '-').replace(/\//g, '_');
@@ -46,11 +50,13 @@ function readSocket({ signal, headers, leaveOut }, url, receive) {
     // A socket that the page's policy blocks reports only an error.
     socket.onerror = socket.onclose = () => fail(socket.protocol ? Trouble.of('ended') : Trouble.unanswered(url));
     socket.onmessage = ({ data }) => {
-      const { type, value, status, code, leftOut } = typeof data === 'string' ? JSON.parse(data) : /** @type {any} */ ({ type: 'media', value: data });
+      const { type, value, status, code, leftOut, languages = [] } = typeof data === 'string' ? JSON.parse(data) : /** @type {any} */ ({ type: 'media', value: data });
       try {
         if (type === 'error') throw Trouble.answered(serverError({ status, code, message: value, codecs: leftOut }), hasCredentials);
-        if (type === 'leftOut') leaveOut(value);
-        else if (type === 'mse' || type === 'media') receive(value);
+        if (type === 'leftOut') {
+          report({ languages });
+          leaveOut(value);
+        } else if (type === 'mse' || type === 'media') receive(value);
       } catch (error) {
         fail(error);
       }
@@ -101,8 +107,8 @@ class SocketInbox {
   #bytes = 0;
   #wake = () => {};
 
-  constructor(/** @type {number} */ delay) {
-    this.delay = delay;
+  constructor(/** @type {number} */ seconds) {
+    this.delay = seconds;
   }
 
   push(/** @type {ArrayBuffer | string} */ data) {
@@ -165,6 +171,7 @@ export async function playSocket(/** @type {LiveHost} */ host) {
     const url = host.url('stream.mp4');
     const taken = Object.entries(SOCKET_CODECS).filter(([, codec]) => (wantsAudio || isVideo(codec)) && canFeed(codec));
     url.searchParams.set('codecs', taken.map(([name]) => name).join());
+    if (host.language) url.searchParams.set('language', host.language);
     if (host.wantsData) url.searchParams.set('data', '1');
     const connection = childOf(host.signal);
     const own = { ...host, leaveOut, signal: connection.signal };
@@ -180,6 +187,26 @@ export async function playSocket(/** @type {LiveHost} */ host) {
     // The owner cannot fill absent audio of every codec, and a browser plays only while all tracks have frames.
     wantsAudio = false;
     leaveOut = () => {};
+  }
+}
+
+/** Reads the CEA-608 that the server decodes, beside any transport. A failure leaves the video alone. */
+export async function followClosedCaptions(/** @type {LiveHost} */ host) {
+  const url = host.url('data.sse');
+  url.searchParams.set('name', CAPTION_CHANNELS.join());
+  // A message has whole events.
+  const receive = (/** @type {ArrayBuffer | string} */ data) => {
+    const lines = typeof data === 'string' ? [] : new TextDecoder().decode(data).split('\n');
+    for (const line of lines) if (line.startsWith('data: ')) host.data?.readLine(line.slice('data: '.length));
+  };
+  while (!host.signal.aborted) {
+    const connection = childOf(host.signal);
+    const own = { ...host, signal: connection.signal, leaveOut: () => {}, report: () => {} };
+    const failure = await unlessAborted(readSocket(own, url, receive), host.signal).catch((error) => error);
+    connection.abort();
+    // Repeating a refused login would get the viewer's address throttled.
+    if (failure?.needsLogin) return;
+    await delay(CAPTIONS_RETRY, host.signal).catch(() => {});
   }
 }
 

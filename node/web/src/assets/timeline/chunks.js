@@ -2,6 +2,7 @@
 // Finds the chunks of recordings from a date on. A playlist's cost grows with its interval, so each covers one window.
 
 /** @import { Interval } from './recordings.js' */
+import { offeredLanguages } from '../common/languages.js';
 import { MINUTE, SECOND } from '../common/time.js';
 import { delay } from '../common/waiting.js';
 import { Recordings, RecordingsError } from './recordings.js';
@@ -13,6 +14,7 @@ import { Recordings, RecordingsError } from './recordings.js';
  * @property {number} start
  * @property {number} end
  * @property {number} zero the date of timestamp zero in its media
+ * @property {string[]} languages those of its window's audio, if there is a choice
  */
 
 /** From this rate on, only keyframes are loaded, because neither link nor decoder would keep up. */
@@ -28,12 +30,16 @@ export class RecordedWindow {
   /** @type {RecordedChunk[]} */
   chunks = [];
   hasEnded = false;
+  /** @type {string[]} */
+  languages = [];
 
   /**
    * @param {URL} url
    * @param {Interval} interval
+   * @param {string} wantedLanguage
    */
-  constructor(url, interval) {
+  constructor(url, interval, wantedLanguage) {
+    this.wantedLanguage = wantedLanguage;
     this.url = url;
     this.interval = interval;
   }
@@ -43,15 +49,19 @@ export class RecordedWindow {
    * @param {Recordings} recordings
    * @param {number} start
    * @param {(start: number) => number} endOf
+   * @param {string} wantedLanguage
    * @param {AbortSignal} signal
    * @returns {Promise<RecordedWindow | null>}
    */
-  static async open(recordings, start, endOf, signal) {
+  static async open(recordings, start, endOf, wantedLanguage, signal) {
     const interval = { start, end: endOf(start) };
     try {
-      const response = await recordings.ask('get', { ...Recordings.parameters(interval), format: 'hls', audio: 'aac' }, signal);
+      // With `language`, even an empty one, the chunks have the video and one audio track.
+      const parameters = { ...Recordings.parameters(interval), format: 'hls', audio: 'aac', language: wantedLanguage };
+      const response = await recordings.ask('get', parameters, signal);
       const target = (await response.text()).trim().split('\n').pop() || '';
-      const opened = new RecordedWindow(new URL(target, response.url), interval);
+      const opened = new RecordedWindow(new URL(target, response.url), interval, wantedLanguage);
+      opened.languages = offeredLanguages(response.headers.get('weft-languages')?.split(/,\s*/) ?? []);
       await opened.reload(signal);
       return opened;
     } catch (error) {
@@ -59,7 +69,7 @@ export class RecordedWindow {
       if (!(error instanceof RecordingsError && [404, 503].includes(error.status))) throw error;
       const next = await recordings.next(start, signal);
       if (next !== null && next < interval.end && error.status === 503) throw error;
-      return next === null ? null : RecordedWindow.open(recordings, Math.max(next, interval.end), endOf, signal);
+      return next === null ? null : RecordedWindow.open(recordings, Math.max(next, interval.end), endOf, wantedLanguage, signal);
     }
   }
 
@@ -75,7 +85,7 @@ export class RecordedWindow {
         // The text form of `Chunk` in proto/src/recording/chunk.rs dates the media without parsing it.
         const url = new URL(line, this.url);
         const [file, , , from, , shift] = (url.searchParams.get('chunk') || '').split('_').map((it) => Number(it) / 1000);
-        this.chunks.push({ url, map, start: file + from, end: file + from + length, zero: file - shift });
+        this.chunks.push({ url, map, start: file + from, end: file + from + length, zero: file - shift, languages: this.languages });
       }
     }
   }
@@ -98,7 +108,7 @@ export class RecordedWindow {
       }
       if (current.hasEnded) {
         const start = Math.max(front + 1, current.interval.end);
-        current = await RecordedWindow.open(recordings, start, (from) => from + WINDOW_LENGTH, signal);
+        current = await RecordedWindow.open(recordings, start, (from) => from + WINDOW_LENGTH, this.wantedLanguage, signal);
       } else {
         if (performance.now() - grown > GROWTH_TIMEOUT) return;
         await delay(SECOND, signal);

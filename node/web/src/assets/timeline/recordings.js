@@ -79,6 +79,7 @@ export class Recordings {
     // The page's own query may have a session of the live stream, and its choice of audio.
     url.searchParams.delete('session');
     url.searchParams.delete('audio');
+    url.searchParams.delete('language');
     for (const [name, value] of Object.entries(parameters)) url.searchParams.set(name, value);
     return Recordings.fetch(url, { headers: this.headers(), signal });
   }

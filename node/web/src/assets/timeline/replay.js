@@ -96,6 +96,7 @@ export class Replay {
 
   /** The player's transport. It plays until the recordings end. */
   async #play(/** @type {TransportHost} */ host) {
+    host.report({ date: (time) => this.#dateAt?.(time) ?? null });
     // The next attempt continues here, but damaged media would fail again at the same place.
     host.signal.addEventListener('abort', () => this.#moveTo(this.date + (this.video.error ? 2 * SECOND : 0)));
     for (;;) {
@@ -119,7 +120,7 @@ export class Replay {
    */
   async #playFrom(date, host) {
     const { signal } = host;
-    const first = await RecordedWindow.open(this.recordings, date, (start) => start + WINDOW_LENGTH, signal);
+    const first = await RecordedWindow.open(this.recordings, date, (start) => start + WINDOW_LENGTH, this.player.wantedLanguage, signal);
     if (!first) return null;
     const chunks = loadAhead(first.follow(this.recordings, signal), () => this.rate, signal);
     const { value: chunk } = await chunks.next();
@@ -159,7 +160,7 @@ export class Replay {
       }
       families = tracks.families;
       if (newInit) {
-        host.report({ ...kindsOf(codecs), leftOut: unplayable });
+        host.report({ ...kindsOf(codecs), leftOut: unplayable, languages: chunk.languages });
         feeder?.changeCodecs(codecs);
         feeder ??= new Feeder(source, codecs, signal);
         const kept = newInit.slice();
@@ -215,16 +216,17 @@ export class Replay {
   }
 
   /** Plays one window that is complete. @param {TransportHost} host */
-  async #playNatively({ video, signal, keepFrame }) {
+  async #playNatively({ video, signal, keepFrame, report }) {
     const { recordings } = this;
     if (!video.canPlayType('application/vnd.apple.mpegurl')) {
       throw new RecordingsError('This browser cannot play recordings in this format.', 415);
     }
     const endOf = (/** @type {number} */ start) => (
       Math.max(start + SECOND, Math.min(start + NATIVE_WINDOW_LENGTH, recordings.now() - 5 * SECOND)));
-    const opened = await RecordedWindow.open(recordings, this.#target, endOf, signal);
+    const opened = await RecordedWindow.open(recordings, this.#target, endOf, this.player.wantedLanguage, signal);
     if (!opened?.chunks.length) return null;
-    const { chunks, url } = opened;
+    const { chunks, url, languages } = opened;
+    report({ languages });
     keepFrame();
     video.src = url.href;
     await nextEvent(video, 'loadedmetadata', signal);

@@ -146,8 +146,8 @@ export class Timeline {
   /** The date of the frame on the screen. */
   get position() {
     if (this.replay.isActive) return this.replay.date;
-    const { transport, facts } = this.host.player;
-    return (transport && facts.date?.()) || this.scale.now();
+    const { transport, facts, video } = this.host.player;
+    return (transport && facts.date?.(video.currentTime)) || this.scale.now();
   }
 
   /** Plays from a date, or from the next footage after it. */

@@ -98,6 +98,8 @@ export class Connection {
   etag = '*';
   /** The stream's codecs that this browser does not support. @type {string[]} */
   leftOut = [];
+  /** The audio languages, if the stream has several. @type {string[]} */
+  languages = [];
   /** The ICE credentials that start each trickle request. */
   fragment = '';
   /** The attribute that has told the node the size of the video on the screen. */
@@ -199,6 +201,7 @@ export class Connection {
     this.location = sessionAddress(response, this.roles.kind);
     this.etag = response.headers.get('ETag') || '*';
     this.leftOut = (response.headers.get('Weft-Left-Out') || '').split(', ').filter(Boolean);
+    this.languages = (response.headers.get('Weft-Languages') || '').split(', ').filter(Boolean);
     // The connection was closed while the request was in flight, so delete the new session.
     if (this.isOver) this.leave({});
     return response;

@@ -13,6 +13,7 @@
 //         onTrack: (event) => {},                     // alternatively, one RTCTrackEvent per track
 //         onData: (data, label) => {},                // KLV as ArrayBuffers; with ?data=1, timed data as JSON
 //         onLeftOut: (codecs) => {},                  // the stream's codecs that this browser does not support
+//         onLanguages: (tags) => {},                  // the choices for ?language=, if there are several
 //         onError: (message) => {},                   // a message to show to the user
 //         onState: (state, message) => {},            // connecting, connected, playing, quiet, waiting, failed, closed
 //       });
@@ -79,6 +80,9 @@ function withStereo(sdp) {
   return sdp.replace(new RegExp(`^a=fmtp:${type} .*`, 'm'), (line) => (/;? *stereo=/.test(line) ? line : `${line};stereo=1;sprop-stereo=1`));
 }
 
+/** Without this extension, the server cannot limit how long the browser buffers a video that has no audio. */
+const withoutPlayoutDelay = (/** @type {string} */ sdp) => sdp.replace(/^a=extmap:.*\/playout-delay\r\n/gm, '');
+
 /**
  * Whether the browser can offer these codecs and accepts an answer with only the last one.
  * @param {Hidden[]} codecs
@@ -118,6 +122,7 @@ const hiddenCodecs = () => {
 /**
  * @typedef {object} ReaderOptions
  * @property {Element} [element]
+ * @property {number} [delay] the seconds for which the browser holds media back
  * @property {(stream: MediaStream) => void} [onTracks]
  * @property {(event: RTCTrackEvent) => void} [onTrack]
  * @property {(data: ArrayBuffer | string, label: string) => void} [onData]
@@ -145,7 +150,8 @@ export class WeftReader extends WeftSession {
         // The offer only has a section for the server's data channels if this end creates one.
         pc.createDataChannel('');
         const own = stream;
-        pc.ontrack = ({ track }) => {
+        pc.ontrack = ({ track, receiver }) => {
+          if (options.delay) receiver.jitterBufferTarget = options.delay * 1000;
           // Add tracks only once they have media: a video track without frames would block the audio.
           const come = () => {
             own.addTrack(track);
@@ -163,7 +169,7 @@ export class WeftReader extends WeftSession {
         codecs = await hiddenCodecs();
       },
 
-      editOffer: (sdp) => withCodecs(withStereo(sdp), codecs),
+      editOffer: (sdp) => withCodecs(withStereo(options.delay ? withoutPlayoutDelay(sdp) : sdp), codecs),
       editAnswer: (sdp) => sdp,
       async answered() {},
       progress(stats) {

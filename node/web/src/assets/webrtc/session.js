@@ -36,6 +36,7 @@ const PROMPT_TIMEOUT = 60000;
  * @property {(words: string) => void} [onError]
  * @property {(state: State, words: string, trouble: Trouble | null) => void} [onState]
  * @property {(codecs: string[]) => void} [onLeftOut]
+ * @property {(languages: string[]) => void} [onLanguages]
  * @property {(trouble: Trouble) => void} [onRoundFailed] called when no node is left to try
  * @property {boolean} [staysOnNode] ignores the other nodes that a response names
  */
@@ -159,6 +160,7 @@ export class WeftSession {
       wasMade = true;
       this.#wasMade = true;
       say('connected', null);
+      if (!isOver()) this.#options.onLanguages?.(connection.languages);
       if (!isOver() && this.#options.onLeftOut) this.#options.onLeftOut(connection.leftOut);
       return await connection.watch(patience, say);
     } catch (error) {

@@ -11,12 +11,18 @@ import { WeftReader } from './reader.js';
 /** Milliseconds to wait for video after the first audio. */
 const VIDEO_WAIT = 1000;
 
-/** @type {(host: LiveHost) => Promise<unknown>} */
-export const playWebRtc = ({ video, signal, url, headers, nodes, memory, leaveOut, keepFrame, report, data, wantsData, delay }) => new Promise((_, fail) => {
-  if (!window.RTCPeerConnection) throw Trouble.of('incapable');
+function whepUrl(/** @type {LiveHost} */ { url, language, wantsData }) {
   const whep = url('whep');
+  if (language) whep.searchParams.set('language', language);
   if (wantsData) whep.searchParams.set('data', '1');
-  const { href } = whep;
+  return whep;
+}
+
+/** @type {(host: LiveHost) => Promise<unknown>} */
+export const playWebRtc = (host) => new Promise((_, fail) => {
+  if (!window.RTCPeerConnection) throw Trouble.of('incapable');
+  const { video, signal, headers, nodes, memory, leaveOut, keepFrame, report, data, delay } = host;
+  const { href } = whepUrl(host);
   const [endpoint, ...others] = memory.get(href) ?? [href, ...nodes ?? []];
   let stream = new MediaStream();
   let frames = 0;
@@ -34,19 +40,21 @@ export const playWebRtc = ({ video, signal, url, headers, nodes, memory, leaveOu
     staysOnNode: !nodes,
     headers,
     element: video,
+    delay,
     onLeftOut(codecs) {
-      // The list also has the further layers of a video that is played.
-      const getsVideo = reader.connection?.getTransceivers().some(({ receiver, currentDirection }) => receiver.track.kind === 'video' && currentDirection === 'recvonly');
-      leaveOut(codecs.filter((codec) => !getsVideo || !isVideoName(codecName(codec))));
+      // The list also has the further layers of a video, and the other languages of audio, that is played.
+      const received = reader.connection?.getTransceivers().filter(({ currentDirection }) => currentDirection === 'recvonly');
+      const gets = (/** @type {string} */ kind) => received?.some(({ receiver }) => receiver.track.kind === kind);
+      leaveOut(codecs.filter((codec) => !gets(isVideoName(codecName(codec)) ? 'video' : 'audio')));
     },
+    onLanguages: (languages) => report({ languages }),
     onRoundFailed: fail,
     onTracks(next) { stream = next; },
-    onTrack({ track, receiver }) {
-      if (delay) receiver.jitterBufferTarget = delay * 1000;
+    onTrack({ track }) {
       if (track.muted) track.addEventListener('unmute', trackAdded);
       else trackAdded();
     },
-    onData: (line, label) => label === 'data' && data?.readChannel(String(line)),
+    onData: (line, label) => label === 'data' && data?.readLine(String(line)),
     onStats(stats) { frames = sum(stats, 'inbound-rtp', [hasVideo() ? 'framesDecoded' : 'packetsReceived']); },
     onState(state) {
       if (state !== 'waiting') return;
