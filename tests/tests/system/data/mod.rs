@@ -2,6 +2,7 @@
 
 mod broadcast;
 mod browsers;
+mod embedded;
 mod posts;
 mod publishers;
 mod recordings;
