@@ -30,7 +30,7 @@ for (;;) {
       rate: video.playbackRate,
       paused: video.paused,
       freezes: window.freezes?.(),
-      latency: date?.() ? (Date.now() - date()) / 1000 : null,
+      latency: date?.(video.currentTime) ? (Date.now() - date(video.currentTime)) / 1000 : null,
       parts: session?.tracks?.reduce((sum, track) => sum + track.parts, 0) ?? 0,
     };
   });
