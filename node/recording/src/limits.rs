@@ -8,8 +8,8 @@ pub(crate) const RECORDING_READS_MAX: usize = 16;
 /// Maximum size of one read from a recording, and of the fragment headers that are fetched together.
 pub(crate) const RECORDING_READ_BYTES_MAX: u64 = 1 << 20;
 
-/// Blocks of messages in one read: over an hour in parts of 1 s.
-pub(crate) const RECORDING_READ_RANGES_MAX: usize = 4096;
+/// Blocks of messages in one read: half an hour in parts of 1 s. Their list must fit into a query of 64 KB.
+pub(crate) const RECORDING_READ_RANGES_MAX: usize = 2048;
 
 /// Size of the object that joins a stored segment's messages. A segment with more has none, and is read block by block.
 pub(crate) const RECORDING_JOINED_MESSAGES_BYTES_MAX: u64 = 64 << 20;

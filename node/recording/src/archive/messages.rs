@@ -26,7 +26,8 @@ const READS_AT_ONCE: usize = 16;
 struct SegmentRanges {
     path: String,
     file: String,
-    ranges: Vec<Range<u64>>,
+    /// The start and end of each, which is shorter in JSON than a `Range`.
+    ranges: Vec<[u64; 2]>,
 }
 
 struct JoinedBytes(Vec<u8>);
@@ -66,8 +67,8 @@ impl Archive {
                 storage.bucket.read_messages(&file.name, bytes_before..bytes_before + length).await.ok()
             }
             (HolderKind::Node(_), Some(node)) => {
-                let query =
-                    SegmentRanges { path: file.path.to_string(), file: file.name.clone(), ranges: blocks.to_vec() };
+                let ranges = blocks.iter().map(|block| [block.start, block.end]).collect();
+                let query = SegmentRanges { path: file.path.to_string(), file: file.name.clone(), ranges };
                 query::ask_slowly(&self.cluster, node, &query, QUERY_TIMEOUT).await.ok().map(|joined| joined.0)
             }
             _ => self.local.read_joined(file.clone(), blocks.to_vec()).await.ok(),
@@ -86,6 +87,7 @@ impl Archive {
                 return None;
             }
             let file = SegmentFile { path: PathName::new(&path).ok()?, name: file };
+            let ranges = ranges.into_iter().map(|[start, end]| start..end).collect();
             archive.local.read_joined(file, ranges).await.ok().map(JoinedBytes)
         });
     }

@@ -32,11 +32,13 @@ impl ClipMessages {
         span: &Span<'_, LocatedSegment>,
     ) -> Result<Self, ArchiveError> {
         let (segments, duration_micros) = span.layout();
-        let Some((first, last)) = segments.first().zip(segments.last()) else { return Ok(Self::default()) };
         if !may_describe(state, path, segments.iter().map(|placed| &placed.segment)) {
             return Ok(Self::default());
         }
-        let dates = zero_date(first)..zero_date(last).saturating_add(duration_micros);
+        // Dates may be corrected in either direction from one file to the next.
+        let zeros = segments.iter().map(zero_date);
+        let Some((earliest, latest)) = zeros.clone().min().zip(zeros.max()) else { return Ok(Self::default()) };
+        let dates = earliest..latest.saturating_add(duration_micros);
         let (reader, _) = MessageReader::open(state, OverlapQuery::new(path, dates)).await?;
         Ok(Self { reader: Some(reader), segments, duration_micros, pending: Vec::new() })
     }

@@ -94,7 +94,7 @@ fn recording_has_the_messages_as_sent() {
     assert_eq!(read_with_klvdata(&packets), Vec::from_iter(frames[5..25].iter().map(sent)));
     assert!(count_frames(&export) >= 20);
     assert_eq!(count(r#"{"name":"boxes""#), 20, "these were posted after the export's end");
-    let in_replay = replayed(playback, &format!("start={}&duration=3", date(0))).concat();
+    let in_replay = replayed(playback, &format!("start={}&duration=5", date(0))).concat();
     assert_eq!(named(&in_replay, "boxes"), named(&live, "boxes"));
 
     cluster.nodes[0].kill();
@@ -109,6 +109,7 @@ fn long_second_storage_keeps_the_messages() {
     let (playback, playback_keys) = playback_address();
     let upload = format!("recordSegmentDuration: 2s, recordUploadPath: '{}'", storage.path().display());
     let cluster = Cluster::with(&[setup("a", &format!("{}, {RECORD}, {upload}", drone.keys())).with(&playback_keys)]);
+    cluster.wait_readable("cam");
     let live = EventReader::start(cluster.nodes[0].hls_address(), "").wait("two seconds", |all| all.len() >= 20);
     cluster.wait("the uploads", |_| stored_files(storage.path()).len() >= 4);
     let stored = stored_files(storage.path());

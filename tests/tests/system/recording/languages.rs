@@ -60,7 +60,8 @@ fn language_chooses_one_audio_track() {
             assert_eq!(answer.text().matches("#EXT-X-MEDIA:TYPE=AUDIO").count(), renditions, "{target}");
             assert_eq!(audio_tracks(&format!("http://{playback}{target}")), expected, "{target}");
         }
-        assert!(decode(Path::new(&format!("http://{playback}{target}&format={format}&language=es"))) >= 40);
+        let frames = |more| decode(Path::new(&format!("http://{playback}{target}&format={format}{more}")));
+        assert!(frames("") > 30 && frames("&language=es") == frames(""), "{format}");
     }
 }
 

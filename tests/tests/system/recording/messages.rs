@@ -10,9 +10,9 @@ use weft_tests::deadline::Deadline;
 use weft_tests::{http, wait};
 
 use super::footage::{Footage, RECORD_PATH, date, serve};
-use super::playback_address;
 use super::playlists::targets;
 use super::s3::S3Service;
+use super::{download, playback_address};
 
 const HOUR_MESSAGES: usize = 36_000;
 
@@ -34,9 +34,9 @@ pub(crate) fn event_boxes(mut file: &[u8], scheme: &str) -> Vec<Vec<u8>> {
 }
 
 fn body(playback: SocketAddr, target: &str) -> Vec<u8> {
-    let answer = http::fetch(playback, "GET", target, "", 60).unwrap();
-    assert_eq!(answer.status, 200, "{target}: {}", answer.text());
-    answer.body
+    let file = tempfile::NamedTempFile::new().unwrap();
+    download(&format!("http://{playback}{target}"), file.path());
+    std::fs::read(file.path()).unwrap()
 }
 
 /// The messages in a response of fragmented MP4.
