@@ -1,16 +1,20 @@
-// Serves pages of another origin than Weft's, as an integrator's site does. It also has hls.js, as /hls.js.
+// Serves pages of another origin than Weft's, as an integrator's site does. It also has /hls.js and /shaka.js.
 
 import { readFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 
-const HLS_JS = readFileSync(new URL('node_modules/hls.js/dist/hls.min.js', import.meta.url));
+const SCRIPTS = new Map([
+  ['/hls.js', 'node_modules/hls.js/dist/hls.min.js'],
+  ['/shaka.js', 'node_modules/shaka-player/dist/shaka-player.compiled.js'],
+]);
 
 /** Returns a function that opens a page with some HTML. */
 export async function serveOwnSite(page) {
   let html = '';
-  const site = createServer((request, response) =>
-    response.end(request.url === '/hls.js' ? HLS_JS : `<!doctype html>${html}`),
-  );
+  const site = createServer((request, response) => {
+    const file = SCRIPTS.get(request.url);
+    response.end(file ? readFileSync(new URL(file, import.meta.url)) : `<!doctype html>${html}`);
+  });
   await new Promise((done) => {
     site.listen(0, '127.0.0.1', done);
   });

@@ -6,9 +6,8 @@
 // The path `cam` must be recorded, show each frame's number as bars, and have KLV with that number.
 
 import assert from 'node:assert/strict';
-import { createReadStream } from 'node:fs';
-import { createServer } from 'node:http';
 import { openPage } from './chromium.mjs';
+import { serveOwnSite } from './own-site.mjs';
 
 const [base, playback, screenshot] = process.argv.slice(2);
 
@@ -18,21 +17,6 @@ const SECONDS = 0.8;
 
 /** A caption is posted this many frames ahead, as a script's would be, so that it is listed before it is due. */
 const LEAD = 30;
-
-/** @type {Record<string, string>} */
-const SCRIPTS = {
-  '/shaka.js': 'node_modules/shaka-player/dist/shaka-player.compiled.js',
-  '/hls.js': 'node_modules/hls.js/dist/hls.min.js',
-};
-
-const site = createServer((request, response) => {
-  const file = SCRIPTS[request.url ?? ''];
-  response.setHeader('Content-Type', file ? 'text/javascript' : 'text/html');
-  if (file) createReadStream(new URL(file, import.meta.url)).pipe(response);
-  else response.end('<!doctype html><script src="/shaka.js"></script><script src="/hls.js"></script><body>');
-});
-await new Promise((done) => site.listen(0, '127.0.0.1', () => done(undefined)));
-const { port } = /** @type {import('node:net').AddressInfo} */ (site.address());
 
 /** Posts a caption for each tenth frame, dated by the KLV of an earlier one. */
 async function postCaptions() {
@@ -88,7 +72,8 @@ async function watch(/** @type {string} */ player, /** @type {string} */ url) {
 }
 
 const page = await openPage({ width: 800, height: 220 }, screenshot);
-await page.goto(`http://127.0.0.1:${port}/`);
+const open = await serveOwnSite(page);
+await open('<script src="/shaka.js"></script><script src="/hls.js"></script><body>');
 const replay = `${playback}/get?path=cam&format=hls&duration=600&start=${new Date().toISOString()}`;
 for (const url of [`${base}/cam/index.m3u8`, replay]) {
   const watched = ['shaka', 'hls.js'].map(async (player) => {

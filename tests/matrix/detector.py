@@ -103,6 +103,7 @@ class Detector:
         else:
             self.posts.append(post)
         post.status = api.request(node.url("hls", f"/{self.path}/data.json"), body=body, timeout=TIMEOUT_SECONDS).status
+        post.answered = self.clock.now()
 
 
 def content(number: int) -> dict[str, Any]:

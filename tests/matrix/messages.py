@@ -39,6 +39,8 @@ class Sent:
     status: int = ACCEPTED
     # The node to which it was posted.
     node: Node | None = None
+    # The source time of the response.
+    answered: float = 0.0
 
     @property
     def is_klv(self) -> bool:

@@ -90,7 +90,7 @@ def data():
         "data/plain/*/*/first",
         f"data/plain/{','.join(CARRY_MESSAGES)}/hop/late",
         "data/on-demand/sse,mp4,whep-data/hop/first",
-        "data/sub-stream,transcoded/sse,whep-data/hop/first",
+        "data/sub-stream,transcoded/sse,mp4,whep-data/hop/first",
     ]
     cells = select(_product(["data"], READERS | DATA_READERS), patterns)
     # A path has one recorder, and the outputs of a recording do not depend on a join.

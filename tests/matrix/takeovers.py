@@ -58,6 +58,9 @@ DATA_FEED = Feed(quirks=("large-keyframes",), has_data=True)
 # Often enough that some posts are under way at the event.
 POSTS_PER_SECOND = 50
 
+# How long a node may take to pass a message on, besides the delay of its link.
+RELAY_SECONDS = 0.05
+
 # What is checked begins this long before the event, and ends this long after the takeover.
 MARGIN_SECONDS = 2
 
@@ -128,6 +131,13 @@ class Scene:
         """Returns a source time at which all accepted messages are in the stream."""
         self.clock.wait_until(end)
         self.detector.stop()
+        if self.event in FAILURES:
+            # The owner accepts a post by itself, since that must work without a quorum.
+            # What it has not relayed is lost with it.
+            for post in self.detector.posts:
+                is_in_transit = post.answered > disturbed - self.delay / 1000 - RELAY_SECONDS
+                if post.node is self.owner and post.status == messages.ACCEPTED and is_in_transit:
+                    post.status = messages.UNCONFIRMED[-1]
         statuses = Counter(post.status for post in self.detector.posts)
         print(f"{self.event} at {disturbed:.3f} s; posts by status: {dict(sorted(statuses.items()))}", flush=True)
         return self.clock.now()

@@ -10,7 +10,8 @@ use axum::http::{Method, Request};
 use weft_cluster::trace::ViewerStep;
 use weft_media::egress::reader_start::ClientLibrary;
 use weft_proto::hls::{
-    BlockingReload, FileKind, MediaFile, PlaylistTemplate, Rendition, Variant, with_caption_channel, with_subtitles,
+    BlockingReload, FileKind, MediaFile, PlaylistTemplate, Rendition, Variant, with_caption_channel,
+    with_discontinuity_sequence, with_subtitles,
 };
 use weft_proto::id::PathName;
 use weft_proto::mp4;
@@ -201,7 +202,8 @@ impl RequestHead {
             // After a stall, the player repeats this URL until the part is there.
             true => NO_CACHE,
         };
-        let mut response = viewer.playlist(&muxer, &playlist, cache);
+        let counted = server.muxers.has_captions(&path).then(|| with_discontinuity_sequence(&playlist)).flatten();
+        let mut response = viewer.playlist(&muxer, counted.as_ref().unwrap_or(&playlist), cache);
         if muxer.has_ended() {
             // Our own page reports this to the viewer; other players keep waiting.
             response.headers_mut().insert(PUBLISHER, HeaderValue::from_static("gone"));

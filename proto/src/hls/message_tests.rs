@@ -143,6 +143,16 @@ fn every_variant_gets_the_subtitles() {
 }
 
 #[test]
+fn discontinuity_sequence_is_stated_once() {
+    let mut plain = PlaylistTemplate::default();
+    plain.line(format_args!("#EXT-X-MEDIA-SEQUENCE:7"));
+    plain.uri(format_args!("7.vtt"));
+    let counted = with_discontinuity_sequence(&plain).unwrap();
+    assert_eq!(counted.fill("?s"), "#EXT-X-MEDIA-SEQUENCE:7\n#EXT-X-DISCONTINUITY-SEQUENCE:0\n7.vtt?s\n");
+    assert!(with_discontinuity_sequence(&counted).is_none());
+}
+
+#[test]
 fn own_date_ranges_are_read_back() {
     let sent = [cue(1, 2, 7, Some(60)), cue(3, 4, 7, None)];
     let window = run(Variant::Fmp4, Rendition::Main, 6, &sent, |_| {});

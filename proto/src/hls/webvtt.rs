@@ -100,6 +100,23 @@ pub fn with_subtitles(playlist: &PlaylistTemplate) -> PlaylistTemplate {
     out
 }
 
+/// Returns a media playlist that states its discontinuity sequence of 0, or `None` if it has that tag already.
+///
+/// Shaka Player takes a missing one for -1. It then counts the video and the captions differently, and shows none.
+pub fn with_discontinuity_sequence(playlist: &PlaylistTemplate) -> Option<PlaylistTemplate> {
+    let text = playlist.plain();
+    let sequence = text.find("#EXT-X-MEDIA-SEQUENCE:")?;
+    let next_line = sequence + text[sequence..].find('\n')? + 1;
+    if text[next_line..].starts_with("#EXT-X-DISCONTINUITY-SEQUENCE:") {
+        return None;
+    }
+    let mut out = PlaylistTemplate::default();
+    out.copy(playlist, 0..next_line);
+    out.line(format_args!("#EXT-X-DISCONTINUITY-SEQUENCE:0"));
+    out.copy(playlist, next_line..text.len());
+    Some(out)
+}
+
 /// Escapes markup, and leaves out empty lines, which would end the cue. Each line gets a line break.
 fn cue_text(text: &str) -> String {
     let text = &text[..text.floor_char_boundary(TEXT_BYTES_MAX)];

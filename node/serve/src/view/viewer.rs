@@ -72,9 +72,11 @@ impl Viewer<'_> {
         if self.services.config.load().data_names(path).is_empty() {
             return None;
         }
+        // An internal reader is not counted again, but neither does it bring the path to this node.
+        let demand = self.services.demand(path, VideoSet::NONE, self.info.clone()).await.ok()?;
         let handle =
             self.services.fabric.register(path.clone(), self.info.clone(), ReaderRole::Internal, VideoSet::NONE);
-        self.read_data(Arc::new(handle.await.ok()?), waker).ok()
+        Some(self.read_data(Arc::new(handle.await.ok()?), waker).ok()?.keeping(demand))
     }
 
     /// Gives a subscription to any rendition the messages of the requested path.
