@@ -21,7 +21,11 @@ pub(crate) const SNAPSHOT_PIXELS_MAX: usize = 4096 * 4096;
 /// Width and height of such a frame, and of a snapshot.
 pub(crate) const SNAPSHOT_SIDE_MAX: usize = 8192;
 
-/// Time after which no further slice of a keyframe is decoded. A crafted frame can repeat its slices a thousand times.
+/// The frames that a decoder holds on its way from a keyframe to a later frame: 16 of 1080p, or 7 of 4K in H.265.
+#[cfg(feature = "snapshot-jpeg")]
+pub(crate) const SNAPSHOT_REFERENCE_BYTES_MAX: usize = 200 << 20;
+
+/// Time after which no further slice is decoded for a snapshot. A crafted frame can repeat its slices a thousand times.
 #[cfg(feature = "snapshot-jpeg")]
 pub(crate) const SNAPSHOT_DECODE_TIMEOUT: Duration = Duration::from_secs(5);
 

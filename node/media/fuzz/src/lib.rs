@@ -13,7 +13,10 @@ use self::decode::AudioDecoder;
 pub const SEPARATOR: &[u8] = b"NEXT";
 
 /// Enough for the state that frames share, and keeps each run short.
-const FRAMES_MAX: usize = 8;
+pub const FRAMES_MAX: usize = 8;
+
+/// As `SNAPSHOT_REFERENCE_BYTES_MAX` in the server.
+pub const REFERENCE_BYTES_MAX: usize = 200 << 20;
 
 /// As `SNAPSHOT_SIDE_MAX` and `SNAPSHOT_PIXELS_MAX` in the server.
 pub const fn is_too_large(width: usize, height: usize) -> bool {

@@ -67,6 +67,11 @@ impl SnapshotError {
         Self::undecodable("it has no complete frame")
     }
 
+    /// The frames between a keyframe and the wanted one exceed the bounds on size or time.
+    pub fn too_far() -> Self {
+        Self::undecodable("the frame is too far from it: ask without `exact`, or shorten the keyframe interval")
+    }
+
     /// Whether another decoder may succeed.
     pub(super) fn is_declined(&self) -> bool {
         matches!(self, Self::NoDecoder(_) | Self::Undecodable(_) | Self::NotBuilt) && *self != Self::incomplete()

@@ -162,11 +162,12 @@ impl Snapshots {
         self.of_search(search, request.format).await
     }
 
-    /// Makes a JPEG image of a path's recorded keyframe, which is the content of a fragmented MP4 file with one track.
+    /// Makes a JPEG image of a path's recorded frame. It is the last in a fragmented MP4 file that has one track, and
+    /// begins with a keyframe.
     pub async fn of_recorded(&self, path: &PathName, file: Vec<u8>, size: [u16; 2]) -> Result<Bytes, SnapshotError> {
         self.queue(async {
             let turn = self.turn(path).await;
-            let render = move || (render::first_frame(&file, size.map(usize::from)), turn);
+            let render = move || (render::last_frame(&file, size.map(usize::from)), turn);
             self.threads.reserve().await?.run(path.clone(), render).await?.0
         })
         .await

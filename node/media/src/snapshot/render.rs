@@ -44,20 +44,21 @@ fn file(
     }
 }
 
-/// Makes a JPEG image of the first frame in a fragmented MP4 file.
+/// Makes a JPEG image of the last frame in a fragmented MP4 file, which begins with a keyframe.
 #[cfg(feature = "snapshot-jpeg")]
-pub(super) fn first_frame(file: &[u8], size: [usize; 2]) -> Result<Bytes, SnapshotError> {
+pub(super) fn last_frame(file: &[u8], size: [usize; 2]) -> Result<Bytes, SnapshotError> {
     let mut demuxer = weft_proto::mp4::Mp4Demuxer::new();
     demuxer.push(file).map_err(SnapshotError::undecodable)?;
-    let Some(frame) = demuxer.take() else {
+    let frames: Vec<_> = std::iter::from_fn(|| demuxer.take()).map(|taken| taken.unit).collect();
+    if frames.is_empty() {
         return Err(demuxer.take_foreign().map_or_else(SnapshotError::incomplete, SnapshotError::NoDecoder));
-    };
+    }
     let track = demuxer.tracks().next().flatten().ok_or_else(SnapshotError::incomplete)?;
-    super::jpeg::render_once(&track.codec, &frame.unit, size)
+    super::jpeg::render_last(&track.codec, &frames, size)
 }
 
 #[cfg(not(feature = "snapshot-jpeg"))]
-pub(super) const fn first_frame(_: &[u8], _: [usize; 2]) -> Result<Bytes, SnapshotError> {
+pub(super) const fn last_frame(_: &[u8], _: [usize; 2]) -> Result<Bytes, SnapshotError> {
     Err(SnapshotError::NotBuilt)
 }
 

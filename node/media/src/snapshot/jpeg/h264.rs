@@ -1,4 +1,4 @@
-//! Decodes an H.264 keyframe: progressive, 4:2:0 and 8 bits.
+//! Decodes H.264 from a keyframe on: progressive, 4:2:0 and 8 bits.
 
 use bytes::Bytes;
 use rusty_h264_decoder::Decoder;
@@ -7,7 +7,8 @@ use weft_proto::bitstream::PixelFormat;
 use weft_proto::bitstream::h264::{Sps, nal, nal_type};
 use weft_proto::bitstream::nal::{escape, unescape};
 
-use super::{DecodedFrame, SamplePlane, SnapshotError, check_size, incomplete, not_intra};
+use super::{DecodedFrame, SamplePlane, SnapshotError, check_size, incomplete, not_intra, too_many_references};
+use crate::limits::SNAPSHOT_REFERENCE_BYTES_MAX;
 
 /// The properties of an SPS that the decoder does not apply.
 struct FrameLayout {
@@ -17,6 +18,8 @@ struct FrameLayout {
     format: PixelFormat,
     /// The bytes of the placeholder frames that the decoder may allocate before a frame that is not IDR.
     placeholder_bytes: usize,
+    /// The bytes of all frames that it may hold while it decodes further ones.
+    reference_bytes: usize,
     /// The profile is Baseline, Main or Extended, whose PPS has no extension.
     is_before_high: bool,
     /// A constraint flag confirms that.
@@ -26,10 +29,12 @@ struct FrameLayout {
 /// Allows 16 placeholders of 1080p.
 const PLACEHOLDER_BYTES_MAX: usize = 64 << 20;
 
-pub(super) fn decode(units: impl Iterator<Item = Bytes>) -> Result<DecodedFrame, SnapshotError> {
+/// Returns the frame with this number, counted from 1 in decoding order.
+pub(super) fn decode(units: impl Iterator<Item = Bytes>, number: usize) -> Result<DecodedFrame, SnapshotError> {
     let (mut decoder, mut layouts) = (Decoder::new(), [const { None }; 32]);
     let (mut sps_of_pps, mut layout_id) = ([0; 256], 0);
     let mut has_begun = false;
+    let mut decoded = 0;
     for mut unit in units {
         let Some((header, body)) = unit.split_first() else { continue };
         match nal_type(*header) {
@@ -48,21 +53,26 @@ pub(super) fn decode(units: impl Iterator<Item = Bytes>) -> Result<DecodedFrame,
                 let [first_macroblock, slice_type, pps] = leading_numbers(body)?;
                 layout_id = *sps_of_pps.get(pps).ok_or_else(incomplete)?;
                 let layout = layouts.get(layout_id).and_then(Option::as_ref).ok_or_else(incomplete)?;
-                if slice_type % 5 != 2 {
+                if slice_type % 5 != 2 && decoded == 0 {
                     return Err(not_intra());
                 }
                 has_begun |= first_macroblock == 0;
                 if !has_begun {
                     return Err(incomplete());
                 }
-                if kind == nal::SLICE && layout.placeholder_bytes > PLACEHOLDER_BYTES_MAX {
-                    return Err(SnapshotError::undecodable("it needs too many reference frames"));
+                let has_large_placeholders = kind == nal::SLICE && layout.placeholder_bytes > PLACEHOLDER_BYTES_MAX;
+                if has_large_placeholders || number > 1 && layout.reference_bytes > SNAPSHOT_REFERENCE_BYTES_MAX {
+                    return Err(too_many_references());
                 }
             }
             _ => continue,
         }
         let frame = decoder.decode(&[&[0, 0, 1][..], &unit].concat()).map_err(SnapshotError::undecodable)?;
-        if let (Some(frame), Some(Some(FrameLayout { left, top, format, .. }))) = (frame, layouts.get(layout_id)) {
+        let Some(frame) = frame else { continue };
+        decoded += 1;
+        if decoded == number
+            && let Some(Some(FrameLayout { left, top, format, .. })) = layouts.get(layout_id)
+        {
             let rectangle = [*left, *top, frame.width.saturating_sub(*left), frame.height.saturating_sub(*top)];
             let plane = |samples: &[u8], step: usize| {
                 SamplePlane::crop(samples, frame.width / step, rectangle.map(|length| length / step), |sample| sample)
@@ -89,6 +99,8 @@ impl FrameLayout {
             top: sps.frame_crop_top as usize * sps.crop_unit_y(),
             format: own.pixels,
             placeholder_bytes: placeholders.saturating_mul(padded_pixels * 3 / 2),
+            // A reference also keeps its motion vectors.
+            reference_bytes: (sps.max_num_ref_frames as usize).saturating_add(1).saturating_mul(padded_pixels * 5 / 2),
             is_before_high: matches!(unit.get(1), Some(66 | 77 | 88)),
             is_constrained: unit.get(2).is_some_and(|flags| flags & 0xe0 != 0),
         };

@@ -1,4 +1,4 @@
-//! Decodes an H.265 keyframe: Main and Main 10.
+//! Decodes H.265 from a keyframe on: Main and Main 10.
 
 use std::collections::HashMap;
 
@@ -10,7 +10,8 @@ use rusty_h265::{Decoder, Picture, ps};
 use weft_proto::bitstream::PixelFormat;
 use weft_proto::bitstream::h265::{Sps, nal, nal_type};
 
-use super::{DecodedFrame, SamplePlane, SnapshotError, check_size, incomplete, not_intra};
+use super::{DecodedFrame, SamplePlane, SnapshotError, check_size, incomplete, not_intra, too_many_references};
+use crate::limits::SNAPSHOT_REFERENCE_BYTES_MAX;
 
 /// The parameter sets that the decoder has been given, by id.
 #[derive(Default)]
@@ -19,11 +20,16 @@ struct CheckedSets {
     pps: HashMap<u8, ps::Pps>,
 }
 
-pub(super) fn decode(units: impl Iterator<Item = Bytes>) -> Result<DecodedFrame, SnapshotError> {
-    let (mut decoder, mut sets, mut format) = (Decoder::new(), CheckedSets::default(), None);
+/// Returns the frame with this number, counted from 1 in decoding order.
+pub(super) fn decode(units: impl Iterator<Item = Bytes>, number: usize) -> Result<DecodedFrame, SnapshotError> {
+    let mut decoder = Decoder::new();
+    let mut sets = CheckedSets::default();
+    let mut format = None;
+    let mut begun = 0;
     for unit in units {
         let Some(header) = NalHeader::parse(&unit).filter(|header| header.layer_id == 0) else { continue };
         let is_first_slice = unit.get(2).is_some_and(|byte| byte & 0x80 != 0);
+        let is_keyframe = (nal::IRAP_FIRST..=nal::CRA).contains(&nal_type(unit[0]));
         match nal_type(unit[0]) {
             nal::VPS => {}
             nal::SPS => sets.add_sps(&unit)?,
@@ -31,18 +37,24 @@ pub(super) fn decode(units: impl Iterator<Item = Bytes>) -> Result<DecodedFrame,
                 let pps = ps::parse_pps(&unescape(&unit[2..]).data).map_err(SnapshotError::undecodable)?;
                 sets.pps.insert(pps.id, pps);
             }
-            // The decoder would keep every further frame in memory.
-            ..=nal::SLICE_LAST if is_first_slice && format.is_some() => break,
-            nal::IRAP_FIRST..=nal::CRA if is_first_slice => format = Some(sets.check_first_slice(&header, &unit)?),
-            nal::IRAP_FIRST..=nal::CRA if format.is_none() => return Err(incomplete()),
-            nal::IRAP_FIRST..=nal::CRA => {}
-            ..=nal::SLICE_LAST => return Err(not_intra()),
+            ..=nal::SLICE_LAST if is_first_slice && begun == number => break,
+            ..=nal::SLICE_LAST if !is_keyframe && begun + usize::from(is_first_slice) <= 1 => return Err(not_intra()),
+            ..=nal::SLICE_LAST if is_first_slice => {
+                // The decoder would keep every finished frame in memory.
+                while decoder.next_frame().is_ok() {}
+                format = Some(sets.check_first_slice(&header, &unit, decoder.dpb().len(), begun == 0)?);
+                begun += 1;
+            }
+            ..=nal::SLICE_LAST if begun == 0 => return Err(incomplete()),
+            ..=nal::SLICE_LAST => {}
             _ => continue,
         }
-        decoder.push_nal(&unit, None).map_err(SnapshotError::undecodable)?;
+        // Frames leave the decoder in the order of their display, so each gets its number as its timestamp.
+        decoder.push_nal(&unit, Some(begun as i64)).map_err(SnapshotError::undecodable)?;
     }
     decoder.flush();
-    let (frame, format) = decoder.next_frame().ok().zip(format).ok_or_else(incomplete)?;
+    let wanted = std::iter::from_fn(|| decoder.next_frame().ok()).find(|frame| frame.pts == Some(number as i64));
+    let (frame, format) = wanted.zip(format).ok_or_else(incomplete)?;
     Ok(DecodedFrame { planes: [0, 1, 2].map(|index| plane(&frame.picture, index)), format })
 }
 
@@ -56,16 +68,29 @@ impl CheckedSets {
         Ok(())
     }
 
-    /// Refuses a frame that has references, because the decoder would allocate a placeholder for each.
-    fn check_first_slice(&self, header: &NalHeader, unit: &[u8]) -> Result<PixelFormat, SnapshotError> {
+    /// Bounds a frame's references, because the decoder allocates a placeholder for each that is not among the `held` frames.
+    fn check_first_slice(
+        &self,
+        header: &NalHeader,
+        unit: &[u8],
+        held: usize,
+        is_first_frame: bool,
+    ) -> Result<PixelFormat, SnapshotError> {
         let of_pps = |id| self.pps.get(&id).and_then(|pps| Some((self.sps.get(&pps.sps_id)?, pps)));
         let (raw, lookup) = (unescape(&unit[2..]), |id| of_pps(id).map(|((sps, _), pps)| (sps, pps)));
         let slice = parse_slice_header(&mut BitReader::new(&raw.data), header, &lookup, None);
         let slice = slice.map_err(SnapshotError::undecodable)?;
-        if slice.num_pic_total_curr > 0 {
+        let ((sps, format), _) = of_pps(slice.pps_id).ok_or_else(incomplete)?;
+        let references = slice.num_pic_total_curr as usize;
+        if is_first_frame && references > 0 {
             return Err(not_intra());
         }
-        of_pps(slice.pps_id).map(|((_, format), _)| *format).ok_or_else(incomplete)
+        // A sample takes two bytes, and the chroma planes add half.
+        let frame_bytes = sps.width as usize * sps.height as usize * 3;
+        if (held.max(references) + 1) * frame_bytes > SNAPSHOT_REFERENCE_BYTES_MAX {
+            return Err(too_many_references());
+        }
+        Ok(*format)
     }
 }
 

@@ -76,26 +76,34 @@ pub(super) fn render(
     encode::encode(&frame, [width, height])
 }
 
-/// Like [`render`], for a frame that no other request shares.
-pub(super) fn render_once(codec: &Codec, unit: &Unit, size: [usize; 2]) -> Result<Bytes, SnapshotError> {
-    catch_panic(|| encode::encode(&decode(codec, unit)?, size))
+/// Like [`render`], for the last of some frames that begin with a keyframe, and that no other request shares.
+pub(super) fn render_last(codec: &Codec, frames: &[Unit], size: [usize; 2]) -> Result<Bytes, SnapshotError> {
+    catch_panic(|| encode::encode(&decode_last(codec, frames)?, size))
 }
 
 fn decode(codec: &Codec, unit: &Unit) -> Result<DecodedFrame, SnapshotError> {
-    match codec {
-        Codec::H264(_) => h264::decode(nal_units(unit)).and_then(check_coverage),
-        Codec::H265(_) => h265::decode(nal_units(unit)).and_then(check_coverage),
-        Codec::Opaque(config) if opaque::is_jpeg(config) => mjpeg::decode(&mjpeg::image(unit)),
-        other => Err(SnapshotError::NoDecoder(other.label().into())),
-    }
+    decode_last(codec, std::slice::from_ref(unit))
 }
 
-/// Yields the NAL units until the time for decoding is up. They are split at start codes, as a decoder would split
-/// them, so that no parameter set can hide inside another unit.
-fn nal_units(unit: &Unit) -> impl Iterator<Item = Bytes> {
+fn decode_last(codec: &Codec, frames: &[Unit]) -> Result<DecodedFrame, SnapshotError> {
+    let last = frames.last().ok_or_else(incomplete)?;
     let deadline = Instant::now() + SNAPSHOT_DECODE_TIMEOUT;
-    let all = unit.payload.frames().flat_map(|frame| split_annex_b(&frame.to_bytes()));
-    all.take_while(move |_| Instant::now() < deadline)
+    let units = nal_units(frames).take_while(|_| Instant::now() < deadline);
+    let decoded = match codec {
+        Codec::H264(_) => h264::decode(units, frames.len()).and_then(check_coverage),
+        Codec::H265(_) => h265::decode(units, frames.len()).and_then(check_coverage),
+        Codec::Opaque(config) if opaque::is_jpeg(config) => mjpeg::decode(&mjpeg::image(last)),
+        other => Err(SnapshotError::NoDecoder(other.label().into())),
+    };
+    if decoded.is_err() && frames.len() > 1 && Instant::now() >= deadline {
+        return Err(SnapshotError::too_far());
+    }
+    decoded
+}
+
+/// Splits frames at start codes, as a decoder would split them, so that no parameter set can hide inside another unit.
+fn nal_units(frames: &[Unit]) -> impl Iterator<Item = Bytes> {
+    frames.iter().flat_map(|unit| unit.payload.frames()).flat_map(|frame| split_annex_b(&frame.to_bytes()))
 }
 
 /// Refuses a frame that its slices do not cover. Neither decoder reports that, but both leave such blocks at zero in
@@ -118,6 +126,10 @@ const fn check_size(width: usize, height: usize) -> Result<(), SnapshotError> {
 
 fn incomplete() -> SnapshotError {
     SnapshotError::incomplete()
+}
+
+fn too_many_references() -> SnapshotError {
+    SnapshotError::undecodable("it needs too many reference frames")
 }
 
 /// Streams with intra refresh have recovery points instead of keyframes.
