@@ -118,6 +118,28 @@ pub(crate) const EVENT_LOG_DAYS_MAX: usize = 3660;
 /// Size of a path's log of one day's events, which is about one request for each three seconds.
 pub(crate) const EVENT_LOG_DAY_BYTES_MAX: u64 = 1 << 20;
 
+/// The events that are stored for one path and day in UTC. Further ones with a label are refused.
+pub const EVENTS_PER_DAY_MAX: usize = 10_000;
+
+/// Size of all their versions, which is several for each even with the largest `data`.
+pub(crate) const EVENT_STORE_DAY_BYTES_MAX: u64 = 64 << 20;
+
+/// Size of an event's label, and of its `data`.
+pub(crate) const EVENT_LABEL_BYTES_MAX: usize = 64;
+/// See [`EVENT_LABEL_BYTES_MAX`].
+pub(crate) const EVENT_DATA_BYTES_MAX: usize = 1024;
+
+/// Events in one page of a search, which then has up to 1.5 MB.
+pub(crate) const EVENT_PAGE_MAX: usize = 1000;
+
+/// Labels in one search.
+pub(crate) const EVENT_SEARCH_LABELS_MAX: usize = 32;
+
+/// A page ends with the day in which its search has read this many indexes, or this many records in them.
+pub(crate) const EVENT_SEARCH_FILES_MAX: usize = 3000;
+/// See [`EVENT_SEARCH_FILES_MAX`].
+pub(crate) const EVENT_SEARCH_RECORDS_MAX: usize = 1_000_000;
+
 /// The gaps that a node lists for one path, and the paths for which it does. The oldest are dropped.
 pub(crate) const RECORDING_GAPS_PER_PATH_MAX: usize = 100;
 /// See [`RECORDING_GAPS_PER_PATH_MAX`].

@@ -20,6 +20,7 @@ use weft_cluster::Fabric;
 use weft_cluster::membership::Cluster;
 use weft_cluster::ownership::State;
 use weft_proto::id::PathName;
+use weft_proto::time::WallClock;
 
 pub use self::status::{CameraEventState, CameraEvents, DeviceReport, EventHistory, WorkingEvents};
 pub use self::streams::{SavedStream, SavedStreams};
@@ -133,6 +134,21 @@ pub enum ClipCause {
     Event,
     /// Its events are down, so anything may be happening.
     Fallback,
+    /// Names what the camera has detected, for searches. The clip is that of [`Self::Event`].
+    Label(CameraLabel),
+}
+
+/// One thing that a camera has detected.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct CameraLabel {
+    /// The id of its event.
+    pub id: uuid::Uuid,
+    /// Such as `motion`.
+    pub kind: &'static str,
+    /// When it began.
+    pub date: WallClock,
+    /// Whether it has been reported before, and only its length is new.
+    pub has_ended: bool,
 }
 
 /// Records a clip of a path until this time has passed.

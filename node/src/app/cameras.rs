@@ -52,10 +52,18 @@ pub(super) fn start(cameras: &Cameras, cluster: &Cluster, archive: Archive) {
 }
 
 async fn record_clip(archive: Archive, path: PathName, cause: ClipCause, length: Duration) {
-    if cause == ClipCause::Fallback {
-        archive.record_fallback(&path, length);
-    } else if let Err(error) = archive.camera_event(&path, length).await {
-        warn!(%path, "a camera's event is not recorded: {error}");
+    match cause {
+        ClipCause::Fallback => archive.record_fallback(&path, length),
+        ClipCause::Event => {
+            if let Err(error) = archive.camera_event(&path, length).await {
+                warn!(%path, "a camera's event is not recorded: {error}");
+            }
+        }
+        ClipCause::Label(label) => {
+            if let Err(error) = archive.label_camera_event(&path, label, length).await {
+                warn!(%path, "searches will not find a camera's event: {error}");
+            }
+        }
     }
 }
 

@@ -26,6 +26,9 @@ pub const RECORD_RESUME: &str = "recordResume";
 /// The event of something that a camera has detected.
 pub const CAMERA_EVENT: &str = "cameraEvent";
 
+/// The event of a recording's event with a label. Only endpoints that name it get it.
+pub const LABELLED_EVENT: &str = "labelledEvent";
+
 /// The event of a problem that enters the list of problems.
 pub const PROBLEM_START: &str = "problemStart";
 
@@ -55,7 +58,7 @@ impl WebhookConfig {
 
     /// Whether the endpoint gets events of this type.
     pub fn wants(&self, event: &str) -> bool {
-        self.events.is_empty() && event != AUDIT || self.events.contains(&event)
+        self.events.is_empty() && ![AUDIT, LABELLED_EVENT].contains(&event) || self.events.contains(&event)
     }
 
     /// Whether this node is an edge, which needs a core node to sign the events.
@@ -115,7 +118,7 @@ pub(crate) fn check(layers: &mut Layers) {
 
 fn events(list: &Json) -> Result<Vec<&'static str>, String> {
     let names = HookKind::ALL.into_iter().flat_map(|kind| [Some(kind.start()), kind.end()]).flatten();
-    let others = [RECORD_STOP, RECORD_RESUME, CAMERA_EVENT, PROBLEM_START, PROBLEM_END, AUDIT];
+    let others = [RECORD_STOP, RECORD_RESUME, CAMERA_EVENT, LABELLED_EVENT, PROBLEM_START, PROBLEM_END, AUDIT];
     let known: Vec<&str> = names.map(|name| name.event).chain(others).collect();
     let events = match list {
         Json::Null => Some(Vec::new()),

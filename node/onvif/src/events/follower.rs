@@ -1,5 +1,6 @@
 //! Turns the events of one path into its clips, its webhooks and its status.
 
+use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
@@ -7,10 +8,11 @@ use serde_json::{Map, Value, json};
 use tokio::time::Instant;
 use tracing::{debug, info, warn};
 use url::Url;
+use uuid::Uuid;
 use weft_base::clock::rfc3339;
 use weft_proto::id::PathName;
 use weft_proto::onvif::tracker::{EventChange, EventFilter, EventPhase};
-use weft_serve::camera::{CameraEventState, CameraEvents, ClipCause, WorkingEvents};
+use weft_serve::camera::{CameraEventState, CameraEvents, CameraLabel, ClipCause, WorkingEvents};
 use weft_serve::pull::{PullContext, SourceStatus, host_and_port};
 use weft_serve::session::Services;
 
@@ -29,6 +31,8 @@ pub(crate) struct EventFollower {
     may_fall_back: bool,
     /// When the clip was last extended.
     extended_at: Option<Instant>,
+    /// The latest event of each kind, and when it began.
+    labelled: HashMap<&'static str, (CameraLabel, Instant)>,
 }
 
 impl EventFollower {
@@ -42,6 +46,7 @@ impl EventFollower {
             history_entry: WorkingEvents { path: pull.path.to_string(), address: host_and_port(device.as_str()) },
             may_fall_back: pull.config.protocol_keys.bool("onvifRecordFallback"),
             extended_at: None,
+            labelled: HashMap::new(),
         }
     }
 
@@ -72,13 +77,40 @@ impl EventFollower {
             self.status.last_event_time = Some(rfc3339(SystemTime::now()));
             self.extend_clip();
         }
+        if self.wants_clips() {
+            self.label(kind, *phase);
+        }
+    }
+
+    /// Stores an event with its kind as the label. It lasts as long as a first clip, unless its end comes later.
+    fn label(&mut self, kind: &'static str, phase: EventPhase) {
+        let first_length = CLIP_STEP * 2;
+        let latest = self.labelled.get(kind).map(|(label, begun)| (*label, begun.elapsed()));
+        let cameras = &self.services.cameras;
+        if phase == EventPhase::End {
+            if let Some((label, length)) = latest.filter(|(_, length)| *length > first_length) {
+                cameras.record_clip(&self.path, ClipCause::Label(CameraLabel { has_ended: true, ..label }), length);
+                self.labelled.remove(kind);
+            }
+            return;
+        }
+        // Some cameras repeat a detection each second, which would use up the events of a day.
+        if latest.is_some_and(|(_, age)| age < first_length) {
+            return;
+        }
+        let label =
+            CameraLabel { id: Uuid::new_v4(), kind, date: self.services.fabric.clock().wall(), has_ended: false };
+        cameras.record_clip(&self.path, ClipCause::Label(label), first_length);
+        self.labelled.insert(kind, (label, Instant::now()));
     }
 
     /// A path without a pre-roll has not asked for clips. One that is always recorded gets a mark on its timeline.
+    fn wants_clips(&self) -> bool {
+        self.services.config.load().paths.record(&self.path).is_some_and(|(_, it)| it.enabled || !it.pre_roll.is_zero())
+    }
+
     pub(super) fn extend_clip(&mut self) {
-        let config = self.services.config.load();
-        let is_wanted = config.paths.record(&self.path).is_some_and(|(_, it)| it.enabled || !it.pre_roll.is_zero());
-        if is_wanted && self.extended_at.is_none_or(|at| at.elapsed() >= CLIP_STEP) {
+        if self.wants_clips() && self.extended_at.is_none_or(|at| at.elapsed() >= CLIP_STEP) {
             self.extended_at = Some(Instant::now());
             self.services.cameras.record_clip(&self.path, ClipCause::Event, CLIP_STEP * 2);
         }

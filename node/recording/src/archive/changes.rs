@@ -21,7 +21,7 @@ const EVENT_LOG_WAIT: Duration = Duration::from_millis(50);
 impl Archive {
     /// Changes a path's event on all nodes. Returns it as the recording node knows it, or else as any node does, with
     /// that node's label. Fails if the path's owner does not confirm it.
-    pub async fn event(
+    pub(super) async fn event(
         &self,
         path: &PathName,
         command: EventCommand,

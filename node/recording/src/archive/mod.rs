@@ -11,6 +11,7 @@
 //! | `holders`, `paging` | Choose the holders of a request; fetch long answers in pages |
 //! | `lists`, `twins` | List and check segments; show an original and its copies as one |
 //! | `changes`, `protection` | Events and deletion on request; the marks of protected intervals |
+//! | `events` | Stores and searches events |
 //! | `gaps` | Lists the footage that is missing |
 //! | `edges` | Knows which paths an absent edge may have |
 //! | `damage` | Remembers the files that hold less than they claim |
@@ -20,6 +21,7 @@
 mod changes;
 mod damage;
 mod edges;
+mod events;
 mod gaps;
 mod holders;
 mod lists;
@@ -40,9 +42,12 @@ use weft_cluster::membership::Cluster;
 use weft_config::Config;
 use weft_config::auth::JoinPrecaution;
 use weft_proto::id::PathName;
+use weft_serve::hooks::Hooks;
 
 use self::damage::DamageLog;
 pub(crate) use self::edges::EdgePaths;
+pub(crate) use self::events::EventFilter;
+pub use self::events::{EventError, EventListView, EventOutcome, EventView, LabelledStart};
 pub(crate) use self::holders::{HolderKind, LabelledHolder};
 pub use self::lists::SegmentList;
 pub(crate) use self::locate::{LocatedSegment, read_in_pieces};
@@ -51,8 +56,8 @@ use crate::bucket::Buckets;
 pub use crate::files::verify::is_remuxed;
 pub use crate::holder::{ArchiveError, Deletion};
 pub use crate::intervals::overlap;
-use crate::local::{EventLog, LocalHolder, template_of};
-pub use crate::local::{FootageGap, GapCause};
+pub use crate::local::{EventLabel, FootageGap, GapCause};
+use crate::local::{EventLog, EventStore, LocalHolder, template_of};
 use crate::write::{Recorders, SavedEvents};
 
 /// Finds, reads and deletes segments on any node. Cheap to clone.
@@ -63,7 +68,9 @@ pub struct Archive {
     pub(crate) recorders: Arc<Recorders>,
     pub(crate) fabric: Fabric,
     pub(crate) cluster: Cluster,
+    pub(crate) hooks: Arc<Hooks>,
     pub(crate) events: EventLog,
+    pub(crate) event_store: Arc<EventStore>,
     pub(crate) saved_events: Arc<SavedEvents>,
     pub(crate) damage: Arc<DamageLog>,
     pub(crate) edge_paths: Arc<EdgePaths>,

@@ -9,12 +9,14 @@
 //! | `placing` | Gives an existing file its name as a segment |
 //! | `protection`, `fallback` | Marks that keep segments from being deleted; that let them go under `stop` |
 //! | `event_log`, `gaps` | The times of past events; of footage that is missing |
+//! | `event_store` | Events with their labels, for searches |
 //! | `ledger` | The files that are finished, being uploaded, or safe in the second storage |
 //! | `memory` | What the data folder remembers about the places of recordings |
 //! | `segment` | Describes a file as the second storage would know it |
 //! | `holder` | Serves the archive and other nodes |
 
 mod event_log;
+mod event_store;
 mod fallback;
 mod folders;
 mod gaps;
@@ -49,6 +51,10 @@ use weft_proto::id::PathName;
 use weft_proto::recording::FileTemplate;
 
 pub(crate) use self::event_log::EventLog;
+pub use self::event_store::EventLabel;
+pub(crate) use self::event_store::{
+    EventPage, EventPosition, EventSearch, EventSource, EventStore, StoredEvent, day_dates,
+};
 pub(crate) use self::fallback::is_fallback;
 pub(crate) use self::folders::folder_of;
 use self::gaps::GapLog;

@@ -18,7 +18,7 @@ use super::fragmented::{event_boxes, fragment};
 use super::replay_messages;
 use super::state::PlaybackState;
 use super::timeline::read_movie;
-use super::tracks::{KeptTracks, TrackChoice};
+use super::tracks::{KeptTracks, WantedTracks};
 use crate::archive::{ArchiveError, Gathered, LocatedSegment};
 
 /// The size of a read at the start of a box. It usually holds a whole `moof` and the header of its `mdat`.
@@ -52,7 +52,7 @@ pub(super) async fn respond(
     state: &PlaybackState,
     chunk: &Chunk,
     content: ChunkContent,
-    choice: TrackChoice,
+    choice: WantedTracks,
     permit: Permit,
 ) -> Result<Response, PlaybackError> {
     let slot = DownloadSlot::take(state)?;

@@ -15,7 +15,7 @@ use super::scan::ScanCache;
 use super::seek;
 use super::state::PlaybackState;
 use super::timeline::read_movie;
-use super::tracks::{KeptTracks, TrackChoice, language_header};
+use super::tracks::{KeptTracks, WantedTracks, language_header};
 use crate::archive::{ArchiveError, LocatedSegment};
 
 /// The fragments that are searched for the first sample of each track of a run.
@@ -44,9 +44,9 @@ pub(super) struct ClipReader {
 }
 
 /// The read position in one segment.
-struct SegmentCursor {
+pub(super) struct SegmentCursor {
     segment: LocatedSegment,
-    movie: Movie,
+    pub(super) movie: Movie,
     fragments: VecDeque<StoredFragment>,
     /// Where the fragments that have been returned end, in the file and in its time.
     offset: u64,
@@ -62,7 +62,7 @@ impl ClipReader {
         state: &PlaybackState,
         span: &Span<'_, LocatedSegment>,
         new_clip: fn(&[TrackEntry], i64) -> Clip,
-        choice: TrackChoice,
+        choice: WantedTracks,
     ) -> Result<Self, ArchiveError> {
         let stored = read_movie(span.first()).await?.tracks;
         let kept = KeptTracks::new(&stored, choice.filter);
@@ -165,7 +165,7 @@ impl ClipReader {
 }
 
 impl SegmentCursor {
-    async fn open(segment: &LocatedSegment) -> Result<Self, ArchiveError> {
+    pub(super) async fn open(segment: &LocatedSegment) -> Result<Self, ArchiveError> {
         let (movie, fragments) = (read_movie(segment).await?, VecDeque::new());
         Ok(Self {
             segment: segment.clone(),
@@ -179,7 +179,7 @@ impl SegmentCursor {
     }
 
     /// Skips the fragments that are not needed to play from a time in the segment.
-    async fn seek(&mut self, scans: &Mutex<ScanCache>, micros: i64) -> Result<(), ArchiveError> {
+    pub(super) async fn seek(&mut self, scans: &Mutex<ScanCache>, micros: i64) -> Result<(), ArchiveError> {
         self.offset = seek::offset(scans, &self.segment, &self.movie, micros).await?;
         if self.offset > 0 {
             // Damage that is found here says nothing about the footage before it.
@@ -189,7 +189,7 @@ impl SegmentCursor {
     }
 
     /// The samples of the next fragment; `None` at the end. Fails if the file is damaged and has no intact twin.
-    async fn next(&mut self) -> Result<Option<Vec<Sample>>, ArchiveError> {
+    pub(super) async fn next(&mut self) -> Result<Option<Vec<Sample>>, ArchiveError> {
         while !self.is_over {
             if self.fragments.is_empty() {
                 self.fragments = self.segment.some_fragments(self.offset, self.batch).await?.into();

@@ -16,7 +16,8 @@
 //! | `message_reader`, `clip_messages` | Find the messages of an interval; place them in an export or a chunk |
 //! | `replay_messages` | The ad breaks and the WebVTT captions of a playlist |
 //! | `tracks` | Chooses the audio for `language` and for renditions |
-//! | `snapshot` | `GET /snapshot.jpg` |
+//! | `events` | `GET /events/search` |
+//! | `snapshot`, `exact_frame` | `GET /snapshot.jpg`; find the frame for `exact` |
 //! | `plan` | Lays out a plain MP4, so that any range of it can be served |
 //! | `playlist`, `chunk` | `GET /get` as HLS: the playlists; their media |
 //! | `scan`, `session` | Find the chunks of a file; admit a playlist's requests by a token |
@@ -31,6 +32,8 @@ mod clip_messages;
 mod clip_reader;
 mod data;
 mod error;
+mod events;
+mod exact_frame;
 mod fragmented;
 mod list;
 mod message_reader;

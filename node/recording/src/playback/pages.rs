@@ -7,6 +7,7 @@
 //!   header and its URL stays in the browser's history.
 //! - `events` lists the starts and ends of the events in an interval, in Unix milliseconds. `gaps` does the same for
 //!   the gaps, and adds the reason for each.
+//! - `search` is `/events/search`, with relative links.
 
 use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
@@ -87,6 +88,7 @@ async fn answer(handler: &PlaybackHandler, request: &PlaybackRequest) -> Result<
     match (&request.head.method, route(request)) {
         (&Method::GET, "/list") => list(handler, request).await,
         (&Method::GET, "/events") => events(handler, request).await,
+        (&Method::GET, "/search") => handler.search(request, ".").await,
         (&Method::GET, "/gaps") => gaps(handler, request).await,
         (&Method::GET, "/link") => link(handler, request).await,
         (&Method::GET | &Method::HEAD, "/get") if has("session") && has("from") => download(handler, request).await,

@@ -22,7 +22,7 @@ use super::body::Piece;
 use super::clip_reader::ClipReader;
 use super::error::PlaybackError;
 use super::state::PlaybackState;
-use super::tracks::TrackChoice;
+use super::tracks::WantedTracks;
 use crate::archive::LocatedSegment;
 use crate::limits::{PLAYBACK_MP4_HEADERS_MAX, PLAYBACK_MP4_SAMPLES_MAX, PLAYBACK_PLANS_BYTES_MAX};
 
@@ -61,7 +61,7 @@ impl PlanCache {
         &self,
         state: &PlaybackState,
         span: &Span<'_, LocatedSegment>,
-        choice: TrackChoice,
+        choice: WantedTracks,
     ) -> Result<Arc<FilePlan>, PlaybackError> {
         let (segments, duration_micros) = span.layout();
         let placements = segments.iter().map(|placed| {

@@ -21,7 +21,7 @@ use super::query::PlaybackAudio;
 use super::session::PlaylistSession;
 use super::state::PlaybackState;
 use super::timeline::{interval_headers, name_missing, read_movie};
-use super::tracks::{KeptTracks, TrackChoice, TrackFilter, language_header, rendition_names};
+use super::tracks::{KeptTracks, StoredTrackFilter, WantedTracks, language_header, rendition_names};
 use super::{replay_messages, scan};
 use crate::archive::Gathered;
 use crate::holder::OverlapQuery;
@@ -48,7 +48,7 @@ pub(super) async fn respond(
     session: &PlaylistSession<'_>,
     config: &RecordConfig,
     kind: PlaylistKind,
-    choice: TrackChoice,
+    choice: WantedTracks,
 ) -> Result<Response, PlaybackError> {
     let slot = DownloadSlot::take(state)?;
     // Taken before the search, so that a slow one does not make a growing file look finished.
@@ -122,12 +122,12 @@ fn media(
 /// Offers each of several audio tracks as a rendition, unless the client has chosen one.
 fn multivariant(
     stored: &[TrackEntry],
-    choice: TrackChoice,
+    choice: WantedTracks,
     bits_per_second: u64,
     query: &str,
     has_captions: bool,
 ) -> String {
-    let uri = |filter| format!("playlist.m3u8?{query}{}", TrackChoice { filter, ..choice }.parameters());
+    let uri = |filter| format!("playlist.m3u8?{query}{}", WantedTracks { filter, ..choice }.parameters());
     let kept = KeptTracks::new(stored, choice.filter).entries(stored);
     let mut attributes = format!("BANDWIDTH={}", bits_per_second.max(1));
     attributes.extend(codecs(&kept, choice.audio).map(|codecs| format!(",CODECS=\"{codecs}\"")));
@@ -140,11 +140,11 @@ fn multivariant(
             let default = if index == 0 { "YES" } else { "NO" };
             text += &format!(
                 "#EXT-X-MEDIA:TYPE=AUDIO,GROUP-ID=\"audio\",{names},DEFAULT={default},AUTOSELECT=YES,URI=\"{}\"\n",
-                uri(TrackFilter::Audio(index))
+                uri(StoredTrackFilter::Audio(index))
             );
         }
         attributes += ",AUDIO=\"audio\"";
-        variant = if audio.len() < kept.len() { TrackFilter::Video } else { TrackFilter::Audio(0) };
+        variant = if audio.len() < kept.len() { StoredTrackFilter::Video } else { StoredTrackFilter::Audio(0) };
     }
     if has_captions {
         text += &format!("{SUBTITLES_TAG}URI=\"captions.m3u8?{query}\"\n");

@@ -11,7 +11,7 @@ use weft_proto::time::parse_iso8601;
 
 use super::error::PlaybackError;
 use super::timeline::date;
-use super::tracks::TrackFilter;
+use super::tracks::StoredTrackFilter;
 
 const SNAPSHOT_MICROS: i64 = 2_000_000;
 
@@ -55,7 +55,16 @@ pub(super) fn snapshot_interval(query: &str) -> Result<Range<i64>, PlaybackError
     Ok(start..start.saturating_add(SNAPSHOT_MICROS))
 }
 
-/// The same for a playlist, which has no end without `duration`.
+/// `exact` of `/snapshot.jpg`.
+pub(super) fn is_exact(query: &str) -> Result<bool, PlaybackError> {
+    match query_value(query, "exact").unwrap_or_default().as_str() {
+        "" | "0" | "no" | "false" => Ok(false),
+        "1" | "yes" | "true" => Ok(true),
+        _ => Err(PlaybackError::BadRequest("invalid exact: expected 1 or 0".into())),
+    }
+}
+
+/// `start` and `duration` of a playlist, which has no end without `duration`.
 pub(super) fn playlist_interval(query: &str) -> Result<Range<i64>, PlaybackError> {
     match query_value(query, "duration").filter(|text| !text.is_empty()) {
         Some(_) => download_interval(query),
@@ -90,22 +99,22 @@ pub(super) fn audio(query: &str) -> Result<PlaybackAudio, PlaybackError> {
 }
 
 /// `language` of `/get`, and of the URLs in its playlists. Recordings store no region, so `pt-BR` means `pt`.
-pub(super) fn language(query: &str) -> TrackFilter {
+pub(super) fn language(query: &str) -> StoredTrackFilter {
     match query_value(query, "language") {
-        Some(tag) => TrackFilter::Language(tag.split('-').next().and_then(Language::named)),
-        None => TrackFilter::All,
+        Some(tag) => StoredTrackFilter::Language(tag.split('-').next().and_then(Language::named)),
+        None => StoredTrackFilter::All,
     }
 }
 
 /// `track` in the URLs of a playlist with audio renditions.
-pub(super) fn rendition(query: &str) -> Result<Option<TrackFilter>, PlaybackError> {
+pub(super) fn rendition(query: &str) -> Result<Option<StoredTrackFilter>, PlaybackError> {
     let Some(name) = query_value(query, "track") else { return Ok(None) };
     if name == "video" {
-        return Ok(Some(TrackFilter::Video));
+        return Ok(Some(StoredTrackFilter::Video));
     }
     let index = name.strip_prefix("audio").and_then(|number| number.parse::<usize>().ok()?.checked_sub(1));
     let invalid = || PlaybackError::BadRequest("invalid track: expected video, audio1, audio2 and so on".into());
-    Ok(Some(TrackFilter::Audio(index.ok_or_else(invalid)?)))
+    Ok(Some(StoredTrackFilter::Audio(index.ok_or_else(invalid)?)))
 }
 
 /// `gaps` of `/list` and `/get`.

@@ -21,7 +21,7 @@ use weft_proto::id::PathName;
 use weft_proto::query::query_value;
 use weft_proto::recording::{GapPolicy, RecordingFormat, Span};
 use weft_serve::audit::AuditResult;
-use weft_serve::auth::{Action, Credentials};
+use weft_serve::auth::{Action, AuthManager, Credentials};
 use weft_serve::http::{self, Arrival, HttpHandler};
 use weft_serve::io::telemetry::refusals::RefusedClient;
 use weft_serve::io::worker::admission::Admission;
@@ -31,12 +31,13 @@ use weft_serve::session::permit::{Permit, PermitRequest, Refusal, Role};
 
 use super::chunk::{self, ChunkContent};
 use super::error::PlaybackError;
+use super::exact_frame::DATE_TOLERANCE_MICROS;
 use super::playlist::{self, PlaylistKind};
 use super::query::{DownloadFormat, PlaybackAudio};
 use super::session::PlaylistSession;
 use super::state::PlaybackState;
 use super::timeline::{EXPOSED_HEADERS, PathTimeline, date, interval_headers, name_missing};
-use super::tracks::TrackChoice;
+use super::tracks::WantedTracks;
 use super::{audit, data, fragmented, list, plain, query, snapshot};
 use crate::archive::{Archive, ArchiveError, LocatedSegment};
 use crate::holder::OverlapQuery;
@@ -48,6 +49,7 @@ const DAMAGED_FILES_MAX: usize = 8;
 #[derive(Clone)]
 pub struct PlaybackHandler {
     pub(super) services: Arc<Services>,
+    pub(super) auth: Arc<AuthManager>,
     pub(super) state: Arc<PlaybackState>,
 }
 
@@ -94,8 +96,8 @@ impl HttpHandler for PlaybackHandler {
 
 impl PlaybackHandler {
     /// Creates a handler that serves the recordings in `archive`.
-    pub fn new(services: Arc<Services>, archive: Archive) -> Self {
-        Self { services, state: Arc::new(PlaybackState::new(archive)) }
+    pub fn new(services: Arc<Services>, auth: Arc<AuthManager>, archive: Archive) -> Self {
+        Self { services, auth, state: Arc::new(PlaybackState::new(archive)) }
     }
 
     pub(super) async fn route(&self, request: &PlaybackRequest, route: &str) -> Result<Response, PlaybackError> {
@@ -113,6 +115,7 @@ impl PlaybackHandler {
                 "/list" => self.list(request, false).await,
                 "/get" => self.get(request, self.permit(request).await?).await,
                 "/data" => self.data(request).await,
+                "/events/search" => self.search(request, &request.base_url()).await,
                 "/snapshot.jpg" => self.snapshot(request).await,
                 "/playlist.m3u8" => self.playlist(request, self.session(request).await?, PlaylistKind::Media).await,
                 "/captions.m3u8" => self.playlist(request, self.session(request).await?, PlaylistKind::Captions).await,
@@ -123,7 +126,7 @@ impl PlaybackHandler {
                 "/chunk.ts" => self.chunk(request, ChunkContent::Packets).await,
                 _ => Err(PlaybackError::NoRoute),
             },
-            (_, "/list" | "/get" | "/data") => Err(PlaybackError::WrongMethod),
+            (_, "/list" | "/get" | "/data" | "/events/search") => Err(PlaybackError::WrongMethod),
             _ => Err(PlaybackError::NoRoute),
         }
     }
@@ -188,9 +191,11 @@ impl PlaybackHandler {
     async fn snapshot(&self, request: &PlaybackRequest) -> Result<Response, PlaybackError> {
         let permit = self.permit(request).await?;
         let interval = query::snapshot_interval(request.query())?;
+        let exact_date =
+            query::is_exact(request.query())?.then_some(interval.start.saturating_add(DATE_TOLERANCE_MICROS));
         let sources = (&*self.state, &*self.services.snapshots);
         let respond = async |span: &Span<'_, LocatedSegment>| {
-            snapshot::respond(sources, span, &permit.path, request.query()).await
+            snapshot::respond(sources, span, &permit.path, request.query(), exact_date).await
         };
         let response = self.with_first_span(&permit.path, interval, GapPolicy::Stop, respond).await?;
         let mut event = audit::chunk_event(request, &permit);
@@ -240,7 +245,7 @@ impl PlaybackHandler {
         around_damage(async || playlist::respond(&self.state, &session, config, kind, choice).await).await
     }
 
-    async fn check_known(&self, path: &PathName) -> Result<(), PlaybackError> {
+    pub(super) async fn check_known(&self, path: &PathName) -> Result<(), PlaybackError> {
         let is_known = self.state.archive.is_known(path).await;
         is_known.then_some(()).ok_or_else(|| PlaybackError::NotConfigured(path.to_string()))
     }
@@ -314,17 +319,17 @@ impl PlaybackRequest {
     }
 
     /// The tracks that the client has asked for. The path may rule conversion out.
-    pub(super) fn tracks(&self, path: &PathName) -> Result<TrackChoice, PlaybackError> {
+    pub(super) fn tracks(&self, path: &PathName) -> Result<WantedTracks, PlaybackError> {
         let wanted = query::audio(self.query())?;
         let converts = self.config.path(path).is_none_or(|(_, path)| path.audio.converts);
         let audio = if converts { wanted } else { PlaybackAudio::Original };
-        Ok(TrackChoice { filter: query::language(self.query()), audio })
+        Ok(WantedTracks { filter: query::language(self.query()), audio })
     }
 
     /// The same for a media playlist or its chunks, which may be those of a rendition.
-    fn session_tracks(&self, path: &PathName) -> Result<TrackChoice, PlaybackError> {
+    fn session_tracks(&self, path: &PathName) -> Result<WantedTracks, PlaybackError> {
         let choice = self.tracks(path)?;
-        Ok(TrackChoice { filter: query::rendition(self.query())?.unwrap_or(choice.filter), ..choice })
+        Ok(WantedTracks { filter: query::rendition(self.query())?.unwrap_or(choice.filter), ..choice })
     }
 
     pub(super) fn is_head(&self) -> bool {

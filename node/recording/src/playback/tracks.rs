@@ -8,14 +8,14 @@ use super::query::PlaybackAudio;
 
 /// The tracks that a client wants, and the form of their audio.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct TrackChoice {
-    pub(super) filter: TrackFilter,
+pub(super) struct WantedTracks {
+    pub(super) filter: StoredTrackFilter,
     pub(super) audio: PlaybackAudio,
 }
 
 /// A filter that names an absent audio track keeps the first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum TrackFilter {
+pub(super) enum StoredTrackFilter {
     All,
     /// The video, and one audio track.
     Language(Option<Language>),
@@ -28,28 +28,28 @@ pub(super) enum TrackFilter {
 /// The indexes of the stored tracks that a filter keeps, in order.
 pub(super) struct KeptTracks(Vec<usize>);
 
-impl TrackChoice {
+impl WantedTracks {
     /// The parameters that repeat it in the URLs of a playlist, each after `&`.
     pub(super) fn parameters(self) -> String {
         let audio = if self.audio == PlaybackAudio::Aac { "&audio=aac" } else { "" };
         match self.filter {
-            TrackFilter::All | TrackFilter::Language(None) => audio.to_owned(),
-            TrackFilter::Language(Some(language)) => format!("{audio}&language={language}"),
-            TrackFilter::Video => format!("{audio}&track=video"),
-            TrackFilter::Audio(index) => format!("{audio}&track=audio{}", index + 1),
+            StoredTrackFilter::All | StoredTrackFilter::Language(None) => audio.to_owned(),
+            StoredTrackFilter::Language(Some(language)) => format!("{audio}&language={language}"),
+            StoredTrackFilter::Video => format!("{audio}&track=video"),
+            StoredTrackFilter::Audio(index) => format!("{audio}&track=audio{}", index + 1),
         }
     }
 
     /// Browsers play no file with several audio tracks, so the chunks of a playlist have at most one.
     pub(super) const fn for_chunks(self) -> Self {
         match self.filter {
-            TrackFilter::All => Self { filter: TrackFilter::Language(None), ..self },
+            StoredTrackFilter::All => Self { filter: StoredTrackFilter::Language(None), ..self },
             _ => self,
         }
     }
 }
 
-impl TrackFilter {
+impl StoredTrackFilter {
     /// Whether it is that of a playlist's variant, which carries the messages, rather than a further audio rendition.
     pub(super) fn is_variant(self, stored: &[TrackEntry]) -> bool {
         match self {
@@ -60,25 +60,25 @@ impl TrackFilter {
 }
 
 impl KeptTracks {
-    pub(super) fn new(stored: &[TrackEntry], filter: TrackFilter) -> Self {
+    pub(super) fn new(stored: &[TrackEntry], filter: StoredTrackFilter) -> Self {
         let audio: Vec<usize> = (0..stored.len()).filter(|index| !stored[*index].is_video).collect();
         let speaks = |index: &&usize, wanted: Language| {
             stored[**index].tags().language.is_some_and(|language| language.shortest() == wanted.shortest())
         };
         let wanted = match filter {
-            TrackFilter::Audio(index) => audio.get(index),
+            StoredTrackFilter::Audio(index) => audio.get(index),
             // The programme's audio goes before a description in the same language.
-            TrackFilter::Language(Some(language)) => {
+            StoredTrackFilter::Language(Some(language)) => {
                 audio.iter().filter(|index| speaks(index, language)).min_by_key(|index| stored[**index].tags().role)
             }
             _ => None,
         };
         let chosen = wanted.or(audio.first());
         let is_kept = |index: &usize| match filter {
-            TrackFilter::All => true,
-            TrackFilter::Language(_) => stored[*index].is_video || chosen == Some(index),
-            TrackFilter::Video => stored[*index].is_video,
-            TrackFilter::Audio(_) => chosen == Some(index),
+            StoredTrackFilter::All => true,
+            StoredTrackFilter::Language(_) => stored[*index].is_video || chosen == Some(index),
+            StoredTrackFilter::Video => stored[*index].is_video,
+            StoredTrackFilter::Audio(_) => chosen == Some(index),
         };
         Self((0..stored.len()).filter(is_kept).collect())
     }

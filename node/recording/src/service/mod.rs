@@ -28,7 +28,7 @@ use crate::archive::{Archive, ArchiveError, ArchiveScope, EdgePaths, HolderKind}
 use crate::backup::{CopyPlacer, ThisInstallation, Uploader};
 use crate::bucket::Buckets;
 use crate::evacuation::Evacuations;
-use crate::local::{LocalFiles, LocalHolder};
+use crate::local::{EventLog, EventStore, LocalFiles, LocalHolder};
 use crate::metrics::RecordMetrics;
 use crate::problems::{self, ProblemChange, RecordingProblem};
 use crate::retention::{DiskStatus, PlannedChange, Retention};
@@ -71,7 +71,9 @@ impl Recording {
             recorders: Recorders::start(services, context.clone(), thread.clone()),
             fabric: fabric.clone(),
             cluster: cluster.clone(),
-            events: crate::local::EventLog::new(data_folder),
+            hooks: hooks.clone(),
+            events: EventLog::new(data_folder),
+            event_store: Arc::new(EventStore::new(data_folder)),
             saved_events: Arc::new(SavedEvents::load(data_folder)),
             damage: Arc::default(),
             edge_paths: Arc::new(EdgePaths::load(data_folder)),
@@ -108,6 +110,7 @@ impl Recording {
             spawn_local(retention.clone().keep_disks(cluster.clone()));
             spawn_local(retention.clone().keep_storages(cluster));
             spawn_local(retention.clone().free_space(context.space_requests.clone()));
+            spawn_local(archive.clone().keep_events());
             spawn_local(archive.saved_events.clone().keep_saved());
             spawn_local(async move { watched.status.watch_disks(&context).await });
             spawn_local(CopyPlacer::new(archive.clone()).run());
@@ -163,6 +166,7 @@ impl Recording {
         let recording = self.clone();
         self.retention.add_queries(router, move || recording.effective.load_full());
         self.evacuations.add_queries(router);
+        self.archive.add_event_store_queries(router);
         self.archive.add_gap_queries(router);
         self.archive.add_message_queries(router);
         Archive::add_protection_queries(router);

@@ -59,11 +59,16 @@ pub(super) struct HeldUnit {
     pub(super) bytes: usize,
 }
 
+/// How far before its event a clip begins.
+pub(crate) fn lead_of(request: &EventStart, config: &RecordConfig) -> Duration {
+    let available = if config.enabled { RECORDING_EVENT_MAX } else { config.pre_roll };
+    request.before_micros.map_or(config.pre_roll, Duration::from_micros).min(available)
+}
+
 impl EventWindow {
     /// Starts an event, or extends `current` if it has not ended.
     pub(super) fn start(current: Option<Self>, request: &EventStart, config: &RecordConfig, now: Now) -> Self {
-        let available = if config.enabled { RECORDING_EVENT_MAX } else { config.pre_roll };
-        let before = request.before_micros.map_or(config.pre_roll, Duration::from_micros).min(available);
+        let before = lead_of(request, config);
         let from = Now::from_micros(now.micros().saturating_sub(before.as_micros() as u64));
         let until = now.after(Duration::from_micros(request.after_micros).min(RECORDING_EVENT_MAX));
         let new = Self { from, until, is_protected: request.is_protected, requested: now, is_fallback: false };

@@ -42,6 +42,7 @@ use weft_proto::id::PathName;
 use weft_proto::recording::{RecordingFormat, is_copy};
 use weft_serve::hooks::Hooks;
 
+pub(crate) use self::events::lead_of;
 pub(crate) use self::probe::report_unwritable;
 pub use self::recorder::BACKLOG_MAX;
 pub(crate) use self::recorders::Recorders;

@@ -123,3 +123,23 @@ impl RecorderReport {
         is_unfit.then_some(GapCause::FormatUnfit)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use weft_media::testing::cam;
+    use weft_proto::sdp::track_of;
+
+    use super::*;
+    use crate::testing::Disk;
+
+    #[actix::test]
+    async fn metadata_is_left_out_unless_it_becomes_messages() {
+        let tracks = Tracks::new(vec![track_of(Kind::Data, 107, "vnd.onvif.metadata/90000", None)]).unwrap();
+        for (keys, count) in [("data: [onvif]", 0), ("data: [onvif], recordFormat: mpegts", 1), ("data: []", 1)] {
+            let disk = Disk::new(&format!("paths: {{cam: {{{keys}}}}}"));
+            let mut report = RecorderReport::new(disk.context.clone(), cam(), true);
+            report.left_out(&tracks, disk.context.files.config.load().record(&cam()));
+            assert_eq!(report.left_out.unwrap().1.len(), count, "{keys}");
+        }
+    }
+}

@@ -6,7 +6,8 @@ use std::sync::Arc;
 use weft_admin::api::{ConfigError, WriteRequest};
 use weft_cluster::limits::AMENDMENT_BYTES_MAX;
 use weft_cluster::ownership::{Amendment, Entry, State};
-use weft_config::{AcceptedEdit, Document, Draft, Edit, EditError, EffectiveConfig, RevisionInfo};
+use weft_config::webhooks::LABELLED_EVENT;
+use weft_config::{AcceptedEdit, Config, Document, Draft, Edit, EditError, EffectiveConfig, RevisionInfo};
 
 /// A requested change.
 #[derive(Debug)]
@@ -93,6 +94,13 @@ impl PlanBasis {
             && !self.config.config.uses_data()
         {
             return Err(invalid(format!("the key and the action `data` need Weft 0.6.0 on all nodes: upgrade {node}")));
+        }
+        let names_labelled = |config: &Config| config.webhooks.iter().any(|webhook| webhook.wants(LABELLED_EVENT));
+        if let Some(node) = &self.older_node
+            && names_labelled(draft.config())
+            && !names_labelled(&self.config.config)
+        {
+            return Err(invalid(format!("the event `{LABELLED_EVENT}` needs Weft 0.6.0 on all nodes: upgrade {node}")));
         }
         let formed = accepted[0].request.formation;
         let document = draft.document(self.is_whole, RevisionInfo { what, formed, ..write });

@@ -53,7 +53,7 @@ impl MediaParts {
         let recording = start_recording(shared, cluster, &problems);
         // All ports are open now, and their descriptors must not be promised to the first clients.
         services.admission.recount();
-        let playback = PlaybackHandler::new(services.clone(), recording.archive().clone());
+        let playback = PlaybackHandler::new(services.clone(), shared.auth.clone(), recording.archive().clone());
         let playback = PlaybackServer::start(config, playback, playback_sockets);
         cameras::start(&services.cameras, cluster, recording.archive().clone());
         camera_news::start(services, cluster);

@@ -186,7 +186,7 @@ fn content_length(headers: &HeaderMap) -> Option<u64> {
 }
 
 /// Finds the playback server of the node at `--api`.
-fn playback_server(api: &ApiClient) -> Result<Url, ApiClientError> {
+pub(super) fn playback_server(api: &ApiClient) -> Result<Url, ApiClientError> {
     let (config, mut url): (Value, _) = (api.get("/v3/config/global/get")?, api.url()?);
     let refuse = |why: &str| ApiClientError::Refused(format!("{why}, or name a playback server with --playback"));
     if config["playback"] != true {

@@ -3,6 +3,7 @@
 mod decisions;
 mod delete;
 pub(super) mod evacuate;
+mod events;
 mod export;
 mod gaps;
 mod list;
@@ -43,6 +44,13 @@ pub(super) enum RecordingsCommand {
     Gaps {
         #[command(flatten)]
         args: gaps::GapsArgs,
+        #[command(flatten)]
+        ask: ApiArgs,
+    },
+    /// Search the events of one path or of all, newest first
+    Events {
+        #[command(flatten)]
+        args: events::EventsArgs,
         #[command(flatten)]
         ask: ApiArgs,
     },
@@ -153,6 +161,7 @@ pub(super) fn run(command: RecordingsCommand, source: &LoadSource) -> Exit {
     finish(match command {
         RecordingsCommand::List { selection, ask } => list::run(&selection, &api(ask)),
         RecordingsCommand::Gaps { args, ask } => gaps::run(&args, &api(ask)),
+        RecordingsCommand::Events { args, ask } => events::run(&args, &api(ask)),
         RecordingsCommand::Export { args, ask } => export::run(&args, &api(ask)),
         RecordingsCommand::Delete { args, ask } => delete::run(&args, &api(ask)),
         RecordingsCommand::Verify { selection, repair, ask } => verify::run(&selection, repair, &api(ask)),

@@ -75,6 +75,10 @@ fn new_owner_subscribes_and_marks_the_timeline() {
                 http::get(address, &format!("/console/playback/events?path=door&start={start}&end={end}")).ok()?.json();
             (events.as_array()?.len() == 1).then_some(())
         });
+        wait::until("the label", 30, || {
+            let found = http::get(address, "/console/playback/search?path=door").ok()?.json();
+            (found["items"].as_array()?.len() == 1 && found["items"][0]["label"] == "rule").then_some(())
+        });
     }
 }
 

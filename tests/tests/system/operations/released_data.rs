@@ -114,6 +114,11 @@ fn assert_additions_of_0_5_0(api: SocketAddr, playback: SocketAddr, folder: &Pat
     let day = "start=2027-01-05T00:00:00Z&end=2027-01-06T00:00:00Z";
     let events = get(api, &format!("/console/playback/events?path=first/name&{day}"));
     assert_eq!(events.as_array().map(Vec::len), Some(1), "{events}");
+    let found = get(playback, "/events/search")["items"].take();
+    let [event] = &found.as_array().expect("a list")[..] else { panic!("not one event: {found}") };
+    assert!(event["path"] == "second/name" && event["label"].is_null(), "{event}");
+    download(event["clip"].as_str().expect("a URL"), &clip);
+    assert!(decode(&clip) > 0, "{event}");
 }
 
 /// Checks that the API lists all segments below `folder`, and that playback serves every frame of the MP4 ones.

@@ -1,10 +1,13 @@
 //! A recording with several audio tracks: `language`, and the renditions of its playlist.
 
 use std::net::SocketAddr;
-use std::path::Path;
+use std::path::PathBuf;
 use std::process::Command;
 
+use serde_json::Value;
+use weft_proto::media::Kind;
 use weft_tests::browser::{Browser, number, screenshot};
+use weft_tests::clients::packets;
 use weft_tests::process::Process;
 use weft_tests::server::Server;
 use weft_tests::{http, ports, tools};
@@ -30,26 +33,24 @@ fn record_show() -> (Server, SocketAddr, String) {
     (server, playback, target)
 }
 
-/// The sample rate and the language of each audio track.
-fn audio_tracks(url: &str) -> Vec<String> {
+/// The sample rates and the languages of the audio tracks.
+fn audio_tracks(url: &str) -> (Vec<String>, Vec<String>) {
     let mut ffprobe = Command::new(tools::ffprobe());
     ffprobe.args(["-v", "error", "-select_streams", "a", "-of", "json", "-show_streams", url]);
-    let report: serde_json::Value = serde_json::from_str(&tools::run(&mut ffprobe)).unwrap();
-    let describe = |track: &serde_json::Value| {
-        let language = track["tags"]["language"].as_str().unwrap();
-        format!("{} {}", track["sample_rate"].as_str().unwrap(), language[..2].replace("sp", "es"))
-    };
-    report["streams"].as_array().unwrap().iter().map(describe).collect()
+    let report: Value = serde_json::from_str(&tools::run(&mut ffprobe)).unwrap();
+    let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
+    let tracks = report["streams"].as_array().unwrap().iter();
+    tracks.map(|track| (text(&track["sample_rate"]), text(&track["tags"]["language"]))).unzip()
 }
 
 #[test]
 fn language_chooses_one_audio_track() {
     let (_server, playback, target) = record_show();
     let cases: [(&str, &[&str]); 4] = [
-        ("", &["48000 en", "32000 es"]),
-        ("&language=es-MX", &["32000 es"]),
-        ("&language=spa&audio=aac", &["32000 es"]),
-        ("&language=fr", &["48000 en"]),
+        ("", &["48000", "32000"]),
+        ("&language=es-MX", &["32000"]),
+        ("&language=spa&audio=aac", &["32000"]),
+        ("&language=fr", &["48000"]),
     ];
     for format in ["fmp4", "mp4", "hls"] {
         for (more, expected) in cases {
@@ -58,10 +59,16 @@ fn language_chooses_one_audio_track() {
             assert_eq!(answer.header("weft-languages"), Some("en,es"), "{target}");
             let renditions = if format == "hls" && more.is_empty() { 2 } else { 0 };
             assert_eq!(answer.text().matches("#EXT-X-MEDIA:TYPE=AUDIO").count(), renditions, "{target}");
-            assert_eq!(audio_tracks(&format!("http://{playback}{target}")), expected, "{target}");
+            let (rates, languages) = audio_tracks(&format!("http://{playback}{target}"));
+            assert_eq!(rates, expected, "{target}");
+            if more.is_empty() {
+                assert_eq!(languages, if format == "hls" { ["en", "es"] } else { ["eng", "spa"] });
+            }
         }
-        let frames = |more| decode(Path::new(&format!("http://{playback}{target}&format={format}{more}")));
-        assert!(frames("") > 30 && frames("&language=es") == frames(""), "{format}");
+        let url = |more| PathBuf::from(format!("http://{playback}{target}&format={format}{more}"));
+        let frames = packets(&url(""), Kind::Video).len();
+        assert!(frames > 30, "{format}: {frames}");
+        assert_eq!(decode(&url("&language=es")), frames, "{format}");
     }
 }
 

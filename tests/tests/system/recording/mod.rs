@@ -13,6 +13,7 @@ mod displaced;
 mod earlier_storages;
 mod edge_uploads;
 mod evacuation;
+mod event_search;
 mod events;
 mod files;
 pub(crate) mod footage;

@@ -21,7 +21,7 @@ const FILES: &[(&str, &str)] = files!(
     "cameras/camera.js" "cameras/camera-form.js" "cameras/camera-trial.js" "cameras/cameras.js" "cameras/discovery.js"
     "cameras/forwards.js" "cameras/path-form.js" "cameras/path-name.js" "cameras/sub-stream.js" "cameras/thumbnails.js"
     "cameras/tiles.js" "cameras/wall.js"
-    "footage/footage.js" "footage/pictures.js" "footage/playback.js" "footage/protection.js"
+    "footage/events.js" "footage/footage.js" "footage/pictures.js" "footage/playback.js" "footage/protection.js"
     "footage/recording-choice.js" "footage/retention.js"
     "people/access.js" "people/audit.js" "people/links.js" "people/logins.js" "people/networks.js"
     "people/password.js" "people/setup.js"

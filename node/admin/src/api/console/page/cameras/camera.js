@@ -31,7 +31,10 @@ const STATUS_INTERVAL = 60000;
 /** Seconds by which the picture waits for a detector's boxes. */
 const BOXES_DELAY = '0.5';
 
-/** The open timeline, and the `at` that this page has last read or written. @type {{ timeline: Timeline, path: string, at: string, timer: number } | null} */
+/** Milliseconds from the start of a recording until it can be listed. */
+const FIRST_PART = 2000;
+
+/** The open timeline, and the `at` that this page has last read or written. @type {{ timeline: Timeline, path: string, at: string, recording: string, timer: number } | null} */
 let open = null;
 
 /** The timeline changes it too, so it is not redrawn. @type {WeftPlayer | null} */
@@ -124,7 +127,7 @@ function cameraChoice(/** @type {Camera} */ camera) {
 const moment = () => (open?.timeline.replay.isActive ? `${new Date(open.timeline.position).toISOString().slice(0, 19)}Z` : '');
 
 /** @type {(camera: Camera, viewer: Viewer, player: WeftPlayer) => Timeline} */
-function timelineOf({ name }, { isAdministrator }, player) {
+function timelineOf({ name, recording }, { isAdministrator }, player) {
   open ??= {
     timeline: new Timeline({
       player,
@@ -136,9 +139,15 @@ function timelineOf({ name }, { isAdministrator }, player) {
     }),
     path: name,
     at: '',
+    recording,
     timer: setInterval(writeAddress, ADDRESS_INTERVAL),
   };
   const { timeline } = open;
+  if (recording !== open.recording) {
+    open.recording = recording;
+    // A timeline without footage looks for it ever more rarely, and would miss a camera's first event for minutes.
+    if (timeline.root.hidden) setTimeout(() => timeline.retry(), FIRST_PART);
+  }
   const { at = '' } = route().parameters;
   if (at !== open.at) {
     open.at = at;

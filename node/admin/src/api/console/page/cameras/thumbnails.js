@@ -11,6 +11,9 @@ const WIDTH = 480;
 /** Milliseconds until a thumbnail is loaded again, and until a request is repeated that may succeed soon. */
 const [REFRESH, RETRY] = [10000, 2000];
 
+/** The frame of a new event may take this many milliseconds to reach the disk. */
+const UNWRITTEN = 60000;
+
 /** Browsers open six connections to a host, and the event stream and actions need some. */
 const LOADING_MAX = 3;
 
@@ -20,9 +23,9 @@ const LOADING_MAX = 3;
 const thumbnails = new Map();
 let loading = 0;
 
-/** Without a time, it shows the live video. */
-export function thumbnail(/** @type {string} */ path, at = '') {
-  const key = `${path} ${at}`.trim();
+/** Without a time, it shows the live video. With one, it shows the keyframe before it, or else the exact frame. */
+export function thumbnail(/** @type {string} */ path, at = '', isExact = false) {
+  const key = `${path} ${at} ${isExact ? 'exact' : ''}`.trim();
   const { url, problem } = thumbnails.get(key) || {};
   const content = url ? h('img', { src: url, alt: '', decoding: 'sync' }) : problem && h('span', { title: problem }, 'No thumbnail');
   return h('div.preview', { 'data-thumbnail': key }, content);
@@ -64,14 +67,15 @@ async function load(/** @type {string} */ path) {
 
 /** @type {(key: string, old: Thumbnail) => Promise<Thumbnail>} */
 async function fetchThumbnail(key, old) {
-  const [path, start] = key.split(' ');
+  const [path, start, exact] = key.split(' ');
   const refresh = start ? Infinity : REFRESH;
   try {
-    const image = await getBlob(start ? `console/playback/snapshot.jpg${toQuery({ path, start, width: WIDTH })}` : `cluster/snapshot/${encodeURIComponent(path)}?width=${WIDTH}`);
+    const image = await getBlob(start ? `console/playback/snapshot.jpg${toQuery({ path, start, exact: exact && 1, width: WIDTH })}` : `cluster/snapshot/${encodeURIComponent(path)}?width=${WIDTH}`);
     return { url: URL.createObjectURL(image), due: performance.now() + refresh };
   } catch (error) {
     // After a first temporary failure, the old image stays.
-    const isTemporary = !(error instanceof ApiError) || error.status === 503;
+    const isUnwritten = error instanceof ApiError && error.status === 404 && Date.now() - Date.parse(start) < UNWRITTEN;
+    const isTemporary = !(error instanceof ApiError) || error.status === 503 || isUnwritten;
     const url = isTemporary && !old.problem ? old.url : undefined;
     return { url, problem: explain(error), due: performance.now() + (isTemporary ? RETRY : refresh) };
   }

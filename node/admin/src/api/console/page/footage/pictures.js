@@ -2,71 +2,125 @@
 // One camera's events and hours of a day, each with a picture that leads to its footage.
 
 /** @import { Camera, Child } from '../types.js' */
+/** @import { DayEvents } from './events.js' */
+import { thumbnail } from '../cameras/thumbnails.js';
+import { menu } from '../cameras/wall.js';
+import { Recordings } from '../shared.js';
 import { credentials, nodeUrl } from '../shell/api.js';
 import { empty, h, panel } from '../shell/dom.js';
-import { count } from '../shell/format.js';
 import { Loaded } from '../shell/loaded.js';
 import { href, refine, route, toQuery } from '../shell/route.js';
-import { Recordings } from '../shared.js';
-import { thumbnail } from '../cameras/thumbnails.js';
 import { titleOf } from '../shell/titles.js';
-import { menu } from '../cameras/wall.js';
+import { CLOCK, eventRow, labelMenu, loadEvents } from './events.js';
 
-/** Milliseconds: an hour; between two requests; and from the start of a clip to its event. */
-const [HOUR, REFRESH, PRE_ROLL] = [3600000, 30000, 5000];
+/** Milliseconds: an hour; and between two requests for the hours, and for the events. */
+const [HOUR, REFRESH, REFRESH_EVENTS] = [3600000, 30000, 3000];
 
-const EVENTS_SHOWN = 48;
+/** @typedef {{ subject: string, day: string, hours: number[] }} DayFootage `hours` has the first recorded time of each */
 
-const CLOCK = new Intl.DateTimeFormat(undefined, { timeStyle: 'medium', hourCycle: 'h23' });
-
-/** @typedef {{ start: number, shown: number }} Moment where its footage begins, and the time of its picture */
-
-/** @type {Loaded<{ subject: string, day: string, hours: Moment[], events: Moment[] } | null>} */
+/** @type {Loaded<(DayEvents & { subject: string })>} */
+const events = new Loaded();
+let eventRound = { number: 0, due: Infinity };
+/** @type {Loaded<DayFootage | null>} */
 const loaded = new Loaded();
 
-export const clearPictures = () => loaded.clear();
+export function clearPictures() {
+  loaded.clear();
+  events.clear();
+}
+
+const recordingsOf = (/** @type {string} */ path) =>
+  new Recordings((file) => nodeUrl(`console/playback/${file}${toQuery({ path })}`), credentials);
 
 /** The local day of a time, as a date field has it. */
-const dayOf = (/** @type {number} */ at) => new Date(at - new Date(at).getTimezoneOffset() * 60000).toISOString().slice(0, 10);
+const dayOf = (/** @type {number} */ at) =>
+  new Date(at - new Date(at).getTimezoneOffset() * 60000).toISOString().slice(0, 10);
 
-/** Without a day, it takes that of the newest footage. @type {(path: string, wanted: string) => Promise<NonNullable<typeof loaded.value>>} */
-async function load(path, wanted) {
-  const recordings = new Recordings((file) => nodeUrl(`console/playback/${file}${toQuery({ path })}`), credentials);
-  const day = Date.parse(wanted) ? wanted : dayOf(((await recordings.newest())?.end ?? Date.now()) - 1);
+function intervalOf(/** @type {string} */ day) {
   const start = new Date(`${day}T00:00`).getTime();
-  const interval = { start, end: new Date(start).setHours(24) };
-  const [footage] = await Promise.all([recordings.load(interval), recordings.loadEvents(interval)]);
-  /** @type {(from: number, to: number, lead: number) => Moment[]} */
-  const moment = (from, to, lead) => footage.filter(({ end }) => end > from + 1).slice(0, 1).filter((span) => span.start < to).map((span) => {
-    const first = Math.ceil(Math.max(span.start, from));
-    return { start: first, shown: first + (Math.min(span.end, to) - first > 2 * lead ? lead : 0) };
+  return { start, end: new Date(start).setHours(24) };
+}
+
+/** Without a day, it takes that of the newest footage. @type {(path: string, wanted: string) => Promise<DayFootage>} */
+async function load(path, wanted) {
+  const recordings = recordingsOf(path);
+  const day = Date.parse(wanted) ? wanted : dayOf(((await recordings.newest())?.end ?? Date.now()) - 1);
+  const interval = intervalOf(day);
+  const footage = await recordings.load(interval);
+  const hours = [];
+  for (let from = interval.start; from < interval.end; from += HOUR) {
+    const span = footage.find(({ end }) => end > from + 1);
+    if (span && span.start < from + HOUR) hours.unshift(Math.ceil(Math.max(span.start, from)));
+  }
+  return { subject: `${path} ${wanted}`, day, hours };
+}
+
+/** Only today's events change. @type {(path: string, day: string, label: string) => DayEvents | null} */
+function eventsOf(path, day, label) {
+  const subject = `${path} ${day} ${label}`;
+  const refresh = day === dayOf(Date.now()) ? REFRESH_EVENTS : REFRESH;
+  // The pause begins with a response, because a new request would discard a slow one.
+  if (performance.now() >= eventRound.due) eventRound = { number: eventRound.number + 1, due: Infinity };
+  const { value } = events.use(`${subject} ${eventRound.number}`, async () => {
+    try {
+      return { ...(await loadEvents(recordingsOf(path), intervalOf(day), label)), subject };
+    } finally {
+      eventRound.due = performance.now() + refresh;
+    }
   });
-  const hours = Array.from({ length: Math.ceil((interval.end - start) / HOUR) }, (_, at) => moment(start + at * HOUR, start + (at + 1) * HOUR, 0));
-  const events = recordings.events.flatMap((event) => moment(event.start, event.end, PRE_ROLL));
-  return { subject: `${path} ${wanted}`, day, hours: hours.flat().reverse(), events: events.reverse() };
+  return value?.subject === subject ? value : null;
+}
+
+/** @type {(path: string, hours: number[]) => Child} */
+function hourRow(path, hours) {
+  const link = (/** @type {number} */ start) => {
+    const at = new Date(start).toISOString();
+    return h('a', { 'data-key': start, href: href('path', { path, at }) }, thumbnail(path, at), CLOCK.format(start));
+  };
+  return hours.length > 0 && [h('h3', {}, 'Hours'), h('div.moments', {}, hours.map(link))];
 }
 
 /** Shows the camera that the address names, or else the first that is being recorded. @type {(cameras: Camera[]) => Child} */
 export function picturePanel(cameras) {
-  const { camera: path = (cameras.find(({ kind, recording }) => kind === 'camera' && recording !== 'waiting') ?? cameras[0])?.name, day = '' } = route().parameters;
+  const {
+    camera: path = (cameras.find(({ kind, recording }) => kind === 'camera' && recording !== 'waiting') ?? cameras[0])
+      ?.name,
+    day = '',
+    label = '',
+  } = route().parameters;
   if (!path) return null;
-  const { value, error } = loaded.use(`${path} ${day} ${Math.floor(performance.now() / REFRESH)}`, () => load(path, day).catch((failure) => {
-    // Playback is off, or not permitted.
-    if (failure.status === 204) return null;
-    throw failure;
-  }));
+  const { value, error } = loaded.use(`${path} ${day} ${Math.floor(performance.now() / REFRESH)}`, () =>
+    load(path, day).catch((failure) => {
+      // Playback is off, or not permitted.
+      if (failure.status === 204) return null;
+      throw failure;
+    }),
+  );
   const found = value?.subject === `${path} ${day}` && value;
+  const ofDay = found && eventsOf(path, found.day, label);
   const names = new Set([...cameras.map(({ name }) => name), path]);
-  const controls = h('div.buttons', {},
-    menu('Camera', [...names].map((name) => [name, titleOf(name)]), path, (camera) => refine({ camera })),
-    h('input', { type: 'date', 'aria-label': 'Day', value: found ? found.day : day, onchange: ({ target }) => refine({ camera: path, day: target.value }) }));
-  /** @type {(title: string, moments: Moment[]) => Child} */
-  const row = (title, moments) => moments.length > 0 && [
-    h('h3', {}, title),
-    h('div.moments', {}, moments.map(({ start, shown }) => h('a', { 'data-key': start, href: href('path', { path, at: new Date(start).toISOString() }) },
-      thumbnail(path, new Date(shown).toISOString()), CLOCK.format(start)))),
-  ];
-  if (!found) return (value || error || route().parameters.camera) && panel('Pictures', controls, empty(error ? 'The footage cannot be listed.' : value ? 'Loading…' : 'No footage can be shown.'));
-  const events = found.events.length > EVENTS_SHOWN ? `The last ${EVENTS_SHOWN} of ${count(found.events.length, 'event')}` : 'Events';
-  return panel('Pictures', controls, found.hours.length ? [row(events, found.events.slice(0, EVENTS_SHOWN)), row('Hours', found.hours)] : empty('Nothing was recorded on this day.'));
+  const controls = h(
+    'div.buttons',
+    {},
+    menu(
+      'Camera',
+      [...names].map((name) => [name, titleOf(name)]),
+      path,
+      (camera) => refine({ camera, label: '' }),
+    ),
+    ofDay && labelMenu(path, ofDay, label),
+    h('input', {
+      type: 'date',
+      'aria-label': 'Day',
+      value: found ? found.day : day,
+      onchange: ({ target }) => refine({ camera: path, day: target.value }),
+    }),
+  );
+  if (!found) {
+    if (!value && !error && !route().parameters.camera) return null;
+    const pending = value ? 'Loading…' : 'No footage can be shown.';
+    return panel('Pictures', controls, empty(error ? 'The footage cannot be listed.' : pending));
+  }
+  const rows = [ofDay && eventRow(path, ofDay), hourRow(path, found.hours)];
+  return panel('Pictures', controls, rows.some(Boolean) ? rows : empty('Nothing was recorded on this day.'));
 }
