@@ -24,6 +24,9 @@ fn schemathesis_finds_no_server_error() {
         // The API must not be moved or switched off during the run.
         let global = document["components"]["schemas"]["GlobalConf"]["properties"].as_object_mut().unwrap();
         global.retain(|key, _| !key.starts_with("api"));
+        // The others are on other ports.
+        let paths = document["paths"].as_object_mut().unwrap();
+        paths.retain(|_, methods| methods.as_object().unwrap().values().all(|it| it["servers"].is_null()));
         // `force` would remove the only node, and a random `If-Match` keeps every change from being tried.
         for methods in document["paths"].as_object_mut().unwrap().values_mut() {
             for operation in methods.as_object_mut().unwrap().values_mut() {

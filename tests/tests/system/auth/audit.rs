@@ -47,7 +47,8 @@ fn every_route_that_changes_something_has_an_entry() {
     for (route, methods) in
         document["paths"].as_object().unwrap().iter().filter(|(route, _)| *route != "/v3/setup/check")
     {
-        for method in methods.as_object().unwrap().keys().filter(|method| *method != "get") {
+        let on_api = methods.as_object().unwrap().iter().filter(|(_, operation)| operation["servers"].is_null());
+        for (method, _) in on_api.filter(|(method, _)| *method != "get") {
             count += 1;
             // The unknown node keeps the search for cameras off the network.
             let target = route.replace('{', "").replace('}', &count.to_string()) + "?node=none";

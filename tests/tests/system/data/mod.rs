@@ -3,6 +3,7 @@
 mod broadcast;
 mod browsers;
 mod embedded;
+mod generated_client;
 mod posts;
 mod publishers;
 mod recordings;

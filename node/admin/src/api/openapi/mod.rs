@@ -1,10 +1,13 @@
 //! `/openapi.json` (OpenAPI 3.1), generated from the routes.
 //!
 //! [`Routes::route`] takes a handler together with its [`Operation`], so every route has a description. Body schemas
-//! come from the serialized types, the table of keys, and the fields that a server declares for its lists.
+//! come from the serialized types, the table of keys, and the fields that a server declares for its lists. The routes
+//! on other ports, and the webhooks, are described by hand.
 
 mod keys;
+mod other_ports;
 mod schema;
+mod webhooks;
 
 use axum::Router;
 use axum::handler::Handler;
@@ -15,6 +18,7 @@ use serde_json::{Map, Value, json};
 use weft_serve::audit::AuditAct;
 
 pub(super) use self::keys::KeyLevelSchema;
+use self::other_ports::OtherServer;
 pub(super) use self::schema::Schema;
 use super::{ErrorBody, refuse_dry_run};
 
@@ -43,6 +47,8 @@ pub(super) struct Operation {
     is_public: bool,
     /// The act in the audit trail.
     act: Option<AuditAct>,
+    /// `None` for the API.
+    server: Option<OtherServer>,
 }
 
 impl<S: Clone + Send + Sync + 'static> Default for Routes<S> {
@@ -91,6 +97,7 @@ pub(super) fn get(path: &str, summary: &str) -> Operation {
         unavailable: None,
         is_public: false,
         act: None,
+        server: None,
     }
 }
 
@@ -207,6 +214,10 @@ impl Operation {
         if let Some((body, is_required)) = &self.body {
             described["requestBody"] = json!({"required": is_required, "content": body.content(components)});
         }
+        if let Some(server) = self.server {
+            described["servers"] = json!([server.describe()]);
+            described["tags"] = json!([server.tag()]);
+        }
         if self.is_public {
             described["security"] = json!([]);
         }
@@ -227,19 +238,21 @@ fn path_parameter(name: &str) -> Value {
 /// Builds the OpenAPI document.
 pub(super) fn document(operations: &[Operation]) -> Value {
     let (mut paths, mut schemas) = (json!({}), Map::new());
-    for operation in operations {
+    for operation in operations.iter().chain(&other_ports::operations()) {
         paths[operation.path.replace('*', "")][operation.method.as_str().to_lowercase()] =
             operation.describe(&mut schemas);
     }
+    let webhooks = webhooks::describe(&mut schemas);
     json!({
         "openapi": "3.1.0",
         "info": {
             "title": "Weft API",
             "version": env!("CARGO_PKG_VERSION"),
-            "description": "The routes that this node currently serves. Disabled servers have none.",
+            "description": "The routes that this node's API currently serves; disabled servers have none. Operations with `servers` are on other ports.",
         },
         "security": [{"basic": []}, {"bearer": []}, {}],
         "paths": paths,
+        "webhooks": webhooks,
         "components": {
             "schemas": schemas,
             "securitySchemes": {

@@ -28,6 +28,8 @@ pub(in crate::api) enum Schema {
     Binary,
     /// A JPEG image.
     Jpeg,
+    /// An MP4 file, or an HLS playlist.
+    Footage,
     /// Server-sent events whose data has this schema.
     Events(Box<Self>),
 }
@@ -49,6 +51,10 @@ impl Schema {
         let media_type = match self {
             Self::Binary => "application/octet-stream",
             Self::Jpeg => "image/jpeg",
+            Self::Footage => {
+                let playlist = json!({"schema": scalar("string")});
+                return json!({"video/mp4": {"schema": self.render(components)}, "application/vnd.apple.mpegurl": playlist});
+            }
             Self::Events(_) => "text/event-stream",
             _ => "application/json",
         };
@@ -56,7 +62,7 @@ impl Schema {
     }
 
     /// Renders the schema and adds the schemas that it references to `components`.
-    fn render(&self, components: &mut Map<String, Value>) -> Value {
+    pub(super) fn render(&self, components: &mut Map<String, Value>) -> Value {
         let mut named = |name: String, schema: Value| {
             let reference = json!({"$ref": format!("#/components/schemas/{name}")});
             components.insert(name, schema);
@@ -66,7 +72,7 @@ impl Schema {
             Self::Type(list) => {
                 let mut all = Vec::new();
                 list(&mut all);
-                all.into_iter().fold(Value::Null, |_, (name, schema)| named(name, json!(schema)))
+                all.into_iter().fold(Value::Null, |_, (name, schema)| named(name, without_empty_dates(json!(schema))))
             }
             Self::Row(kind) => named(kind.name.trim_end_matches('s').to_owned(), row(kind)),
             Self::Keys(level) => named(format!("{level:?}"), level.schema()),
@@ -84,7 +90,7 @@ impl Schema {
                     "missingNodes": {"type": "array", "items": scalar("string")},
                 },
             }),
-            Self::Binary | Self::Jpeg => scalar("binary"),
+            Self::Binary | Self::Jpeg | Self::Footage => scalar("binary"),
             Self::Events(data) => data.render(components),
         }
     }
@@ -97,6 +103,15 @@ pub(super) fn scalar(kind: &str) -> Value {
         "string" | "boolean" | "number" => json!({"type": kind}),
         format => json!({"type": "string", "format": format}),
     }
+}
+
+/// A type with `#[serde(default)]` gives its dates the default `""`, which is no date. Generators then skip the type.
+fn without_empty_dates(mut schema: Value) -> Value {
+    let properties = schema.get_mut("properties").and_then(Value::as_object_mut).into_iter().flat_map(Map::values_mut);
+    for property in properties.filter(|it| it["format"] == "date-time").filter_map(Value::as_object_mut) {
+        property.shift_remove("default");
+    }
+    schema
 }
 
 fn row(kind: &CollectionKind) -> Value {
