@@ -42,8 +42,9 @@ fn long_events_survive_the_loss_of_a_node() {
     let mut cluster =
         Cluster::with_real_timers(&[setup("a", &keys), setup("b", &keys).with(&playback_keys), setup("c", &keys)]);
     generate(folder.path(), &cluster.nodes[1].ask("/openapi.json"));
-    cluster.wait("three seconds", |_| {
-        http::get(playback, "/data?path=cam").is_ok_and(|it| it.json().as_array().is_some_and(|all| all.len() > 30))
+    // The dates of the drone's first seconds are still being corrected.
+    cluster.wait("eight seconds", |_| {
+        http::get(playback, "/data?path=cam").is_ok_and(|it| it.json().as_array().is_some_and(|all| all.len() > 80))
     });
     let detector = |cluster: &Cluster, node: usize, step: &str| {
         let mut python = Command::new(tools::python());
@@ -53,10 +54,10 @@ fn long_events_survive_the_loss_of_a_node() {
         tools::run(python.arg(step).env("PYTHONPATH", folder.path()).env("no_proxy", "*"))
     };
 
-    let first = detector(&cluster, 2, "13");
+    let first = detector(&cluster, 2, "53");
     cluster.nodes[2].kill();
     cluster.wait("the node to be down", |cluster| cluster.sees(1, 2, "down"));
-    let second = detector(&cluster, 1, "27");
+    let second = detector(&cluster, 1, "67");
     let numbers = [second, first].map(|number| number.trim().parse::<u64>().unwrap());
     assert_eq!(detector(&cluster, 1, "fetch"), format!("{}\n{}\n", numbers[0], numbers[1]));
     for number in numbers {

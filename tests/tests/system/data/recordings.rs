@@ -109,12 +109,15 @@ fn long_second_storage_keeps_the_messages() {
     let (playback, playback_keys) = playback_address();
     let upload = format!("recordSegmentDuration: 2s, recordUploadPath: '{}'", storage.path().display());
     let cluster = Cluster::with(&[setup("a", &format!("{}, {RECORD}, {upload}", drone.keys())).with(&playback_keys)]);
-    cluster.wait_readable("cam");
+    // The dates of the drone's first seconds are still being corrected.
+    cluster.wait("the first uploads", |_| stored_files(storage.path()).len() >= 2);
     let live = EventReader::start(cluster.nodes[0].hls_address(), "").wait("two seconds", |all| all.len() >= 20);
-    cluster.wait("the uploads", |_| stored_files(storage.path()).len() >= 4);
+    let count = stored_files(storage.path()).len() + 2;
+    cluster.wait("their uploads", |_| stored_files(storage.path()).len() >= count);
     let stored = stored_files(storage.path());
     assert_eq!(count_frames_in_vlc(&stored[1]), count_frames(&stored[1]));
-    files(&cluster.nodes[0].data().with_file_name("r/cam"))[..3].iter().for_each(|file| fs::remove_file(file).unwrap());
+    let local = files(&cluster.nodes[0].data().with_file_name("r/cam"));
+    local[..count].iter().for_each(|file| fs::remove_file(file).unwrap());
     let date = |index: usize| live[index]["date"].as_str().unwrap();
     let interval = format!("start={}&end={}", date(5), date(19));
     assert_eq!(recorded(playback, &interval), live[5..19]);
