@@ -222,6 +222,13 @@ impl RecordingSegmenter {
         self.end_part(None, out);
     }
 
+    /// Like [`Self::flush`], but keeps the last frame. Messages may still come, and only a part with a frame can hold them.
+    pub fn flush_before_messages(&mut self, out: &mut Vec<RecordingEvent>) {
+        let last = self.pending.pop();
+        self.end_part(last.as_ref(), out);
+        self.pending.extend(last);
+    }
+
     /// Ends the newest file at the next random access point.
     pub fn request_cut(&mut self) {
         self.is_cut_requested = self.open.as_ref().is_some_and(SegmentMuxer::is_begun);

@@ -14,6 +14,7 @@ use crate::time::{ClockRate, WallClock};
 use crate::ts::TsDemuxer;
 
 mod chunks;
+mod messages;
 mod timeline;
 mod timing;
 mod track_changes;

@@ -68,7 +68,8 @@ pub(super) async fn respond(
         ChunkContent::Fragments | ChunkContent::Keyframes => {
             let movie = read_movie(&segment).await?;
             let kept = KeptTracks::new(&movie.tracks, choice.filter);
-            let mut tracks = OutputTracks::new(&kept.entries(&movie.tracks), choice.audio);
+            let stored = kept.entries(&movie.tracks);
+            let mut tracks = OutputTracks::new(&stored, choice.audio);
             // The stream's own time gives all files and playlists the same frames.
             tracks.align(chunk.shift_micros.saturating_sub(movie.link.as_ref().map_or(0, |link| link.dts_micros)));
             let is_whole = content == ChunkContent::Fragments;
@@ -80,7 +81,7 @@ pub(super) async fn respond(
             let (fragments, lead_in, messages) =
                 join3(samples, OptionFuture::from(lead_in), OptionFuture::from(messages)).await;
             let fragments = if is_whole { fragments? } else { vec![keyframes(fragments?.concat(), &tracks.entries)] };
-            let events = event_boxes(messages.transpose()?.unwrap_or_default());
+            let events = event_boxes(messages.transpose()?.unwrap_or_default().beside(&fragments, &stored));
             if let Some(lead_in) = lead_in.flatten() {
                 // Their output belongs to the previous chunk.
                 lead_in.fragments.iter().for_each(|samples| drop(tracks.push(samples)));

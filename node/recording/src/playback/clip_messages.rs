@@ -3,7 +3,7 @@
 use weft_proto::id::PathName;
 use weft_proto::media::TimedMessage;
 use weft_proto::mp4::{Sample, TrackEntry};
-use weft_proto::recording::{Chunk, PlacedSegment, Span};
+use weft_proto::recording::{Chunk, ClipSample, PlacedSegment, Span};
 
 use super::message_reader::MessageReader;
 use super::state::PlaybackState;
@@ -73,15 +73,39 @@ impl ClipMessages {
     }
 }
 
-/// Returns the messages with the dates of a chunk, each with its time in the playlist.
+/// The messages with the dates of a chunk.
+#[derive(Default)]
+pub(super) struct ChunkMessages {
+    /// Each has its time in the playlist.
+    timed: Vec<(TimedMessage, i64)>,
+    /// The chunk ends a recording, and the next one repeats that end.
+    is_repeated: bool,
+}
+
+impl ChunkMessages {
+    /// Returns those that belong with the chunk's samples.
+    pub(super) fn beside(mut self, fragments: &[Vec<ClipSample>], tracks: &[TrackEntry]) -> Vec<(TimedMessage, i64)> {
+        let frames = fragments.iter().flatten().map(|it| &it.sample).filter(|sample| tracks[sample.track].is_video);
+        let middle = |it: &Sample| tracks[it.track].rate.to_micros(it.pts.saturating_add(i64::from(it.duration / 2)));
+        // Its audio may outlast its video, and the frames of that time are in the next chunk.
+        if self.is_repeated
+            && let Some(last) = frames.map(middle).max()
+        {
+            self.timed.retain(|(_, micros)| *micros <= last);
+        }
+        self.timed
+    }
+}
+
+/// Reads the messages of a chunk.
 pub(super) async fn of_chunk(
     state: &PlaybackState,
     path: &PathName,
     segment: &LocatedSegment,
     chunk: &Chunk,
-) -> Result<Vec<(TimedMessage, i64)>, ArchiveError> {
+) -> Result<ChunkMessages, ArchiveError> {
     if !may_describe(state, path, [segment]) {
-        return Ok(Vec::new());
+        return Ok(ChunkMessages::default());
     }
     let file = &segment.summary;
     let start = file.start_micros.saturating_add(chunk.micros.start);
@@ -103,7 +127,8 @@ pub(super) async fn of_chunk(
             timed.push((message, date.saturating_add(shift)));
         }
     }
-    Ok(timed)
+    let ends_run = is_last && timeline.start_after(file).is_none();
+    Ok(ChunkMessages { timed, is_repeated: ends_run && timeline.is_covered_by_other(file, end) })
 }
 
 /// Whether messages may describe this footage. If not, it costs no search of its neighbours.

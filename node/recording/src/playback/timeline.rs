@@ -57,6 +57,12 @@ impl PathTimeline {
         Some(next.summary.start_micros)
     }
 
+    /// Whether another file has footage on both sides of a date, as after a takeover.
+    pub(super) fn is_covered_by_other(&self, own: &SegmentSummary, date: i64) -> bool {
+        let mut others = self.segments.iter().map(|it| &it.summary).filter(|other| other.file != own.file);
+        others.any(|other| other.start_micros <= date && date < other.end_micros())
+    }
+
     fn can_join(&self, one: &SegmentSummary, other: &SegmentSummary) -> bool {
         let both = self.tracks.get(&one.tracks_checksum).zip(self.tracks.get(&other.tracks_checksum));
         one.tracks_checksum == other.tracks_checksum

@@ -202,7 +202,11 @@ impl Recorder {
                     self.push_dated(&subscription).await;
                     let event = *self.event.lock();
                     self.open_clip(event);
-                    self.segmenter.flush(&mut self.events);
+                    if self.stores_messages {
+                        self.segmenter.flush_before_messages(&mut self.events);
+                    } else {
+                        self.segmenter.flush(&mut self.events);
+                    }
                     if event.is_none() {
                         self.close_clip(None).await;
                     }

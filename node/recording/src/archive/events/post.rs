@@ -11,7 +11,6 @@ use tracing::warn;
 use uuid::Uuid;
 use weft_base::query::{Caller, Callers, PeerQuery};
 use weft_cluster::ownership::State;
-use weft_cluster::stream::MESSAGE_LEAD_MAX;
 use weft_config::webhooks::LABELLED_EVENT;
 use weft_proto::id::PathName;
 use weft_proto::wire::recording::{EventCommand, EventStart};
@@ -25,6 +24,7 @@ use crate::local::{EventLabel, EventPosition, EventSearch, StoredEvent};
 use crate::write::lead_of;
 
 const AGE_MICROS_MAX: i64 = RECORDING_EVENT_MAX.as_micros() as i64;
+const LEAD_MICROS_MAX: i64 = 5_000_000;
 
 /// An event that ended longer ago than this and the pre-roll has nothing left to record.
 const RECENT_FOR: Duration = Duration::from_secs(60);
@@ -119,7 +119,7 @@ impl Archive {
     ) -> Result<EventOutcome, EventError> {
         let now = self.now_micros();
         let date = start.date.unwrap_or(now);
-        if !(now - AGE_MICROS_MAX..=now + MESSAGE_LEAD_MAX.as_micros() as i64).contains(&date) {
+        if !(now - AGE_MICROS_MAX..=now + LEAD_MICROS_MAX).contains(&date) {
             return Err(EventError::BadDate);
         }
         let name = self.names_at(path, date).into_iter().next().ok_or(EventError::BadDate)?;
