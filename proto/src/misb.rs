@@ -25,9 +25,14 @@ pub struct UasPosition {
 }
 
 impl UasPosition {
-    /// Returns `None` unless the bytes begin with a whole set. The checksum is ignored, because many encoders get it wrong.
+    /// Reads the first such set among whole packets of KLV. The checksum is ignored, because many encoders get it wrong.
     pub fn parse(klv: &[u8]) -> Option<Self> {
-        let (mut items, _) = split_value(klv.strip_prefix(KEY)?)?;
+        let mut rest = klv;
+        // A drone may send other sets before it, such as that of security.
+        while !rest.starts_with(KEY) {
+            (_, rest) = split_value(rest.get(KEY.len()..)?)?;
+        }
+        let (mut items, _) = split_value(&rest[KEY.len()..])?;
         let mut position = Self::default();
         while !items.is_empty() {
             // All bytes of a tag but its last have the highest bit set.
@@ -96,6 +101,7 @@ mod tests {
             ..UasPosition::default()
         };
         assert_eq!(UasPosition::parse(&packet), Some(expected));
+        assert_eq!(UasPosition::parse(&[&[6; 16][..], &[2, 0, 0], &packet].concat()), Some(expected));
         assert!((0..packet.len()).all(|cut| UasPosition::parse(&packet[..cut]).is_none()));
     }
 }

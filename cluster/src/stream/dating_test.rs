@@ -138,6 +138,15 @@ fn paused_clock_redates_every_later_frame() {
 }
 
 #[test]
+fn track_that_is_ahead_does_not_date_the_video() {
+    let mut nodes = Nodes::new();
+    nodes.owner.admit(unit(1, 48_000, true, 10), Now::default());
+    for number in 0..100 {
+        assert_eq!(nodes.publish(number, number * FRAME), WALL + number * FRAME);
+    }
+}
+
+#[test]
 fn first_burst_is_dated_back() {
     let nodes = published(20, |dts| dts.max(5 * SECOND + dts / 100));
     assert_stored(&nodes, 0, |dts| dts);

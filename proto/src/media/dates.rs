@@ -125,6 +125,8 @@ struct Burst {
     first: ArrivalWindow,
     /// The estimate at the last large gain, and the time of that gain.
     last_gain: ArrivalWindow,
+    /// Whether it began with a measured unit. The timestamps of other tracks may be far ahead.
+    is_measured: bool,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -139,8 +141,11 @@ impl DateEstimator {
         self.follow_wall_clock(arrival.skew_micros);
         let lowest = arrival.at_micros.saturating_add(arrival.skew_micros).saturating_sub(arrival.dts_micros);
         let sample = ArrivalWindow { since: arrival.at_micros, lowest };
+        if arrival.is_measured && self.burst.is_some_and(|burst| !burst.is_measured) {
+            self.date = None;
+        }
         let known = self.date.unwrap_or_else(|| {
-            self.burst = Some(Burst { first: sample, last_gain: sample });
+            self.burst = Some(Burst { first: sample, last_gain: sample, is_measured: arrival.is_measured });
             date(lowest, DateState::Burst)
         });
         let zero = known.zero.unix_micros();
