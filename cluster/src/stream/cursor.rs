@@ -48,6 +48,12 @@ impl Delivery {
         Some(placed)
     }
 
+    /// The time of a [placed](Self::message) message on a track whose timestamps must increase. One that is dated far
+    /// ahead would take all later ones with it.
+    pub fn document_micros(&self, placed: &PlacedMessage) -> i64 {
+        placed.micros.min(self.dts(ClockRate::MICROS).saturating_add(DOCUMENT_LEAD_MICROS_MAX))
+    }
+
     fn time(&self, ticks: i64, rate: ClockRate) -> i64 {
         self.squeeze.map_or(ticks, |squeeze| squeeze.ticks(ticks, rate))
     }
@@ -63,6 +69,9 @@ pub struct ReadState {
     /// The reader is waiting for a random access point, so the publisher should produce one if it can.
     pub keyframe_wanted: bool,
 }
+
+/// This allows for the frames that are shown later than they are decoded.
+const DOCUMENT_LEAD_MICROS_MAX: i64 = 1_000_000;
 
 /// A non-reference frame that has waited longer than this is dropped.
 const DISCARD_LAG: Duration = Duration::from_millis(500);
@@ -95,6 +104,8 @@ pub struct Cursor {
     left_micros: Option<i64>,
     takes_covered_audio: bool,
     takes_messages: bool,
+    /// Whether a dependent unit has been delivered.
+    has_video: bool,
     /// Audio before this path time is dropped, in microseconds.
     audio_from: i64,
     /// Audio of this time is delivered nevertheless, shifted like its video.
@@ -129,6 +140,7 @@ impl Cursor {
             left_micros: None,
             takes_covered_audio: false,
             takes_messages: false,
+            has_video: false,
             audio_from: i64::MIN,
             probed_audio: 0..0,
             audio_is_true: false,
@@ -238,6 +250,7 @@ impl Cursor {
             self.next += 1;
             if self.admits(entry, waited) {
                 if entry.is_dependent() {
+                    self.has_video = true;
                     left = left.map(|left| left.saturating_sub(entry.unit.payload.len()));
                 }
                 out.push(self.delivery(entry));
@@ -405,7 +418,8 @@ impl Cursor {
         self.follow_generation(entry);
         if entry.is_omitted() && self.videos == VideoSet::ALL {
             self.waiting |= bit(entry);
-            self.skipped += 1;
+            // A log may begin with the time when its node relayed only timed data. That is no loss of this reader.
+            self.skipped += u64::from(self.has_video);
             return false;
         }
         if self.waiting != 0 && self.waiting & bit(entry) != 0 {

@@ -61,11 +61,19 @@ pub struct MessageRate {
     pub bytes_per_second: f64,
 }
 
-/// The names that a path carries, and what remains of its allowance.
+/// The names that a path carries, and what remains of its allowances.
 #[derive(Debug, Default)]
 pub(super) struct MessageGate {
     names: BTreeMap<String, NameMeter>,
-    /// What the allowance has yet to make up for, and when that was.
+    /// Each has its own, so that a flood of posts does not cost a drone its telemetry.
+    posts: Allowance,
+    publisher: Allowance,
+}
+
+/// It holds one second's worth.
+#[derive(Debug, Default)]
+struct Allowance {
+    /// What it has yet to make up for, and when that was.
     used: Traffic,
     used_at: Now,
 }
@@ -119,38 +127,29 @@ impl MessageGate {
                 )));
             }
         }
-        self.spend(post.iter().map(|message| &message.content), now).then_some(()).ok_or(PostError::TooFast)
+        if !self.posts.spend(post.iter().map(|message| &message.content), now) {
+            return Err(PostError::TooFast);
+        }
+        post.iter().for_each(|message| self.count(&message.content, now));
+        Ok(())
     }
 
     /// Whether a message of the publisher is admitted.
     pub(super) fn admit_own(&mut self, content: &MessageContent, now: Now) -> bool {
-        let is_admitted = self.carries(&content.name) && content.mistake().is_none() && self.spend([content], now);
-        if let Some(meter) = self.names.get_mut(&content.name) {
-            meter.dropped += u64::from(!is_admitted);
+        let is_admitted =
+            self.carries(&content.name) && content.mistake().is_none() && self.publisher.spend([content], now);
+        if is_admitted {
+            self.count(content, now);
+        } else if let Some(meter) = self.names.get_mut(&content.name) {
+            meter.dropped += 1;
         }
         is_admitted
     }
 
-    /// The allowance holds one second's worth.
-    fn spend<'a>(&mut self, all: impl IntoIterator<Item = &'a MessageContent> + Clone, now: Now) -> bool {
-        let limit = Traffic { messages: MESSAGES_PER_SECOND_MAX as f64, bytes: MESSAGE_BYTES_PER_SECOND_MAX as f64 };
-        let passed = now.since(self.used_at).as_secs_f64();
-        let mut used = Traffic {
-            messages: (self.used.messages - passed * limit.messages).max(0.0),
-            bytes: (self.used.bytes - passed * limit.bytes).max(0.0),
-        };
-        all.clone().into_iter().for_each(|content| used.add(content));
-        if used.messages > limit.messages || used.bytes > limit.bytes {
-            return false;
+    fn count(&mut self, content: &MessageContent, now: Now) {
+        if let Some(meter) = self.names.get_mut(&content.name) {
+            meter.add(content, now);
         }
-        self.used = used;
-        self.used_at = self.used_at.max(now);
-        for content in all {
-            if let Some(meter) = self.names.get_mut(&content.name) {
-                meter.add(content, now);
-            }
-        }
-        true
     }
 
     pub(super) fn rates(&self, now: Now) -> Vec<MessageRate> {
@@ -165,6 +164,25 @@ impl MessageGate {
             }
         };
         self.names.iter().map(describe).collect()
+    }
+}
+
+impl Allowance {
+    /// Returns whether all of these fit. If not, it spends nothing.
+    fn spend<'a>(&mut self, all: impl IntoIterator<Item = &'a MessageContent>, now: Now) -> bool {
+        let limit = Traffic { messages: MESSAGES_PER_SECOND_MAX as f64, bytes: MESSAGE_BYTES_PER_SECOND_MAX as f64 };
+        let passed = now.since(self.used_at).as_secs_f64();
+        let mut used = Traffic {
+            messages: (self.used.messages - passed * limit.messages).max(0.0),
+            bytes: (self.used.bytes - passed * limit.bytes).max(0.0),
+        };
+        all.into_iter().for_each(|content| used.add(content));
+        if used.messages > limit.messages || used.bytes > limit.bytes {
+            return false;
+        }
+        self.used = used;
+        self.used_at = self.used_at.max(now);
+        true
     }
 }
 

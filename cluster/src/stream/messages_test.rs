@@ -152,6 +152,26 @@ fn messages_go_on_while_the_video_stalls() {
 }
 
 #[test]
+fn posts_leave_the_publisher_its_allowance() {
+    let path = Path::new(&["boxes", "klv"]);
+    path.send_frame(0);
+    while path.stream.post(&[posted(None, 1)], at(1)).is_ok() {}
+    path.send_frame(1);
+    assert_eq!(path.cached_messages(1).last().unwrap(), &klv(1));
+}
+
+#[test]
+fn present_never_goes_back() {
+    let path = Path::new(&["boxes"]);
+    path.send_frame(0);
+    path.stream.post(&[posted(None, 1)], at(3)).unwrap();
+    path.send(vec![klv_unit(0)], 4);
+    path.stream.post(&[posted(None, 2)], at(4)).unwrap();
+    let dates = Vec::from_iter(path.read(&mut cursor(true), 4).iter().filter_map(|it| Some(it.message()?.date)));
+    assert!(dates.len() == 2 && dates.is_sorted(), "{dates:?}");
+}
+
+#[test]
 fn refused_post_delivers_nothing() {
     let path = Path::new(&["boxes"]);
     assert_eq!(path.stream.post(&[posted(None, 1)], at(0)), Err(PostError::NoPublisher));

@@ -135,7 +135,7 @@ impl Player {
             return None;
         }
         let placed = delivery.message()?;
-        self.reader.pack_document(MessageJson::line(&placed.message).as_bytes(), placed.micros)
+        self.reader.pack_document(MessageJson::line(&placed.message).as_bytes(), delivery.document_micros(&placed))
     }
 
     fn send(

@@ -42,6 +42,10 @@ impl ForwardClient for UdpForwarder {
         TrackTolerance::Codec
     }
 
+    fn sends_transport_stream(&self) -> bool {
+        true
+    }
+
     fn is_multitrack(&self) -> bool {
         true
     }

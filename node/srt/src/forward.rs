@@ -37,6 +37,10 @@ impl ForwardClient for SrtServer {
         TrackTolerance::Codec
     }
 
+    fn sends_transport_stream(&self) -> bool {
+        true
+    }
+
     fn is_multitrack(&self) -> bool {
         true
     }

@@ -20,7 +20,7 @@ const WAITING_DATES_MAX: usize = 512;
 
 /// The messages and dates that are waiting for a reader's channel.
 pub(super) struct TimedData {
-    /// `None` if the path carries no messages.
+    /// `None` if only a rendition of the path has a stream.
     messages: Option<Reading>,
     /// The batch that was read with the first frame, until it is sent. `None` before that frame.
     first_batch: Option<Vec<Delivery>>,

@@ -39,6 +39,8 @@ pub struct MessageWriter {
     pub(super) streams: MessageStreams,
     scte35: MessagePid,
     id3: MessagePid,
+    /// The PTS of the last tag.
+    tag_pts: Option<i64>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -83,7 +85,7 @@ impl MessageStreams {
 impl MessageWriter {
     /// Creates a writer for a program that has these streams.
     pub const fn new(streams: MessageStreams) -> Self {
-        Self { streams, scte35: MessagePid::new(SCTE35_PID), id3: MessagePid::new(ID3_PID) }
+        Self { streams, scte35: MessagePid::new(SCTE35_PID), id3: MessagePid::new(ID3_PID), tag_pts: None }
     }
 
     /// Makes each stream's first packet signal that its counter starts again.
@@ -109,10 +111,13 @@ impl MessageWriter {
         if !self.streams.id3 || !id3::has_tag(tag) {
             return;
         }
+        // ffmpeg stops copying a stream whose timestamps do not increase, so a late tag follows its predecessor.
+        let pts = self.tag_pts.map_or(pts_of(micros), |last| pts_of(micros).max(last + 1));
+        self.tag_pts = Some(pts);
         for (index, piece) in tag.chunks(PES_PAYLOAD_BYTES_MAX).enumerate() {
             let mut pes = Vec::with_capacity(piece.len() + 14);
             if index == 0 {
-                pes_header(PRIVATE_STREAM, pts_of(micros), pts_of(micros), &mut pes);
+                pes_header(PRIVATE_STREAM, pts, pts, &mut pes);
             } else {
                 // The rest of a long tag has neither a timestamp nor the flag of alignment.
                 pes.extend([0, 0, 1, PRIVATE_STREAM, 0, 0, 0x80, 0, 0]);

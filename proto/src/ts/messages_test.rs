@@ -84,6 +84,13 @@ fn immediate_splice_has_the_time_of_the_stream() {
 }
 
 #[test]
+fn times_of_tags_increase() {
+    let units = [audio(0), unit_of(tag("a"), 900_000), unit_of(tag("late"), 0), audio(20_000)];
+    let (messages, _) = demux(&mux(BOTH, &units));
+    assert_eq!(Vec::from_iter(messages.iter().map(|it| it.micros - OFFSET_MICROS)), [900_000, 900_011]);
+}
+
+#[test]
 fn program_without_the_streams_is_unchanged() {
     let none = MessageStreams::default();
     assert_eq!(mux(none, &[audio(0), unit_of(tag("a"), 0)]), mux(none, &[audio(0)]));

@@ -35,6 +35,19 @@ fn player_gets_compressed_newest_group() {
 }
 
 #[test]
+fn omitted_frames_count_as_skipped_only_after_the_first() {
+    let mut log = Log::new(LogLimits::default());
+    for n in 0..10 {
+        let omitted_bytes = if n < 4 || n == 7 { 1000 } else { 0 };
+        log.push(Arc::new(Entry { omitted_bytes, ..Entry::clone(&entry(n, n % 4 == 0, 1000)) }));
+    }
+    let mut cursor =
+        Cursor::new(Join { from: Start::Everything, times: Times::True, pace: None }, StartLimits::default());
+    assert_eq!(read(&mut cursor, &log, at(1000)), [4, 5, 6, 8, 9]);
+    assert_eq!(cursor.take_skipped(), 1);
+}
+
+#[test]
 fn relay_gets_original_timestamps() {
     let log = log(120, 100);
     let mut cursor = Cursor::new(Join { times: Times::True, ..PLAYER }, StartLimits::default());

@@ -23,6 +23,8 @@ const FRAME_WAIT_MAX: Duration = Duration::from_secs(1);
 pub(super) struct PublisherMessages {
     /// `None` before its first entry, which must be media, because that may begin an epoch.
     newest: Option<NewestUnit>,
+    /// The path time that the last post took for the present.
+    present_micros: Option<i64>,
     assembler: MessageAssembler,
     /// The latest presentation time of its video, in microseconds.
     shown_micros: Option<i64>,
@@ -77,11 +79,15 @@ impl PublisherMessages {
 impl Writer {
     /// Turns posted messages into entries: all of them, or none.
     pub(crate) fn post(&mut self, post: &[PostedMessage], now: Now) -> Result<Vec<Entry>, PostError> {
-        let session = self.session.as_ref().filter(|session| now >= session.paused_until);
-        let newest = session.and_then(|session| session.messages.newest);
-        let (newest, micros) = newest.zip(self.latest_micros).ok_or(PostError::NoPublisher)?;
+        let session = self.session.as_mut().filter(|session| now >= session.paused_until);
+        let messages = &mut session.ok_or(PostError::NoPublisher)?.messages;
+        let (newest, micros) = messages.newest.zip(self.latest_micros).ok_or(PostError::NoPublisher)?;
+        // Units arrive in bursts, and that must not swap two captions.
+        let estimate = micros.saturating_add(now.since(newest.arrived).as_micros() as i64);
+        let present_micros = messages.present_micros.map_or(estimate, |earlier| earlier.max(estimate));
+        messages.present_micros = Some(present_micros);
         // By the path's own dates, because those may be a camera's.
-        let present = newest.date.at(micros.saturating_add(now.since(newest.arrived).as_micros() as i64));
+        let present = newest.date.at(present_micros);
         self.gate.admit_post(post, present, now)?;
         let dated =
             post.iter().map(|it| TimedMessage { date: it.date.unwrap_or(present), content: it.content.clone() });

@@ -167,11 +167,8 @@ async fn feed(
         let state = subscription.read(&mut batch);
         let skipped = subscription.take_skipped();
         if skipped > 0 {
-            // The backlog has no video from the time when this node had only readers of timed data.
-            if muxer.has_playlists() {
-                warn!(path = %muxer.path(), units = skipped, "HLS muxer was too slow, a segment becomes a gap");
-                muxer.lose(skipped);
-            }
+            warn!(path = %muxer.path(), units = skipped, "HLS muxer was too slow, a segment becomes a gap");
+            muxer.lose(skipped);
             segmenter.lost(&mut cuts);
             merger.iter_mut().for_each(AudioMerger::discard);
             aligned.iter_mut().for_each(AlignedVideo::lost);

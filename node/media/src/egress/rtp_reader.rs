@@ -79,6 +79,8 @@ pub struct RtpReader {
     needs_steady_reports: bool,
     /// The path time up to which corrections have been spread.
     slewed_until: Option<i64>,
+    /// The time of the last document, in ticks.
+    document_ticks: i64,
 }
 
 impl ReaderTrack {
@@ -114,6 +116,7 @@ impl RtpReader {
             is_report_due: true,
             needs_steady_reports: false,
             slewed_until: None,
+            document_ticks: i64::MIN,
         }
     }
 
@@ -158,11 +161,13 @@ impl RtpReader {
     pub fn pack_document(&mut self, document: &[u8], micros: i64) -> Option<(TrackId, ReaderPackets)> {
         let index = self.joined.len();
         let track = self.tracks.get_mut(index)?.as_mut()?;
+        // ffmpeg stops copying a stream whose timestamps do not increase.
+        self.document_ticks = track.rate.from_micros(micros).max(self.document_ticks.saturating_add(1));
         let header = Header {
             marker: false,
             payload_type: track.payload_type,
             sequence: track.next_sequence.unwrap_or_default(),
-            timestamp: track.rate.from_micros(micros) as u32,
+            timestamp: self.document_ticks as u32,
             ssrc: track.rtp_stream.ssrc,
         };
         let packed = PackedUnit::of_document(document, header, track.channel, self.egress.packet_bytes_max);

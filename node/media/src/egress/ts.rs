@@ -12,7 +12,7 @@ use parking_lot::Mutex;
 use weft_cluster::stream::{Delivery, Entry, Stream, StreamKey};
 use weft_proto::id::Position;
 use weft_proto::id3;
-use weft_proto::media::{Kind, PlacedMessage, TimedMessage, Tracks, Unit};
+use weft_proto::media::{Kind, TimedMessage, Tracks, Unit};
 use weft_proto::ts::{MessageStreams, MessageWriter, PACKET_BYTES, TsContinuity, TsMuxer, TsRenumberer};
 
 use super::worker_cache::{EgressId, WorkerCache};
@@ -130,7 +130,7 @@ impl TsReader {
     /// The packets of a unit; `None` if MPEG-TS cannot carry its track.
     pub fn packets(&mut self, delivery: &Delivery) -> Option<Bytes> {
         if delivery.entry.unit.is_message() {
-            return self.message_packets(&delivery.message()?);
+            return self.message_packets(delivery);
         }
         let (muxed, shared) = self.find_or_mux(&delivery.entry);
         let has_tables = muxed.is_some_and(|muxed| muxed.has_tables);
@@ -146,15 +146,17 @@ impl TsReader {
         Some(self.renumberer.pass(packets))
     }
 
-    fn message_packets(&mut self, PlacedMessage { message, micros }: &PlacedMessage) -> Option<Bytes> {
+    fn message_packets(&mut self, delivery: &Delivery) -> Option<Bytes> {
         // A demuxer would not know their PIDs yet.
         if !self.has_tables {
             return None;
         }
+        let placed = delivery.message()?;
         let mut out = Vec::new();
-        self.messages.write(&message.content, *micros, &mut out);
+        self.messages.write(&placed.message.content, placed.micros, &mut out);
         if let Some(to_json) = self.to_json {
-            self.messages.write_tag(&id3::text_tag(JSON_DESCRIPTION, &to_json(message)), *micros, &mut out);
+            let tag = id3::text_tag(JSON_DESCRIPTION, &to_json(&placed.message));
+            self.messages.write_tag(&tag, delivery.document_micros(&placed), &mut out);
         }
         (!out.is_empty()).then(|| out.into())
     }

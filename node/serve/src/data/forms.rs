@@ -8,6 +8,7 @@ use weft_media::egress::ts::TsMessages;
 use weft_proto::media::{PlacedMessage, TimedMessage};
 use weft_proto::query::parameter;
 use weft_proto::rtmp::amf0::Value;
+use weft_proto::time::ClockRate;
 use weft_proto::ts::MessageStreams;
 
 use super::MessageJson;
@@ -54,8 +55,6 @@ impl DataForms {
         let json = self.has_json.then(|| script("onData", Value::String(MessageJson::line(&message))));
         let bodies = standard_script(&message.content).into_iter().chain(json).collect();
         // Receivers expect one timeline, so a late message gets the time at which it arrived.
-        let arrived = delivery.entry.dts_micros;
-        let arrived = delivery.squeeze.map_or(arrived, |squeeze| squeeze.micros(arrived));
-        Some(ScriptData { micros: micros.max(arrived), bodies })
+        Some(ScriptData { micros: micros.max(delivery.dts(ClockRate::MICROS)), bodies })
     }
 }

@@ -50,6 +50,11 @@ pub trait ForwardClient: Send + Sync {
     /// Whether destinations take several tracks of one kind. If not, they get the first video and the main audio.
     fn is_multitrack(&self) -> bool;
 
+    /// Whether it sends MPEG-TS, whose tables name the streams for timed data.
+    fn sends_transport_stream(&self) -> bool {
+        false
+    }
+
     /// Connects to `forward.url` and sends the subscription's `forward.tracks` until that fails or is stopped. Runs on a
     /// worker; the caller retries. The future is dropped if it does not end soon after the stop.
     fn forward<'a>(&'a self, forward: &'a ForwardContext, subscription: Subscription)

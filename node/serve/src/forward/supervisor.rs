@@ -16,6 +16,7 @@ use weft_cluster::path::PublisherObserver;
 use weft_cluster::task::spawn_local;
 use weft_config::forward::Destination;
 use weft_proto::id::PathName;
+use weft_proto::ts::MessageStreams;
 
 use super::ForwardClient;
 use super::fence::Fence;
@@ -67,6 +68,8 @@ struct ForwardSlot {
     status: Arc<ForwardStatus>,
     /// The expanded URL; `None` if the entry cannot be used.
     url: Option<String>,
+    /// A connection cannot change these, so it starts anew if they do.
+    message_streams: Option<MessageStreams>,
     task: Option<ForwardTaskHandle>,
 }
 
@@ -189,9 +192,20 @@ impl ForwardSupervisor {
         let (mut old, groups) = (old.map(|old| old.forwards).unwrap_or_default(), config.paths.groups(entry, name));
         let slot = |destination: &Destination| {
             let url = destination.url_for(name.as_str(), &groups).filter(|_| destination.mistake.is_none());
-            match old.iter().position(|slot| slot.status.destination == *destination && slot.url == url) {
+            let client = destination.scheme().and_then(|scheme| self.clients.get(scheme));
+            let is_transport_stream = client.is_some_and(|client| client.sends_transport_stream());
+            let message_streams = is_transport_stream.then(|| MessageStreams::of_names(&path.data_names));
+            let is_same = |slot: &ForwardSlot| {
+                slot.status.destination == *destination && slot.url == url && slot.message_streams == message_streams
+            };
+            match old.iter().position(is_same) {
                 Some(index) => old.swap_remove(index),
-                None => ForwardSlot { status: Arc::new(ForwardStatus::new(name, destination)), url, task: None },
+                None => ForwardSlot {
+                    status: Arc::new(ForwardStatus::new(name, destination)),
+                    url,
+                    message_streams,
+                    task: None,
+                },
             }
         };
         let forwards: Vec<ForwardSlot> = path.forward.destinations.iter().map(slot).collect();

@@ -66,12 +66,9 @@ impl Viewer<'_> {
         self.read_data(handle, waker)
     }
 
-    /// The same for a viewer that is counted already. Returns `None` if the path has no timed data.
+    /// The same for a viewer that is counted already. Returns `None` if the path has no stream.
     pub async fn subscribe_beside(&self, waker: &Arc<WorkerWaker>) -> Option<Subscription> {
         let path = &self.permit.path;
-        if self.services.config.load().data_names(path).is_empty() {
-            return None;
-        }
         // An internal reader is not counted again, but neither does it bring the path to this node.
         let demand = self.services.demand(path, VideoSet::NONE, self.info.clone()).await.ok()?;
         let handle =
@@ -85,6 +82,9 @@ impl Viewer<'_> {
         let is_copy = read.split_transcoded().is_some_and(|(original, _)| original == self.permit.path);
         if *read == self.permit.path || is_copy {
             return subscription.with_messages();
+        }
+        if self.services.config.load().data_names(&self.permit.path).is_empty() {
+            return subscription;
         }
         match Box::pin(self.subscribe_beside(waker)).await {
             Some(messages) => subscription.with_messages_of(messages),
