@@ -27,7 +27,7 @@ async function postCaptions() {
       const number = Buffer.from(klv.base64, 'base64')[19] + LEAD;
       if (number % INTERVAL !== 0 || number > 255) continue;
       const date = new Date(Date.parse(klv.date) + LEAD * 100).toISOString();
-      const body = JSON.stringify({ name: 'captions', date, duration: SECONDS, data: `<b>${number}&` });
+      const body = JSON.stringify({ name: 'captions', date, duration: SECONDS, data: `${number} & >` });
       const headers = { Authorization: 'Bearer detector:secret' };
       assert.equal((await fetch(`${base}/cam/data.json`, { method: 'POST', headers, body })).status, 204);
     }
@@ -64,7 +64,7 @@ async function watch(/** @type {string} */ player, /** @type {string} */ url) {
     const tracks = [...video.textTracks].filter((track) => track.mode === 'showing');
     for (const cue of tracks.flatMap((track) => [...(track.activeCues ?? [])])) {
       const text = /** @type {VTTCue} */ (cue).getCueAsHTML().textContent ?? '';
-      shown.set(text, number - Math.round((mediaTime - cue.startTime) * 10));
+      shown.set(text, (number - Math.round((mediaTime - cue.startTime) * 10)) & 255);
     }
   }
   video.pause();
@@ -79,7 +79,7 @@ for (const url of [`${base}/cam/index.m3u8`, replay]) {
   const watched = ['shaka', 'hls.js'].map(async (player) => {
     const shown = await page.evaluate(watch, player, url);
     console.log(player, url, JSON.stringify(shown));
-    for (const [text, number] of shown) assert.equal(text, `<b>${number}&`, player);
+    for (const [text, number] of shown) assert.equal(text, `${number} & >`, player);
   });
   await Promise.all(watched);
 }

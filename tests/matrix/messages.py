@@ -53,9 +53,12 @@ def faults(sent: list[Sent], session: Session, start: float, end: float) -> Iter
     received = [(by_content.get(_identity(message.json)), message) for message in session.messages]
     known = [(item, message) for item, message in received if item]
     counts = Counter(item.label for item, _ in known)
+    # Where two recordings overlap, a replay repeats frames, and each showing has its messages.
+    showings = Counter(picture.source for picture in session.pictures)
+    allowed = {item.label: max(1, showings[item.frame]) for item, _ in known}
 
     yield from _fault("are lost", (item.label for item in missing(sent, session, start, end)))
-    yield from _fault("are repeated", (label for label, count in counts.items() if count > 1))
+    yield from _fault("are repeated", (label for label, count in counts.items() if count > allowed[label]))
     yield from _fault("are altered", (json.dumps(message.json)[:80] for item, message in received if not item))
     refused = [item for item, _ in known if item.status not in (ACCEPTED, *UNCONFIRMED)]
     yield from _fault("arrive after a refusal", (f"{item.label}: {item.status}" for item in refused))

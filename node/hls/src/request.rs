@@ -11,7 +11,7 @@ use weft_cluster::trace::ViewerStep;
 use weft_media::egress::reader_start::ClientLibrary;
 use weft_proto::hls::{
     BlockingReload, FileKind, MediaFile, PlaylistTemplate, Rendition, Variant, with_caption_channel,
-    with_discontinuity_sequence, with_subtitles,
+    with_discontinuity_sequence, with_subtitles, with_whole_parts,
 };
 use weft_proto::id::PathName;
 use weft_proto::mp4;
@@ -202,6 +202,9 @@ impl RequestHead {
             // After a stall, the player repeats this URL until the part is there.
             true => NO_CACHE,
         };
+        if rendition == Rendition::Captions && joined.is_some() && server.muxers.variant() == Variant::LowLatency {
+            playlist = Arc::new(with_whole_parts(&playlist));
+        }
         let counted = server.muxers.has_captions(&path).then(|| with_discontinuity_sequence(&playlist)).flatten();
         let mut response = viewer.playlist(&muxer, counted.as_ref().unwrap_or(&playlist), cache);
         if muxer.has_ended() {

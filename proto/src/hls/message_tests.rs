@@ -146,9 +146,14 @@ fn every_variant_gets_the_subtitles() {
 fn discontinuity_sequence_is_stated_once() {
     let mut plain = PlaylistTemplate::default();
     plain.line(format_args!("#EXT-X-MEDIA-SEQUENCE:7"));
+    assert!(with_discontinuity_sequence(&plain).is_none());
+    plain.line(format_args!("#EXT-X-DISCONTINUITY"));
     plain.uri(format_args!("7.vtt"));
     let counted = with_discontinuity_sequence(&plain).unwrap();
-    assert_eq!(counted.fill("?s"), "#EXT-X-MEDIA-SEQUENCE:7\n#EXT-X-DISCONTINUITY-SEQUENCE:0\n7.vtt?s\n");
+    assert_eq!(
+        counted.fill("?s"),
+        "#EXT-X-MEDIA-SEQUENCE:7\n#EXT-X-DISCONTINUITY-SEQUENCE:0\n#EXT-X-DISCONTINUITY\n7.vtt?s\n"
+    );
     assert!(with_discontinuity_sequence(&counted).is_none());
 }
 

@@ -76,7 +76,7 @@ impl CaptionCues {
 
 /// The tag of the WebVTT rendition, up to its `URI`.
 pub const SUBTITLES_TAG: &str =
-    "#EXT-X-MEDIA:TYPE=SUBTITLES,GROUP-ID=\"subtitles\",NAME=\"Subtitles\",DEFAULT=NO,AUTOSELECT=YES,";
+    "#EXT-X-MEDIA:TYPE=SUBTITLES,GROUP-ID=\"subtitles\",NAME=\"Subtitles\",LANGUAGE=\"und\",DEFAULT=NO,AUTOSELECT=YES,";
 
 /// The attribute by which a variant refers to it.
 pub const SUBTITLES_ATTRIBUTE: &str = ",SUBTITLES=\"subtitles\"";
@@ -100,14 +100,14 @@ pub fn with_subtitles(playlist: &PlaylistTemplate) -> PlaylistTemplate {
     out
 }
 
-/// Returns a media playlist that states its discontinuity sequence of 0, or `None` if it has that tag already.
+/// Returns a media playlist that states its discontinuity sequence of 0, or `None` if it does not need that tag.
 ///
 /// Shaka Player takes a missing one for -1. It then counts the video and the captions differently, and shows none.
 pub fn with_discontinuity_sequence(playlist: &PlaylistTemplate) -> Option<PlaylistTemplate> {
     let text = playlist.plain();
     let sequence = text.find("#EXT-X-MEDIA-SEQUENCE:")?;
     let next_line = sequence + text[sequence..].find('\n')? + 1;
-    if text[next_line..].starts_with("#EXT-X-DISCONTINUITY-SEQUENCE:") {
+    if text[next_line..].starts_with("#EXT-X-DISCONTINUITY-SEQUENCE:") || !text.contains("#EXT-X-DISCONTINUITY\n") {
         return None;
     }
     let mut out = PlaylistTemplate::default();
@@ -115,6 +115,32 @@ pub fn with_discontinuity_sequence(playlist: &PlaylistTemplate) -> Option<Playli
     out.line(format_args!("#EXT-X-DISCONTINUITY-SEQUENCE:0"));
     out.copy(playlist, next_line..text.len());
     Some(out)
+}
+
+/// Returns the playlist of the captions with each segment also as its only part.
+///
+/// Shaka Player times captions by the video of the same discontinuity, and takes all parts for one of their own. Beside
+/// video in parts, it therefore shows only captions in parts.
+pub fn with_whole_parts(playlist: &PlaylistTemplate) -> PlaylistTemplate {
+    let mut out = PlaylistTemplate::default();
+    let mut lines = playlist.plain().lines();
+    while let Some(line) = lines.next() {
+        if let Some(duration) = line.strip_prefix("#EXTINF:") {
+            let uri = lines.next().unwrap_or_default();
+            out.tag(format_args!("#EXT-X-PART:DURATION={duration}"), format_args!("{uri}"), ",INDEPENDENT=YES");
+            out.line(format_args!("{line}"));
+            out.uri(format_args!("{uri}"));
+            continue;
+        }
+        out.line(format_args!("{line}"));
+        if let Some(Ok(seconds)) = line.strip_prefix("#EXT-X-TARGETDURATION:").map(str::parse::<u32>) {
+            out.line(format_args!("#EXT-X-SERVER-CONTROL:PART-HOLD-BACK={}", seconds.saturating_mul(2)));
+            out.line(format_args!("#EXT-X-PART-INF:PART-TARGET={seconds}"));
+        }
+    }
+    // If no line follows it, hls.js takes the last segment for the next one too.
+    out.line(format_args!("# End"));
+    out
 }
 
 /// Escapes markup, and leaves out empty lines, which would end the cue. Each line gets a line break.

@@ -39,7 +39,7 @@ const PARTS_AHEAD_MAX: u64 = 16;
 /// The result of requesting a segment from other nodes.
 enum FetchOutcome {
     /// The segment was fetched.
-    Here(Segment),
+    Here(Box<Segment>),
     /// No node has it yet.
     NotYet,
     /// It is unobtainable or does not fit into the window.
@@ -159,7 +159,7 @@ impl Muxer {
                 let begun = *since.entry(*number).or_insert_with(Instant::now);
                 let limit = is_hole.then(|| (begun + max_wait).min(Instant::now() + ATTEMPT_TIMEOUT));
                 match self.fetch(*number, limit).await {
-                    FetchOutcome::Here(segment) => self.change(0, |state| state.window.fill(segment)),
+                    FetchOutcome::Here(segment) => self.change(0, |state| state.window.fill(*segment)),
                     FetchOutcome::NotYet if begun.elapsed() < max_wait => failed += 1,
                     FetchOutcome::NotYet | FetchOutcome::Unusable => self.change(0, |state| state.give_up(*number)),
                 }
@@ -192,7 +192,7 @@ impl Muxer {
             None => asked.await,
         };
         match found {
-            Some(segment) => FetchOutcome::Here(segment),
+            Some(segment) => FetchOutcome::Here(Box::new(segment)),
             None if is_unusable.get() => FetchOutcome::Unusable,
             None => FetchOutcome::NotYet,
         }
