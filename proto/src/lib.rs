@@ -6,7 +6,7 @@
 //! [`limits`].
 //!
 //! Modules, lowest layer first: [`time`], [`id`], [`limits`], [`bits`]; [`media`]; [`bitstream`]; [`opaque`]; [`rtp`];
-//! [`sdp`]; [`rtsp`], [`rtmp`], [`srt`], [`ts`], [`mp4`], [`webrtc`]; [`hls`], [`recording`], [`challenge`]; [`wire`], [`query`],
+//! [`sdp`]; [`rtsp`], [`rtmp`], [`srt`], [`ts`], [`mp4`], [`webrtc`]; [`hls`]; [`recording`], [`challenge`]; [`wire`], [`query`],
 //! [`credentials`], [`id3`], [`misb`], [`onvif`] and [`websocket`], which depend only on the lowest layers.
 #![forbid(unsafe_code)]
 

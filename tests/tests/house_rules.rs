@@ -254,7 +254,7 @@ fn cluster_modules_use_only_lower_layers() {
         "backoff clock congestion failpoints limits log_throttle message_log metrics sys task trace",
         "epochs",
         "identity ownership stream topology",
-        "fitness liveness mesh path placement track_watch",
+        "fitness liveness mesh message_merge path placement track_watch",
         "publication raft subscription",
         "query relay storage",
         "membership::events membership::exit membership::transport",
@@ -281,15 +281,17 @@ fn cluster_modules_use_only_lower_layers() {
 #[test]
 fn proto_modules_use_only_lower_layers() {
     let layers = [
-        "limits bits query time websocket",
+        "limits bits hex id3 query time websocket",
         "id credentials forwarded misb onvif",
         "media",
         "bitstream",
         "rtp",
         "sdp",
         "opaque",
-        "ts mp4",
-        "rtsp rtmp hls recording srt webrtc",
+        "ts",
+        "mp4",
+        "rtsp rtmp hls srt webrtc",
+        "recording",
         "challenge wire",
     ];
     assert_layers("proto/src", &layers);

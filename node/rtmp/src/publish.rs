@@ -8,12 +8,12 @@ use weft_base::rate::note_input;
 use weft_cluster::path::SessionInfo;
 use weft_cluster::stream::Replaced;
 use weft_cluster::{Fabric, Publication, PublishError};
+use weft_media::egress::script_data::message_of_cue;
 use weft_media::ingress::change_limit::ChangeLimit;
 use weft_proto::id::PathName;
 use weft_proto::media::Tracks;
 use weft_proto::rtmp::{MediaMessage, Receiver};
 use weft_proto::time::Now;
-use weft_serve::data::message_of_cue;
 
 use super::colors::{ColorRegistration, ColorRegistry};
 use super::parse_errors::{ParseErrorSummary, ParseErrorThrottle};

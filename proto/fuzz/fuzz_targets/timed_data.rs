@@ -33,7 +33,7 @@ fn write_splice(body: &[u8]) {
     let length = (body.len() + 4) as u16 & 0xfff;
     let mut section = [&[0xfc][..], &length.to_be_bytes(), body].concat();
     let checksum = section.iter().fold(u32::MAX, |crc, byte| {
-        (0..8).fold(crc ^ u32::from(*byte) << 24, |crc, _| crc << 1 ^ (crc >> 31) * 0x04c1_1db7)
+        (0..8).fold(crc ^ u32::from(*byte) << 24, |crc, _| (crc << 1) ^ ((crc >> 31) * 0x04c1_1db7))
     });
     section.extend(checksum.to_be_bytes());
     let Some((_, content)) = Splice::message(section.into()) else { return };

@@ -64,9 +64,8 @@ pub use read::{
 pub use rendition::{Rendition, Variant, left_out, renditions};
 pub use segmenter::{SegmentMessage, Segmenter, SegmenterEvent, SegmenterInput, SpliceCue};
 pub use template::PlaylistTemplate;
-pub use webvtt::{
-    CaptionCues, SUBTITLES_ATTRIBUTE, SUBTITLES_TAG, with_discontinuity_sequence, with_subtitles, with_whole_parts,
-};
+pub use webvtt::{CaptionCues, with_discontinuity_sequence, with_subtitles, with_whole_parts};
+pub(crate) use webvtt::{SUBTITLES_ATTRIBUTE, SUBTITLES_TAG};
 pub use window::{
     DiscontinuityCount, FileLookup, Part, PartBody, PlaylistEdge, ReloadDecision, Segment, Window, WindowLimits,
     WindowSnapshot,

@@ -18,10 +18,10 @@ const TEXT_BYTES_MAX: usize = 2_000;
 
 /// The captions that belong into the next segments.
 #[derive(Debug, Default)]
-pub struct CaptionCues(Vec<Cue>);
+pub struct CaptionCues(Vec<CaptionCue>);
 
 #[derive(Debug)]
-struct Cue {
+struct CaptionCue {
     /// In microseconds of path time.
     shown: Range<i64>,
     language: Option<String>,
@@ -50,7 +50,7 @@ impl CaptionCues {
             self.0.remove(0);
         }
         let shown = start..start.saturating_add(duration);
-        self.0.push(Cue { shown, language: content.language.clone(), text, is_published: false });
+        self.0.push(CaptionCue { shown, language: content.language.clone(), text, is_published: false });
     }
 
     /// Writes the segment for this span of path time. A cue that continues is repeated in the next one.
@@ -75,11 +75,11 @@ impl CaptionCues {
 }
 
 /// The tag of the WebVTT rendition, up to its `URI`.
-pub const SUBTITLES_TAG: &str =
+pub(crate) const SUBTITLES_TAG: &str =
     "#EXT-X-MEDIA:TYPE=SUBTITLES,GROUP-ID=\"subtitles\",NAME=\"Subtitles\",LANGUAGE=\"und\",DEFAULT=NO,AUTOSELECT=YES,";
 
 /// The attribute by which a variant refers to it.
-pub const SUBTITLES_ATTRIBUTE: &str = ",SUBTITLES=\"subtitles\"";
+pub(crate) const SUBTITLES_ATTRIBUTE: &str = ",SUBTITLES=\"subtitles\"";
 
 /// Returns a multivariant playlist in which every variant has the WebVTT rendition.
 pub fn with_subtitles(playlist: &PlaylistTemplate) -> PlaylistTemplate {

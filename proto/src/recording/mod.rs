@@ -16,6 +16,7 @@
 //! | `byte_range` | Parses the `Range` header of a download |
 
 mod byte_range;
+mod captions;
 mod chunk;
 mod clip;
 mod copies;
@@ -33,6 +34,7 @@ mod tests;
 mod windows_names;
 
 pub use byte_range::RequestedRange;
+pub use captions::{caption_segment, offer_captions};
 pub use chunk::{Chunk, ChunkIndex};
 pub use clip::{Clip, ClipSample, FileRange, file_ranges};
 pub use copies::{Coverage, PublisherId, copy_name, drop_redundant_copies, is_copy, stream_id};

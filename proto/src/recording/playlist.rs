@@ -10,6 +10,7 @@ use super::TRACK_LAG_MICROS_MAX;
 use super::chunk::{Chunk, ChunkIndex};
 use super::run::SegmentSummary;
 use crate::hls::DateRange;
+use crate::media::TimedMessage;
 use crate::time::{CivilTime, WallClock};
 use crate::ts::PesStart;
 
@@ -50,6 +51,9 @@ const TARGET_SECONDS_MIN: i64 = 4;
 
 /// The timestamps of two MPEG-TS files continue each other if they are off by at most this.
 const CONTINUOUS_MICROS: u64 = 1_000_000;
+
+/// A cue repeats or ends one of the last few. Comparing it with all would take the square of the interval.
+const RELATED_CUES_MAX: usize = 64;
 
 impl RecordedPlaylist {
     /// Creates an empty playlist for an interval in Unix time.
@@ -119,9 +123,13 @@ impl RecordedPlaylist {
         }
     }
 
-    /// Sets the ad breaks, in the order of their dates. Each tag precedes the chunk that has its date.
-    pub fn set_date_ranges(&mut self, ranges: Vec<DateRange>) {
-        self.date_ranges = ranges;
+    /// Adds cues of SCTE-35, in the order of their dates. Each one's tag precedes the chunk that has its date.
+    pub fn add_cues(&mut self, cues: &[TimedMessage]) {
+        for cue in cues {
+            let earlier = Vec::from_iter(&self.date_ranges[self.date_ranges.len().saturating_sub(RELATED_CUES_MAX)..]);
+            let range = DateRange::new(&cue.content.payload, cue.date, &earlier);
+            self.date_ranges.extend(range);
+        }
     }
 
     /// Whether its chunks reach the end of the interval.

@@ -3,6 +3,7 @@
 pub mod reader_start;
 pub mod rtp;
 pub mod rtp_reader;
+pub mod script_data;
 #[cfg(test)]
 mod tests;
 pub mod ts;

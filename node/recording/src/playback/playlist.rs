@@ -9,10 +9,9 @@ use futures_util::stream;
 use hyper::header::{CACHE_CONTROL, CONTENT_LENGTH, CONTENT_TYPE};
 use weft_base::clock::from_unix_micros;
 use weft_config::record::RecordConfig;
-use weft_proto::hls::{SUBTITLES_ATTRIBUTE, SUBTITLES_TAG};
 use weft_proto::media::message::names;
 use weft_proto::mp4::{self, Mp4Demuxer, TrackEntry};
-use weft_proto::recording::{Chunk, RecordedPlaylist, RecordingFormat, runs};
+use weft_proto::recording::{Chunk, RecordedPlaylist, RecordingFormat, offer_captions, runs};
 
 use super::aac::OutputTracks;
 use super::body::DownloadSlot;
@@ -92,7 +91,7 @@ pub(super) async fn respond(
             if let Some(dates) = playlist.dates()
                 && carries(names::SCTE35)
             {
-                playlist.set_date_ranges(replay_messages::date_ranges(state, path, dates).await?);
+                playlist.add_cues(&replay_messages::cues(state, path, dates).await?);
             }
             media(&playlist, session, format, has_ended)
         }
@@ -147,8 +146,7 @@ fn multivariant(
         variant = if audio.len() < kept.len() { StoredTrackFilter::Video } else { StoredTrackFilter::Audio(0) };
     }
     if has_captions {
-        text += &format!("{SUBTITLES_TAG}URI=\"captions.m3u8?{query}\"\n");
-        attributes += SUBTITLES_ATTRIBUTE;
+        offer_captions(&format!("captions.m3u8?{query}"), &mut text, &mut attributes);
     }
     format!("{text}#EXT-X-STREAM-INF:{attributes}\n{}\n", uri(variant))
 }

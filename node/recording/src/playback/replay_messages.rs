@@ -2,11 +2,10 @@
 
 use std::ops::Range;
 
-use weft_proto::hls::{CaptionCues, DateRange};
 use weft_proto::id::PathName;
+use weft_proto::media::TimedMessage;
 use weft_proto::media::message::names;
-use weft_proto::mp4::HEAD_START_MICROS;
-use weft_proto::recording::{Chunk, SegmentSummary};
+use weft_proto::recording::{Chunk, SegmentSummary, caption_segment};
 
 use super::message_reader::MessageReader;
 use super::state::PlaybackState;
@@ -21,24 +20,17 @@ pub(super) fn carries(state: &PlaybackState, path: &PathName, name: &str) -> boo
     state.archive.config().data_names(path).iter().any(|listed| listed == name)
 }
 
-/// Returns the tags for the cues of SCTE-35 with these dates, in the order of their dates.
-pub(super) async fn date_ranges(
+/// Returns the cues of SCTE-35 with these dates, in the order of their dates.
+pub(super) async fn cues(
     state: &PlaybackState,
     path: &PathName,
     dates: Range<i64>,
-) -> Result<Vec<DateRange>, ArchiveError> {
+) -> Result<Vec<TimedMessage>, ArchiveError> {
     let (reader, _) =
         MessageReader::open(state, OverlapQuery { is_poll: true, ..OverlapQuery::new(path, dates) }).await?;
     let mut cues = reader.only_cues().read_named(names::SCTE35).await?;
     cues.sort_by_key(|cue| cue.date);
-    let mut ranges = Vec::new();
-    for cue in cues {
-        // A cue repeats or ends one of the last few, and the cost must not grow with the square of the interval.
-        let earlier = Vec::from_iter(&ranges[ranges.len().saturating_sub(64)..]);
-        let range = DateRange::new(&cue.content.payload, cue.date, &earlier);
-        ranges.extend(range);
-    }
-    Ok(ranges)
+    Ok(cues)
 }
 
 /// Returns the WebVTT segment that goes with a chunk of `file`.
@@ -55,15 +47,5 @@ pub(super) async fn captions(
         MessageReader::open(state, OverlapQuery { is_poll: true, ..OverlapQuery::new(path, near) }).await?;
     let mut captions = reader.read_named(names::CAPTIONS).await?;
     captions.sort_by_key(|caption| caption.date);
-
-    // The cues add the head start of live segments, which chunks do not have.
-    let shift = chunk.shift_micros.saturating_sub(file.start_micros).saturating_sub(HEAD_START_MICROS);
-    let mut cues = CaptionCues::default();
-    for caption in captions {
-        let micros = caption.date.unix_micros().saturating_add(shift);
-        cues.push(&caption.content, micros, micros..micros);
-    }
-    let span = start.saturating_add(shift)..end.saturating_add(shift);
-    cues.forget_until(span.start);
-    Ok(cues.segment(span))
+    Ok(caption_segment(&captions, &(start..end), chunk.shift_micros.saturating_sub(file.start_micros)))
 }

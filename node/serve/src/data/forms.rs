@@ -4,15 +4,14 @@
 
 use bytes::Bytes;
 use weft_cluster::stream::Delivery;
+use weft_media::egress::script_data::{json_script, standard_script};
 use weft_media::egress::ts::TsMessages;
 use weft_proto::media::{PlacedMessage, TimedMessage};
 use weft_proto::query::parameter;
-use weft_proto::rtmp::amf0::Value;
 use weft_proto::time::ClockRate;
 use weft_proto::ts::MessageStreams;
 
 use super::MessageJson;
-use super::amf::{script, standard_script};
 
 /// The choice of one reader or forward.
 #[derive(Clone, Copy, Debug, Default)]
@@ -52,7 +51,7 @@ impl DataForms {
     /// The forms of a delivered message in RTMP and FLV, where JSON is the argument of `onData`.
     pub fn script_data(self, delivery: &Delivery) -> Option<ScriptData> {
         let PlacedMessage { message, micros } = delivery.message()?;
-        let json = self.has_json.then(|| script("onData", Value::String(MessageJson::line(&message))));
+        let json = self.has_json.then(|| json_script(MessageJson::line(&message)));
         let bodies = standard_script(&message.content).into_iter().chain(json).collect();
         // Receivers expect one timeline, so a late message gets the time at which it arrived.
         Some(ScriptData { micros: micros.max(delivery.dts(ClockRate::MICROS)), bodies })

@@ -1,6 +1,5 @@
 //! Timed data as clients see it: its JSON, its forms in other protocols, and the way of a post to the path's owner.
 
-mod amf;
 mod forms;
 mod frame_dates;
 mod json;
@@ -12,7 +11,6 @@ use weft_cluster::stream::Entry;
 use weft_proto::media::PlacedMessage;
 use weft_proto::mp4;
 
-pub use self::amf::message_of_cue;
 pub use self::forms::{DataForms, ScriptData, asks_for_data};
 pub use self::frame_dates::{FrameDates, frame_date};
 pub use self::json::{MessageJson, NameFilter};

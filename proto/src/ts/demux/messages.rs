@@ -15,7 +15,7 @@ use crate::ts::Splice;
 
 /// Assembles the messages of one PID.
 #[derive(Debug)]
-pub(super) enum MessageReader {
+pub(super) enum MessageDemuxer {
     Scte35(SectionAssembler),
     Id3(TagReader),
 }
@@ -28,7 +28,7 @@ pub(super) struct TagReader {
     pts: Option<u64>,
 }
 
-impl MessageReader {
+impl MessageDemuxer {
     pub(super) fn packet(
         &mut self,
         header: &TsHeader,

@@ -1,6 +1,6 @@
 //! The program map table (section 2.4.4.8), and the demuxing state of the program's streams.
 
-use super::messages::{MessageReader, TagReader};
+use super::messages::{MessageDemuxer, TagReader};
 use super::parser::StreamParser;
 use super::pes::PesAssembler;
 use super::section::SectionAssembler;
@@ -18,7 +18,7 @@ pub(super) struct Program {
     pub(super) map: Option<Pmt>,
     pub(super) slots: Vec<DemuxerStream>,
     /// The streams of timed data, by PID.
-    pub(super) message_streams: Vec<(u16, MessageReader)>,
+    pub(super) message_streams: Vec<(u16, MessageDemuxer)>,
 }
 
 /// A program map.
@@ -109,7 +109,7 @@ impl Pmt {
     }
 
     /// Returns the streams of timed data.
-    pub(super) fn message_streams(&self) -> Vec<(u16, MessageReader)> {
+    pub(super) fn message_streams(&self) -> Vec<(u16, MessageDemuxer)> {
         let streams = self.entries.iter().filter_map(|entry| Some((entry.pid, entry.message_reader()?)));
         streams.take(MESSAGE_STREAMS_MAX).collect()
     }
@@ -178,11 +178,11 @@ impl PmtEntry {
         self.registration() == Some(format) || self.descriptor(METADATA).is_some_and(names_it)
     }
 
-    fn message_reader(&self) -> Option<MessageReader> {
+    fn message_reader(&self) -> Option<MessageDemuxer> {
         if self.stream_type == SCTE35_STREAM_TYPE {
-            return Some(MessageReader::Scte35(SectionAssembler::default()));
+            return Some(MessageDemuxer::Scte35(SectionAssembler::default()));
         }
-        self.has_format(b"ID3 ").then(|| MessageReader::Id3(TagReader::default()))
+        self.has_format(b"ID3 ").then(|| MessageDemuxer::Id3(TagReader::default()))
     }
 }
 

@@ -21,7 +21,7 @@ pub fn message_of_cue(Cue { micros, content }: Cue) -> StampedMessage {
 }
 
 /// Returns `onCuePoint` or `onTextData`, if the message has such a form.
-pub(super) fn standard_script(content: &MessageContent) -> Option<Bytes> {
+pub fn standard_script(content: &MessageContent) -> Option<Bytes> {
     match content.name.as_str() {
         names::CUE if content.format == MessageFormat::Json => {
             Some(script("onCuePoint", amf_of(serde_json::from_slice(&content.payload).ok()?)))
@@ -35,7 +35,12 @@ pub(super) fn standard_script(content: &MessageContent) -> Option<Bytes> {
     }
 }
 
-pub(super) fn script(handler: &str, argument: Value) -> Bytes {
+/// Returns `onData`, whose argument is a message's JSON.
+pub fn json_script(json: String) -> Bytes {
+    script("onData", Value::String(json))
+}
+
+fn script(handler: &str, argument: Value) -> Bytes {
     amf0::write_all(&[Value::String(handler.to_owned()), argument])
 }
 
