@@ -168,7 +168,8 @@ fn long_readers_get_their_language() {
 /// Counts the cycles in half a second of a stream's audio. ffmpeg fails if there are several tracks.
 fn pitch(url: &str) -> usize {
     let folder = tempfile::tempdir().unwrap();
-    let words = format!("-analyzeduration 500000 -i {url} -map 0:a -frames:a 50 -ar 8000 -ac 1 -f s8 samples");
+    // The probe must outlast a group, because the cached frames come without their audio.
+    let words = format!("-analyzeduration 1500000 -i {url} -map 0:a -frames:a 50 -ar 8000 -ac 1 -f s8 samples");
     tools::run(&mut ffmpeg(tools::ffmpeg(), folder.path(), &words));
     let samples = fs::read(folder.path().join("samples")).unwrap();
     let is_rising = |pair: &&[u8]| pair[0].cast_signed() < 0 && pair[1].cast_signed() >= 0;
