@@ -9,7 +9,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use tokio::sync::watch;
+use tokio::sync::{mpsc, watch};
 use weft_proto::id::{PathName, Position};
 use weft_proto::media::{TrackId, Tracks, VideoSet};
 use weft_proto::wire::relay::LiveEdge;
@@ -154,8 +154,14 @@ pub struct Subscription {
     latency_sample: Option<LatencySample>,
     first_frame: Option<FirstFrame>,
     first_keyframe: Option<Box<ViewerStep>>,
-    /// The reader of another path, whose messages this one gets.
-    messages_from: Option<Box<Self>>,
+    messages_from: Option<Box<OtherPathMessages>>,
+}
+
+/// The reader of another path, whose messages a subscription gets.
+#[derive(Debug)]
+struct OtherPathMessages {
+    current: Option<Subscription>,
+    successors: mpsc::Receiver<Subscription>,
 }
 
 impl Subscription {
@@ -271,10 +277,10 @@ impl Subscription {
         self
     }
 
-    /// Also reads the messages that `other` reads. They come with this subscription's next batch.
+    /// Also reads the messages that the newest of `others` reads. They come with this subscription's next batch.
     #[must_use]
-    pub fn with_messages_of(mut self, other: Self) -> Self {
-        self.messages_from = Some(Box::new(other));
+    pub fn with_messages_of(mut self, others: mpsc::Receiver<Self>) -> Self {
+        self.messages_from = Some(Box::new(OtherPathMessages { current: None, successors: others }));
         self
     }
 
@@ -345,9 +351,13 @@ impl Subscription {
 
     fn add_other_messages(&mut self, out: &mut Vec<Delivery>) {
         let (Some(other), Some(last)) = (&mut self.messages_from, out.last()) else { return };
+        if let Ok(successor) = other.successors.try_recv() {
+            other.current = Some(successor);
+        }
+        let Some(current) = &mut other.current else { return };
         let last = last.entry.clone();
         let mut others = Vec::new();
-        while other.read(&mut others).more {}
+        while current.read(&mut others).more {}
         out.extend(messages_after(&last, self.cursor.squeeze(), &others));
     }
 

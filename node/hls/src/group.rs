@@ -33,10 +33,20 @@ impl RequestHead {
     ) -> Result<Option<HttpResponse>, HttpError> {
         let (path, variant) = (viewer.target.requested.clone(), server.muxers.variant());
         let renditions = server.services.renditions_of(&path);
-        let last_track = viewer.session.stream().tracks().map_or(0, |it| it.video().count().saturating_sub(1) as u8);
+        let session = viewer.session.clone();
+        let mut demand = None;
+        let last_track = session.stream().tracks().map_or(0, |it| it.video().count().saturating_sub(1) as u8);
         let only = match &viewer.target.rendition {
             Some(rendition) if rendition.path == path && rendition.track.min(last_track) > 0 => {
                 Some(GroupMember::Track(rendition.track.min(last_track)))
+            }
+            // A sub stream's own segments have its own messages. As a member, it gets those of the requested path.
+            Some(rendition) if variant != Variant::Mpegts && has_other_messages(server, &path, rendition) => {
+                let Ok(handle) = server.services.demand(&path, VideoSet::NONE, session_info()).await else {
+                    return Ok(None);
+                };
+                demand = Some(handle);
+                Some(member_of(&path, rendition))
             }
             None if !renditions.is_empty() && chooses && variant != Variant::Mpegts => None,
             None => return self.redirect_to_carried(server, viewer).await,
@@ -47,15 +57,22 @@ impl RequestHead {
                 "HLS has further video tracks only with `hlsVariant: lowLatency` or `fmp4`".into(),
             ));
         }
-        let facts = match has_stalled(viewer.session.stream(), server.services.fabric.clock().now()) {
+        let stream = demand.as_ref().map_or(session.stream(), |handle| handle.stream());
+        let facts = match has_stalled(stream, server.services.fabric.clock().now()) {
             true => None,
             false => server.muxers.groups.describe(&path).await,
         };
         let facts = facts.map(|facts| offered(facts, offer, chooses, only));
         let videos = facts.iter().flat_map(|facts| &facts.members).filter(|facts| is_video(facts.member)).count();
-        let Some(mut facts) = facts.filter(|_| videos > 0) else {
-            if only.is_some() {
-                return Err(HttpError::NotFound(ErrorCode::NotFound, "the rendition has no video that HLS can carry"));
+        let Some(facts) = facts.filter(|_| videos > 0) else {
+            match only {
+                // A sub stream also plays while the path has no stream.
+                Some(GroupMember::Path(_)) => return Ok(None),
+                Some(_) => {
+                    let why = "the rendition has no video that HLS can carry";
+                    return Err(HttpError::NotFound(ErrorCode::NotFound, why));
+                }
+                None => {}
             }
             let Some(response) = self.redirect_to_rendition(server, &path).await else {
                 return self.redirect_to_carried(server, viewer).await;
@@ -63,8 +80,9 @@ impl RequestHead {
             server.sessions.leave(&viewer.session.record.id);
             return Ok(Some(response));
         };
+        viewer.refer_to_group();
         // A CDN's viewers share their playlists.
-        if let Some(segment) = open_segment(viewer.session.stream()).filter(|_| self.by_script && !viewer.is_cdn) {
+        if let Some(segment) = open_segment(stream).filter(|_| self.by_script && !viewer.is_cdn) {
             viewer.set_joined(segment);
         }
         // Transcoded outputs are left out on purpose.
@@ -72,6 +90,14 @@ impl RequestHead {
             it.profile.is_some() || facts.members.iter().any(|one| one.member == member_of(&path, it))
         };
         let listed = if renditions.iter().all(is_listed) || only.is_some() { "all" } else { "some" };
+        let mut response = self.render_group(server, viewer, facts);
+        response.headers_mut().insert(RENDITIONS, HeaderValue::from_static(listed));
+        Ok(Some(response))
+    }
+
+    /// Writes the playlist with the variants that suit this client.
+    fn render_group(&self, server: &HlsServer, viewer: &mut HlsViewer, mut facts: GroupFacts) -> HttpResponse {
+        let variant = server.muxers.variant();
         retain_useful_variants(&mut facts, self.is_apple_player && !viewer.is_cdn);
         // Players misjudge a link by parts, and hls.js then freezes instead of switching down.
         let can_switch = facts.members.iter().filter(|facts| is_video(facts.member)).count() > 1;
@@ -83,12 +109,10 @@ impl RequestHead {
             repeat_lowest_variant(&mut facts);
         }
         let mut playlist = group_playlist(&facts, variant);
-        if server.muxers.has_captions(&path) {
+        if server.muxers.has_captions(&viewer.target.requested) {
             playlist = with_subtitles(&playlist);
         }
-        let mut response = viewer.group_playlist(&playlist);
-        response.headers_mut().insert(RENDITIONS, HeaderValue::from_static(listed));
-        Ok(Some(response))
+        viewer.group_playlist(&playlist)
     }
 
     /// Sends an authorized viewer of a path without a stream to the first of its other paths that has one.
@@ -133,6 +157,12 @@ impl RequestHead {
         let separator = if self.query.is_empty() { "" } else { "&" };
         redirect(&format!("index.m3u8?{}{separator}rendition={}", self.query, rendition.name))
     }
+}
+
+/// Whether a rendition is the stream of another publisher, and either has timed data.
+fn has_other_messages(server: &HlsServer, path: &PathName, rendition: &VideoRendition) -> bool {
+    let config = server.services.config.load();
+    !rendition.has_time_of(path) && [path, &rendition.path].iter().any(|path| !config.data_names(path).is_empty())
 }
 
 fn is_video(member: GroupMember) -> bool {

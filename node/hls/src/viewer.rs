@@ -284,6 +284,13 @@ impl HlsViewer {
         self.add_parameter("joined", &segment.to_string());
     }
 
+    /// Refers the viewer to the requested path's members, whichever rendition it has named.
+    pub(super) fn refer_to_group(&mut self) {
+        if self.uri_query.starts_with("?rendition=") {
+            self.uri_query = self.uri_query.split_once('&').map(|(_, rest)| format!("?{rest}")).unwrap_or_default();
+        }
+    }
+
     /// Refers the viewer to media playlists without parts.
     pub(super) fn set_whole_segments(&mut self) {
         self.add_parameter("parts", "no");

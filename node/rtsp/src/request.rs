@@ -358,7 +358,7 @@ impl Session {
             let viewer = services.viewer(&permit, info);
             let mut subscription = viewer.read(reader_slot, &target, start, |_| true).await?;
             if asks_for_data(&status.query) {
-                subscription = viewer.with_messages(subscription, local.worker.gate()).await;
+                subscription = viewer.with_messages(subscription, local.worker.gate());
             }
             Ok(viewer.list(subscription, &target))
         };

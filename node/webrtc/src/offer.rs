@@ -246,9 +246,8 @@ pub(super) async fn read(
     if let Some(dates) = FrameDates::of_query(&head.query)
         && negotiate::accept_data_section(offer, &mut agreed)
     {
-        let messages = request.viewer.subscribe_beside(local_server.worker.gate()).await;
-        let messages = messages.map(|subscription| Reading::new(subscription, &local_server.worker));
-        player.timed_data = Some(Box::new(TimedData::new(messages, dates)));
+        let subscriptions = request.viewer.follow_messages(local_server.worker.gate());
+        player.timed_data = Some(Box::new(TimedData::new(subscriptions, local_server.worker.clone(), dates)));
         data.push((TrackId::MESSAGES, timed_data::LABEL.to_owned()));
     }
     let begin = |record: &Arc<SessionRecord<Details>>| {

@@ -3,13 +3,17 @@
 //! The messages come from the requested path, so a change of the rendition neither loses nor repeats one.
 
 use std::collections::VecDeque;
-use std::task::Context;
+use std::rc::Rc;
+use std::task::{Context, Poll};
 
 use bytes::Bytes;
 use serde_json::json;
+use tokio::sync::mpsc;
+use weft_cluster::Subscription;
 use weft_cluster::stream::Delivery;
 use weft_proto::time::ClockRate;
 use weft_serve::data::{FrameDates, MessageJson};
+use weft_serve::io::worker::Worker;
 use weft_serve::session::reading::Reading;
 
 /// The label of the channel.
@@ -20,7 +24,10 @@ const WAITING_DATES_MAX: usize = 512;
 
 /// The messages and dates that are waiting for a reader's channel.
 pub(super) struct TimedData {
-    /// `None` if only a rendition of the path has a stream.
+    /// One for each stream that the path has.
+    subscriptions: mpsc::Receiver<Subscription>,
+    worker: Rc<Worker>,
+    /// Reads the newest of them.
     messages: Option<Reading>,
     /// The batch that was read with the first frame, until it is sent. `None` before that frame.
     first_batch: Option<Vec<Delivery>>,
@@ -29,15 +36,21 @@ pub(super) struct TimedData {
 }
 
 impl TimedData {
-    pub(super) const fn new(messages: Option<Reading>, frame_dates: FrameDates) -> Self {
-        Self { messages, first_batch: None, frame_dates, waiting_dates: VecDeque::new() }
+    pub(super) const fn new(
+        subscriptions: mpsc::Receiver<Subscription>,
+        worker: Rc<Worker>,
+        frame_dates: FrameDates,
+    ) -> Self {
+        Self { subscriptions, worker, messages: None, first_batch: None, frame_dates, waiting_dates: VecDeque::new() }
     }
 
     /// Notes a frame of video that is sent with this timestamp.
     pub(super) fn note_frame(&mut self, delivery: &Delivery, rtp_timestamp: u32) {
         // A cursor starts with the group that is newest at its first read, and a keyframe may pass before the channel opens.
-        if let Some(reading) = &mut self.messages {
-            self.first_batch.get_or_insert_with(|| reading.read());
+        if self.first_batch.is_none()
+            && let Ok(subscription) = self.subscriptions.try_recv()
+        {
+            self.first_batch = Some(self.messages.insert(Reading::new(subscription, &self.worker)).read());
         }
         if let Some(date) = self.frame_dates.date_if_new(delivery, ClockRate::VIDEO.to_micros(rtp_timestamp.into())) {
             if self.waiting_dates.len() == WAITING_DATES_MAX {
@@ -49,6 +62,9 @@ impl TimedData {
 
     /// Returns what is new. Call it only while the channel is open; until then, the messages stay in the log.
     pub(super) fn take(&mut self, cx: &Context<'_>) -> Vec<Bytes> {
+        while let Poll::Ready(Some(subscription)) = self.subscriptions.poll_recv(&mut Context::from_waker(cx.waker())) {
+            self.messages = Some(Reading::new(subscription, &self.worker));
+        }
         let mut lines = Vec::from_iter(self.waiting_dates.drain(..));
         lines.extend(json_lines(&std::mem::take(self.first_batch.get_or_insert_default())));
         if let Some(reading) = self.messages.as_mut().filter(|reading| reading.poll_readable(cx)) {

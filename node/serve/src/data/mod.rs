@@ -1,5 +1,6 @@
 //! Timed data as clients see it: its JSON, its forms in other protocols, and the way of a post to the path's owner.
 
+mod follower;
 mod forms;
 mod frame_dates;
 mod json;
@@ -11,6 +12,7 @@ use weft_cluster::stream::Entry;
 use weft_proto::media::PlacedMessage;
 use weft_proto::mp4;
 
+pub(crate) use self::follower::MessageFollower;
 pub use self::forms::{DataForms, ScriptData, asks_for_data};
 pub use self::frame_dates::{FrameDates, frame_date};
 pub use self::json::{MessageJson, NameFilter};

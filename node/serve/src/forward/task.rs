@@ -127,8 +127,7 @@ impl ForwardTask {
         let subscription = subscription.holding_backlog(config.write_timeout);
         let query = self.url.split_once('?').map_or("", |(_, query)| query);
         let permit = self.services.unchecked_permit(self.status.path.clone(), "", "");
-        let subscription =
-            self.services.viewer(&permit, session_info()).with_messages(subscription, worker.gate()).await;
+        let subscription = self.services.viewer(&permit, session_info()).with_messages(subscription, worker.gate());
         let forward = ForwardContext {
             path: self.status.path.clone(),
             url: self.url.clone(),

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use tokio::sync::mpsc;
 use weft_cluster::path::{ReaderRole, SessionInfo};
 use weft_cluster::stream::{Join, Start, StartMode, Times, WorkerWaker};
 use weft_cluster::{ReaderHandle, SubscribeError, Subscription};
@@ -12,7 +13,7 @@ use weft_proto::query::parameter;
 
 use super::catalog::ReadTarget;
 use super::choose::{self, CodecSupport, FixedChoice};
-use crate::data::DataForms;
+use crate::data::{DataForms, MessageFollower};
 use crate::session::Services;
 use crate::session::permit::{Permit, Refusal};
 
@@ -55,7 +56,7 @@ impl Viewer<'_> {
         }
         let accepts = |track: &Track| support(track).into() > CodecSupport::No;
         let subscription = self.read(self.attend(&target).await?, &target, start, accepts).await?;
-        Ok(self.list(self.with_messages(subscription, start.1).await, &target))
+        Ok(self.list(self.with_messages(subscription, start.1), &target))
     }
 
     /// Subscribes to the path's timed data, for which no relay needs to carry video.
@@ -63,21 +64,23 @@ impl Viewer<'_> {
         let path = &self.permit.path;
         let handle = self.register(path, VideoSet::NONE).await?;
         self.services.fabric.await_publisher(path).await?;
-        self.read_data(handle, waker)
+        let join = Join { from: Start::NewestGroup, times: Times::True, pace: None };
+        Ok(self.services.fabric.subscribe_to(handle, VideoSet::NONE, join, waker)?.with_messages())
     }
 
-    /// The same for a viewer that is counted already. Returns `None` if the path has no stream.
-    pub async fn subscribe_beside(&self, waker: &Arc<WorkerWaker>) -> Option<Subscription> {
-        let path = &self.permit.path;
-        // An internal reader is not counted again, but neither does it bring the path to this node.
-        let demand = self.services.demand(path, VideoSet::NONE, self.info.clone()).await.ok()?;
-        let handle =
-            self.services.fabric.register(path.clone(), self.info.clone(), ReaderRole::Internal, VideoSet::NONE);
-        Some(self.read_data(Arc::new(handle.await.ok()?), waker).ok()?.keeping(demand))
+    /// The same for a viewer that is counted already. It gets a subscription each time that the path has a new stream.
+    pub fn follow_messages(&self, waker: &Arc<WorkerWaker>) -> mpsc::Receiver<Subscription> {
+        let follower = MessageFollower {
+            fabric: self.services.fabric.clone(),
+            config: self.services.config.clone(),
+            path: self.permit.path.clone(),
+            waker: waker.clone(),
+        };
+        follower.start()
     }
 
     /// Gives a subscription to any rendition the messages of the requested path.
-    pub async fn with_messages(&self, subscription: Subscription, waker: &Arc<WorkerWaker>) -> Subscription {
+    pub fn with_messages(&self, subscription: Subscription, waker: &Arc<WorkerWaker>) -> Subscription {
         let read = subscription.stream().path();
         let is_copy = read.split_transcoded().is_some_and(|(original, _)| original == self.permit.path);
         if *read == self.permit.path || is_copy {
@@ -86,20 +89,12 @@ impl Viewer<'_> {
         if self.services.config.load().data_names(&self.permit.path).is_empty() {
             return subscription;
         }
-        match Box::pin(self.subscribe_beside(waker)).await {
-            Some(messages) => subscription.with_messages_of(messages),
-            None => subscription,
-        }
+        subscription.with_messages_of(self.follow_messages(waker))
     }
 
     /// The forms in which it gets them, if its protocol is not made for them.
     pub fn data_forms(&self) -> DataForms {
         DataForms::new(self.services.config.load().data_names(&self.permit.path), &self.permit.query)
-    }
-
-    fn read_data(&self, handle: Arc<ReaderHandle>, waker: &Arc<WorkerWaker>) -> Result<Subscription, SubscribeError> {
-        let join = Join { from: Start::NewestGroup, times: Times::True, pace: None };
-        Ok(self.services.fabric.subscribe_to(handle, VideoSet::NONE, join, waker)?.with_messages())
     }
 
     /// Applies [`choose::fixed`], and opens the paths on which that depends. `None` is the requested path itself.

@@ -7,9 +7,10 @@ use serde_json::json;
 use weft_tests::browser::{finish_script, script};
 use weft_tests::cluster::{Cluster, Setup};
 use weft_tests::deadline::Deadline;
-use weft_tests::{namespace, tools};
+use weft_tests::{namespace, tools, wait};
 
 use super::embedded::Programme;
+use super::renditions::publish;
 use super::{Drone, setup};
 use crate::recording::playback_address;
 
@@ -52,6 +53,28 @@ fn messages_meet_their_frames_in_browser() {
         finish_script(command, 260);
         let rules = tools::run(Command::new("nft").arg("list ruleset"));
         assert!(rules.contains("counter packets") && !rules.contains("packets 0 "), "nothing was lost: {rules}");
+    });
+}
+
+#[test]
+fn messages_outlast_reconnects_in_browser() {
+    let _limit = Deadline::seconds(200);
+    let cluster = Cluster::with(&["a", "b"].map(|name| setup(name, "")));
+    let rtsp = cluster.nodes[0].rtsp_address();
+    let mut command = script("data-reconnects.mjs");
+    let addresses = [cluster.nodes[1].hls_address(), cluster.nodes[0].api_address()];
+    command.args(addresses.map(|address| format!("http://{address}")));
+    command.arg(tools::target().join("screenshots"));
+    std::thread::scope(|scope| {
+        let browser = scope.spawn(|| finish_script(command, 180));
+        // The script asks for each reconnect by ending the encoder's session.
+        let mut encoder = publish(rtsp, "cam", "128x64");
+        wait::until("the end of the script", 190, || {
+            if encoder.ended().is_some() {
+                encoder = publish(rtsp, "cam", "128x64");
+            }
+            browser.is_finished().then_some(())
+        });
     });
 }
 

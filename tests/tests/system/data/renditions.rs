@@ -1,18 +1,19 @@
 //! A reader of any rendition gets the messages of the path that it requested.
 
 use std::net::SocketAddr;
+use std::process::Command;
 
 use serde_json::{Value, json};
-use weft_tests::cluster::Cluster;
+use weft_tests::cluster::{Cluster, Setup};
 use weft_tests::deadline::Deadline;
 use weft_tests::process::Process;
-use weft_tests::{http, srt, wait};
+use weft_tests::{http, srt, tools, wait};
 
-use super::{NUMBERED_BARS, boxes, curl, media_playlist, numbers, post, setup};
+use super::{NUMBERED_BARS, USERS, boxes, curl, media_playlist, numbers, post, setup};
 
 const MESSAGES: u64 = 30;
 
-fn publish(rtsp: SocketAddr, path: &str, size: &str) -> Process {
+pub(super) fn publish(rtsp: SocketAddr, path: &str, size: &str) -> Process {
     let codec = "-c:v libx264 -preset ultrafast -tune zerolatency -pix_fmt yuv420p -g 10";
     let words =
         format!("-re -f lavfi -i {NUMBERED_BARS} -s {size} {codec} -f rtsp -rtsp_transport tcp rtsp://{rtsp}/{path}");
@@ -87,11 +88,46 @@ fn assert_all_get_the_messages(keys: &str, playlists: &[(&'static str, &'static 
             is_whole(&reader.bytes)
         });
     }
+    let mut probe = Command::new(tools::ffprobe());
+    probe.args("-v error -select_streams v -read_intervals %+#20 -show_entries frame=width -of csv=p=0".split(' '));
+    let widths = tools::run(probe.arg(format!("http://{hls}/cam/index.m3u8?rendition=low")));
+    assert!(widths.starts_with("128"), "{widths}");
 }
 
 #[test]
 fn sub_stream_has_the_messages() {
-    assert_all_get_the_messages("renditions: [{name: low, path: sub}]", &[("", "track1"), ("", "path")]);
+    let playlists = [("", "track1"), ("", "path"), ("?rendition=low", "path")];
+    assert_all_get_the_messages("renditions: [{name: low, path: sub}]", &playlists);
+}
+
+#[test]
+fn sub_stream_gets_messages_once_the_path_is_live() {
+    let _limit = Deadline::seconds(120);
+    let folder = tempfile::tempdir().unwrap();
+    let setup = |name| {
+        let keys = "data: [boxes], renditions: [{name: low, path: sub}], readerHold: 0s";
+        Setup::new(name).with_all_protocols().with(USERS).with_path("cam", keys).with_path("sub", "maxReaders: 0")
+    };
+    let cluster = Cluster::with(&["a", "b"].map(setup));
+    let rtsp = cluster.nodes[0].rtsp_address();
+    let _sub = publish(rtsp, "sub", "128x64");
+    cluster.wait_readable("sub");
+    let output = folder.path().join("stream.mp4");
+    let mut command = curl(&format!("http://{}/cam/stream.mp4", cluster.nodes[1].hls_address()));
+    command.arg("--output").arg(&output);
+    let _client = Process::start("curl", command);
+    wait::until("the sub stream", 30, || output.metadata().ok().filter(|it| it.len() > 1_000));
+
+    for show in 0..2 {
+        let publisher = publish(rtsp, "cam", "128x64");
+        cluster.wait("the first post", |cluster| post(cluster.nodes[0].hls_address(), &boxes(show)).status == 204);
+        let found = wait::until("its message", 30, || {
+            Some(numbers(&messages_in(&std::fs::read(&output).unwrap()))).filter(|found| found.contains(&show))
+        });
+        assert_eq!(found, Vec::from_iter(0..=show));
+        drop(publisher);
+        cluster.wait_owner("cam", None);
+    }
 }
 
 #[test]
