@@ -132,15 +132,23 @@ class Scene:
         self.clock.wait_until(end)
         self.detector.stop()
         if self.event in FAILURES:
-            # The owner accepts a post by itself, since that must work without a quorum.
-            # What it has not relayed is lost with it.
-            for post in self.detector.posts:
-                is_in_transit = post.answered > disturbed - self.delay / 1000 - RELAY_SECONDS
-                if post.node is self.owner and post.status == messages.ACCEPTED and is_in_transit:
-                    post.status = messages.UNCONFIRMED[-1]
+            self._exempt_posts_in_transit(disturbed)
         statuses = Counter(post.status for post in self.detector.posts)
         print(f"{self.event} at {disturbed:.3f} s; posts by status: {dict(sorted(statuses.items()))}", flush=True)
         return self.clock.now()
+
+    def _exempt_posts_in_transit(self, disturbed):
+        """Like its frames, the owner's last messages are lost if it fails before it has relayed them.
+
+        A deaf owner knows that only once it misses the heartbeats. From then on, it must accept no post.
+        """
+        own = [post for post in self.detector.posts if post.node is self.owner]
+        first = disturbed - self.delay / 1000 - RELAY_SECONDS
+        refusals = [post.answered for post in own if post.status != messages.ACCEPTED and post.answered > first]
+        noticed = min(refusals, default=first) + RELAY_SECONDS
+        for post in own:
+            if post.status == messages.ACCEPTED and first < post.answered < noticed:
+                post.status = messages.UNCONFIRMED[-1]
 
     def _check_recording(self, start, end, settled):
         faults = {}

@@ -53,10 +53,15 @@ def play_rtsp(client: RtspClient) -> int:
 
 def from_rtp(client: RtspClient, channel: int) -> Iterator[bytes]:
     text = b""
+    timestamp = None
     while True:
         number, data = client.read_packet()
         if number == channel:
             packet = RtpPacket.parse(data)
+            # ffmpeg stops copying a track whose timestamps go back.
+            step = 0 if timestamp is None else (packet.timestamp - timestamp) % 2**32
+            assert step < 2**31, "a late message has an earlier timestamp"
+            timestamp = packet.timestamp
             text += packet.payload
             if packet.marker:
                 yield text

@@ -73,7 +73,6 @@ pub(super) fn add_queries(backends: &ApiBackends, cluster: &Cluster, router: &mu
     backends.problems.add_queries(router);
     backends.recordings.add_queries(router);
     services.cameras.add_queries(router);
-    services.posts.add_queries(router, cluster, &services.fabric);
     services.snapshots.add_queries(router, &services.fabric);
     camera_news::add_queries(services, router);
     hooks::add_queries(&services.hooks, router);

@@ -34,11 +34,13 @@ pub(crate) async fn post(
     let body = body.map_err(|_| WebError::unlogged(StatusCode::PAYLOAD_TOO_LARGE, "a post may have at most 512 KB"))?;
     let body =
         str::from_utf8(&body).map_err(|_| WebError::unlogged(StatusCode::BAD_REQUEST, "the body must be UTF-8"))?;
-    match services.posts.post(&services.fabric, &permit.path, body).await {
+    match services.posts.post(&permit.path, body).await {
         Ok(()) => Ok(empty(StatusCode::NO_CONTENT, [])),
         Err(failure @ PostFailure::NoPublisher) => Err(WebError::unlogged(StatusCode::NOT_FOUND, failure)),
         Err(failure @ PostFailure::Invalid(_)) => Err(WebError::unlogged(StatusCode::BAD_REQUEST, failure)),
-        Err(failure @ PostFailure::Unconfirmed) => Err(WebError::unlogged(StatusCode::GATEWAY_TIMEOUT, failure)),
+        Err(failure @ (PostFailure::Unconfirmed | PostFailure::CutOff)) => {
+            Err(WebError::unlogged(StatusCode::GATEWAY_TIMEOUT, failure))
+        }
         Err(failure @ PostFailure::TooFast(_)) => Err(WebError {
             header: Some((RETRY_AFTER, "1")),
             ..WebError::unlogged(StatusCode::TOO_MANY_REQUESTS, failure)

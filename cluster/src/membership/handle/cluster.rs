@@ -18,7 +18,7 @@ use crate::membership::status::MemberStatus;
 use crate::membership::tasks::level::LevelError;
 use crate::membership::transport::NodeTransport;
 use crate::mesh::{AddressBook, IncomingQuery, Mesh, PeerStatus};
-use crate::ownership::{Entry, EntryResponse, NodeId, PathScope, SourceRule};
+use crate::ownership::{Entry, EntryResponse, NodeId, PathScope, PublisherKind, SourceRule};
 use crate::query::QueryClient;
 use crate::raft::{ProposeError, SharedState};
 use crate::task::spawn_local;
@@ -81,6 +81,17 @@ impl Cluster {
     /// Whether this node started its cluster by itself, so that all others have joined an existing one.
     pub async fn is_sole_founder(&self) -> bool {
         self.ask(|member| async move { member.shared.inner.lock().remembered.is_empty() }).await == Some(true)
+    }
+
+    /// Whether another node would take a path over if it lost contact with this one.
+    pub fn has_successor(&self, path: &PathName) -> bool {
+        let rule = self.rules.of(path);
+        let state = self.state.read();
+        let Some(record) = state.paths().get(path) else { return false };
+        let is_pulled = record.owner.is_some_and(|owner| owner.kind == PublisherKind::Pulled);
+        let mut others = state.members().iter().map(|(node, _)| node).filter(|node| *node != self.id);
+        record.standby_among(|node| node != self.id).is_some()
+            || is_pulled && others.any(|node| rule.permits_path(&state, node, path))
     }
 
     /// Returns the paths that this node may use.

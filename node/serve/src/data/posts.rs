@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
+use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 use weft_base::query::{self, Caller, Callers, PeerQuery, QueryRouter};
 use weft_cluster::Fabric;
@@ -35,9 +36,12 @@ pub enum PostFailure {
     /// It cannot take them now.
     #[error("{0}")]
     TooFast(String),
-    /// Only in this case may the messages have been delivered.
+    /// The owner has not responded, so the messages may have been delivered.
     #[error("the node that has the path's publisher has not confirmed the messages")]
     Unconfirmed,
+    /// The messages are in the stream of an owner that may have been replaced.
+    #[error("the path's node is cut off from its cluster: its readers get the messages, but those elsewhere may not")]
+    CutOff,
 }
 
 /// A post from another node.
@@ -59,56 +63,75 @@ impl PeerQuery for PostData {
 
 /// The way to the owners of paths.
 #[derive(Default)]
-pub struct DataPosts(OnceLock<Cluster>);
+pub struct DataPosts(OnceLock<Arc<PostRouter>>);
+
+struct PostRouter {
+    cluster: Cluster,
+    fabric: Fabric,
+    /// Whether this node is cut off from a majority of the voters.
+    isolation: watch::Receiver<bool>,
+    open_posts: Mutex<OpenPosts>,
+}
 
 impl DataPosts {
     /// Connects to the other nodes, and takes their posts.
-    pub fn add_queries(&self, router: &mut QueryRouter, cluster: &Cluster, fabric: &Fabric) {
-        self.0.get_or_init(|| cluster.clone());
-        let state = Arc::new((fabric.clone(), Mutex::new(OpenPosts::default())));
-        router.add(&state, async |state, _, PostData { path, piece }| {
-            let (fabric, open) = &*state;
-            let body = match open.lock().add(piece, Instant::now()) {
+    pub fn add_queries(
+        &self,
+        queries: &mut QueryRouter,
+        cluster: Cluster,
+        fabric: Fabric,
+        isolation: watch::Receiver<bool>,
+    ) {
+        let router =
+            self.0.get_or_init(|| Arc::new(PostRouter { cluster, fabric, isolation, open_posts: Mutex::default() }));
+        queries.add(router, async |router, _, PostData { path, piece }| {
+            let body = match router.open_posts.lock().add(piece, Instant::now()) {
                 Assembly::Whole(body) => body,
                 Assembly::Incomplete => return Some(Ok(())),
                 Assembly::Refused => return Some(Err(PostFailure::TooFast("too many large posts at once".to_owned()))),
             };
             let post = MessageJson::parse_post(&body).ok()?;
-            Some(fabric.post(&PathName::new(&path).ok()?, &post).map_err(PostFailure::from))
+            Some(router.post_here(&PathName::new(&path).ok()?, &post))
         });
     }
 
     /// Delivers all messages of a body, or none.
-    pub async fn post(&self, fabric: &Fabric, path: &PathName, body: &str) -> Result<(), PostFailure> {
+    pub async fn post(&self, path: &PathName, body: &str) -> Result<(), PostFailure> {
         let post = MessageJson::parse_post(body).map_err(PostFailure::Invalid)?;
+        let router = self.0.get().ok_or(PostFailure::NoPublisher)?;
         let deadline = Instant::now() + HANDOVER_WAIT;
         loop {
-            let result = self.attempt(fabric, path, (body, &post)).await;
-            if result != Err(PostFailure::NoPublisher) || fabric.owner(path).is_none() || Instant::now() >= deadline {
+            let result = router.attempt(path, body, &post).await;
+            let is_changing_hands = result == Err(PostFailure::NoPublisher) && router.fabric.owner(path).is_some();
+            if !is_changing_hands || Instant::now() >= deadline {
                 return result;
             }
             sleep(HANDOVER_POLL_INTERVAL).await;
         }
     }
+}
 
-    async fn attempt(
-        &self,
-        fabric: &Fabric,
-        path: &PathName,
-        (body, post): (&str, &[PostedMessage]),
-    ) -> Result<(), PostFailure> {
-        let owner = fabric.owner(path).zip(self.0.get()).filter(|(owner, cluster)| *owner != cluster.id());
+impl PostRouter {
+    async fn attempt(&self, path: &PathName, body: &str, post: &[PostedMessage]) -> Result<(), PostFailure> {
         // Without a quorum, this node may have a publisher of which the cluster knows nothing.
-        match (fabric.post(path, post), owner) {
-            (Err(PostError::NoPublisher), Some((owner, cluster))) => {
-                for piece in pieces::split(body) {
-                    let query = PostData { path: path.to_string(), piece };
-                    query::ask(cluster, owner, &query, OWNER_TIMEOUT).await.map_err(|_| PostFailure::Unconfirmed)??;
-                }
-                Ok(())
-            }
-            (result, _) => Ok(result?),
+        let result = self.post_here(path, post);
+        let other_owner = self.fabric.owner(path).filter(|owner| *owner != self.cluster.id());
+        let (Err(PostFailure::NoPublisher), Some(owner)) = (&result, other_owner) else { return result };
+        for piece in pieces::split(body) {
+            let query = PostData { path: path.to_string(), piece };
+            query::ask(&self.cluster, owner, &query, OWNER_TIMEOUT).await.map_err(|_| PostFailure::Unconfirmed)??;
         }
+        Ok(())
+    }
+
+    fn post_here(&self, path: &PathName, post: &[PostedMessage]) -> Result<(), PostFailure> {
+        self.fabric.post(path, post)?;
+        // This node cannot tell whether the others are down, or have moved the path and its readers. So it serves
+        // the readers that it has, but promises nothing.
+        if *self.isolation.borrow() && self.cluster.has_successor(path) {
+            return Err(PostFailure::CutOff);
+        }
+        Ok(())
     }
 }
 

@@ -96,6 +96,7 @@ impl AdminParts {
         self.acme.state().add_queries(&mut queries);
         media.moves.add_queries(&mut queries);
         key_holders::add_queries(&config.data_dir, &mut queries);
+        services.posts.add_queries(&mut queries, cluster.clone(), services.fabric.clone(), joined.host.isolation());
         peer_queries::add_queries(&backends, cluster, &mut queries);
         queries.serve(cluster);
 

@@ -149,6 +149,23 @@ fn long_posts_need_no_quorum() {
 }
 
 #[test]
+fn long_replaced_owner_confirms_no_post() {
+    let _limit = Deadline::seconds(120);
+    let cameras = Cameras::start();
+    let source = format!("source: '{}'", cameras.url("door"));
+    let cluster = Cluster::with_real_timers(&["a", "b", "c"].map(|name| setup(name, &source)));
+    let first = cluster.wait_owned("cam");
+    cluster.wait_readable("cam");
+    post_all(&cluster, &[first], 0..1);
+
+    let fault = json!({"peer": "*", "partition": true, "durationSeconds": 120});
+    assert_eq!(cluster.nodes[first].send("POST", "/cluster/faults", &fault).status, 200);
+    let other = cluster.nodes[(first + 1) % 3].hls_address();
+    cluster.wait("the takeover", |_| post(other, &boxes(1)).status == 204);
+    cluster.wait("an error from the old owner", |_| post(cluster.nodes[first].hls_address(), &boxes(2)).status == 504);
+}
+
+#[test]
 fn long_key_is_refused_beside_the_last_release() {
     let old = tools::last_release();
     let _limit = Deadline::seconds(120);
