@@ -13,6 +13,7 @@ use weft_proto::time::Now;
 
 use super::entry::Entry;
 use super::history::{BacklogHold, Bookmark, Bookmarks, History, HoldingBookmarks};
+use super::message_notes::MessageNotes;
 
 /// Entries this young are kept with any [`History`], so that a joining reader can see the order of some frames.
 const HISTORY_MIN: Duration = Duration::from_millis(500);
@@ -93,8 +94,7 @@ pub struct Log {
     live_micros: i64,
     expected: Option<ExpectedLiveEdge>,
     newest_frame: Option<NewestFrame>,
-    /// The index of the first message of timed data, even if that has been trimmed.
-    pub(super) first_message: Option<u64>,
+    pub(super) messages: MessageNotes,
 }
 
 /// The parent's live edge, while the entries before it are still in transit.
@@ -151,7 +151,7 @@ impl Log {
             live_micros: i64::MIN,
             expected: None,
             newest_frame: None,
-            first_message: None,
+            messages: MessageNotes::new(),
         }
     }
 
@@ -241,7 +241,7 @@ impl Log {
             self.newest_frame = Some(NewestFrame { index: self.head(), dts_micros: entry.dts_micros, next_due });
         }
         if entry.unit.is_message() {
-            self.first_message = self.first_message.or(Some(self.head()));
+            self.messages.add(self.head(), &entry);
         }
         self.live_micros = self.live_micros.max(entry.dts_micros);
         self.bytes += weight;

@@ -14,6 +14,7 @@ mod history;
 mod history_budget;
 mod lead;
 mod log;
+mod message_notes;
 mod messages;
 mod omitted;
 mod posting;

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use weft_proto::media::{StampedMessage, TimedMessage};
+use weft_proto::media::{PlacedMessage, StampedMessage, TimedMessage};
 use weft_proto::time::Now;
 
 use super::messages::{MessageRate, PostError, PostedMessage};
@@ -56,7 +56,12 @@ impl Stream {
 
     /// The index of the first message that the log has ever had.
     pub(crate) fn first_message(&self) -> Option<u64> {
-        self.log.read().first_message
+        self.log.read().messages.first_index
+    }
+
+    /// The recent messages that still concern a new reader, even if the log no longer has them. Oldest first.
+    pub fn lasting_messages(&self) -> Vec<PlacedMessage> {
+        self.log.read().messages.lasting.iter().cloned().collect()
     }
 
     /// The caller holds the writer, so that positions stay in order.

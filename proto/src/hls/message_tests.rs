@@ -23,6 +23,14 @@ struct Sent {
     content: MessageContent,
 }
 
+impl Sent {
+    fn placed(&self) -> PlacedMessage {
+        let micros = self.describes * SECOND;
+        let date = WallClock::from_unix_micros(ZERO_MICROS + micros);
+        PlacedMessage { message: TimedMessage { date, content: self.content.clone() }, micros }
+    }
+}
+
 fn cue(arrives: i64, describes: i64, event: u32, break_seconds: Option<u64>) -> Sent {
     let (_, content) = Splice::message(insert_section(event, Some(1), break_seconds)).unwrap();
     Sent { arrives, describes, content }
@@ -32,7 +40,8 @@ fn cue(arrives: i64, describes: i64, event: u32, break_seconds: Option<u64>) -> 
 fn run(variant: Variant, rendition: Rendition, seconds: i64, sent: &[Sent], mut each: impl FnMut(&Window)) -> Window {
     let mut segmenter = Segmenter::new(variant, vec![rendition], 1 << 20);
     segmenter.set_message_streams(MessageStreams { scte35: true, id3: false });
-    let mut window = Window::new(LIMITS, 1);
+    let earlier = Vec::from_iter(sent.iter().filter(|it| it.arrives < 0).map(Sent::placed));
+    let mut window = Window::new(LIMITS, 1).with_earlier_messages(&earlier);
     for TestEntry { unit, dts_micros, mut marks, tracks } in log(seconds, 1_000, 1) {
         if let Some(segment) = marks.as_mut().and_then(|marks| marks.segment.as_mut()) {
             segment.zero = Zero::new(WallClock::from_unix_micros(ZERO_MICROS));
@@ -40,14 +49,9 @@ fn run(variant: Variant, rendition: Rendition, seconds: i64, sent: &[Sent], mut 
         let mut events = Vec::new();
         let input = SegmenterInput { epoch: Epoch(1), unit: &unit, dts_micros, marks, tracks: &tracks };
         segmenter.push(&input, &mut events);
-        for Sent { describes, content, .. } in
-            sent.iter().filter(|it| marks.is_some() && it.arrives * SECOND == dts_micros)
-        {
-            let micros = describes * SECOND;
-            let message =
-                TimedMessage { date: WallClock::from_unix_micros(ZERO_MICROS + micros), content: content.clone() };
-            let unit = message.to_unit(dts_micros, false);
-            let message = SegmentMessage { placed: PlacedMessage { message, micros }, event_boxes: Bytes::new() };
+        for placed in sent.iter().filter(|it| marks.is_some() && it.arrives * SECOND == dts_micros).map(Sent::placed) {
+            let unit = placed.message.to_unit(dts_micros, false);
+            let message = SegmentMessage { placed, event_boxes: Bytes::new() };
             segmenter.push_message(&SegmenterInput { unit: &unit, marks: None, ..input }, message, &mut events);
         }
         if !events.is_empty() {
@@ -94,6 +98,20 @@ fn break_without_an_end_leaves_after_its_duration() {
         date_ranges(&write(&window, &[Rendition::Main], Variant::Fmp4, false)).len()
     };
     assert_eq!([listed(43), listed(44)], [1, 0]);
+}
+
+#[test]
+fn first_playlist_has_only_running_breaks() {
+    let expired = cue(-200, -200, 1, Some(30));
+    let ended_early = cue(-100, -100, 2, Some(600));
+    let its_end = cue(-60, -60, 2, None);
+    let running = cue(-20, -20, 3, Some(60));
+    let sent = [expired, ended_early, its_end, running];
+    let mut window = run(Variant::Fmp4, Rendition::Main, 5, &sent, |_| {});
+    // A group's member may begin with a later segment.
+    assert!(window.start_at_first(|segment| segment.mark.number == 2));
+    let tags = date_ranges(&write(&window, &[Rendition::Main], Variant::Fmp4, false));
+    assert!(matches!(&tags[..], [tag] if tag.starts_with("ID=\"3-")), "{tags:?}");
 }
 
 #[test]

@@ -107,6 +107,11 @@ impl MessageContent {
         Self { name: name.to_owned(), duration: None, language: None, format, payload: payload.into() }
     }
 
+    /// Whether it changes the state of the programme, so that a reader who starts long after it must still know it.
+    pub fn is_lasting(&self) -> bool {
+        self.name == names::SCTE35
+    }
+
     /// Describes the first field that is out of bounds, if there is one.
     pub fn mistake(&self) -> Option<&'static str> {
         if !is_message_name(&self.name) {

@@ -94,7 +94,7 @@ impl Muxer {
         let settling = before.is_some();
         let window = match before {
             Some(before) => Window::after(config.window, renditions.len(), before),
-            None => Window::new(config.window, renditions.len()),
+            None => Window::new(config.window, renditions.len()).with_earlier_messages(&stream.lasting_messages()),
         };
         let playlists = renditions.iter().map(|_| Default::default()).collect();
         let this = Arc::new(Self {

@@ -28,6 +28,18 @@ pub struct SpliceCue {
     pub date: WallClock,
 }
 
+impl SpliceCue {
+    /// Returns `None` for any other message.
+    pub fn of(PlacedMessage { message, micros }: &PlacedMessage) -> Option<Self> {
+        let content = &message.content;
+        (content.name == names::SCTE35).then(|| Self {
+            section: content.payload.clone(),
+            micros: *micros,
+            date: message.date,
+        })
+    }
+}
+
 impl Segmenter {
     /// Sets the streams for timed data that the next segments of MPEG-TS have.
     pub const fn set_message_streams(&mut self, streams: MessageStreams) {
@@ -51,10 +63,7 @@ impl Segmenter {
         let Some(open) = self.open.as_mut().filter(|open| open.epoch == piece.epoch && !open.broken) else { return };
         let PlacedMessage { message, micros } = placed;
         let content = &message.content;
-        if content.name == names::SCTE35 {
-            let section = content.payload.clone();
-            out.push(SegmenterEvent::Splice(SpliceCue { section, micros: *micros, date: message.date }));
-        }
+        out.extend(SpliceCue::of(placed).map(SegmenterEvent::Splice));
         match (self.variant, &self.renditions[..]) {
             (_, [Rendition::Captions]) => {
                 if content.name == names::CAPTIONS {

@@ -3,12 +3,34 @@
 use super::super::date_range::DateRange;
 use super::super::segmenter::SpliceCue;
 use super::{Segment, Window};
+use crate::media::PlacedMessage;
 use crate::time::WallClock;
 
 /// The most tags of one segment, and the most that outlast theirs. Further cues are only in the segments themselves.
 const DATE_RANGES_MAX: usize = 16;
 
 impl Window {
+    /// Makes the first segment list the breaks that these messages began, if they have not ended by then.
+    #[must_use]
+    pub fn with_earlier_messages(self, messages: &[PlacedMessage]) -> Self {
+        Self { earlier_cues: messages.iter().filter_map(SpliceCue::of).collect(), ..self }
+    }
+
+    /// Gives the segment that has just begun the tags of the earlier cues.
+    pub(super) fn resume_breaks(&mut self) {
+        let Some(first) = self.segments.back_mut() else { return };
+        let mut ranges = Vec::new();
+        for cue in std::mem::take(&mut self.earlier_cues) {
+            let date = first.date_at(cue.micros).unwrap_or(cue.date);
+            let range = DateRange::new(&cue.section, date, &Vec::from_iter(&ranges));
+            ranges.extend(range);
+        }
+        let all = Vec::from_iter(&ranges);
+        let Some(start) = first.date_at(first.start_micros) else { return };
+        let running = ranges.iter().filter(|range| range.lasts_beyond(start, &all));
+        first.date_ranges.extend(running.take(DATE_RANGES_MAX).cloned());
+    }
+
     /// Returns the tags of earlier segments that still concern this one or a later one.
     pub(in crate::hls) fn date_ranges_before(&self, segment: &Segment) -> Vec<&DateRange> {
         let earlier = self.segments.iter().take_while(|earlier| earlier.mark.number < segment.mark.number);
@@ -38,6 +60,12 @@ impl Window {
             self.segments[1].date_ranges.splice(..0, inherited);
         }
         self.segments.pop_front()
+    }
+
+    pub(super) fn drop_oldest(&mut self, count: usize) {
+        for _ in 0..count {
+            self.pop_oldest();
+        }
     }
 
     fn date_ranges(&self) -> Vec<&DateRange> {

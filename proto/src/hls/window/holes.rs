@@ -107,7 +107,7 @@ impl Window {
     /// Drops a segment that no peer has, and all earlier ones. Only valid before the first playlist is served.
     pub fn begin_behind(&mut self, number: u64) {
         if let Some(at) = self.position(number) {
-            self.segments.drain(..=at);
+            self.drop_oldest(at + 1);
         }
     }
 
@@ -119,7 +119,7 @@ impl Window {
         };
         if index > 0 {
             let unlisted = self.segments.len() - self.listed().len();
-            self.segments.drain(..unlisted + index);
+            self.drop_oldest(unlisted + index);
         }
         true
     }

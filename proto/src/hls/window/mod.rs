@@ -12,7 +12,7 @@ use bytes::Bytes;
 use self::segment::collect;
 pub use self::segment::{DiscontinuityCount, Part, PartBody, Segment};
 use super::file::{BlockingReload, FileKind, MediaFile, init_id};
-use super::segmenter::SegmenterEvent;
+use super::segmenter::{SegmenterEvent, SpliceCue};
 use crate::bitstream::Captions;
 use crate::media::SegmentMark;
 
@@ -89,6 +89,8 @@ pub struct Window {
     next_listed: u64,
     /// Whether a segment was held back at the last trim.
     holds_back: bool,
+    /// The cues from before the first segment, until that begins.
+    earlier_cues: Vec<SpliceCue>,
 }
 
 /// The state that a window passes to a node whose muxer starts later.
@@ -119,6 +121,7 @@ impl Window {
             first_listed: 0,
             next_listed: u64::MAX,
             holds_back: false,
+            earlier_cues: Vec::new(),
         }
     }
 
@@ -187,6 +190,7 @@ impl Window {
                 let inits = inits.into_iter().map(|init| init.map(|init| (init_id(&init), init))).collect();
                 let segment = Segment::empty(MediaFile::epoch_id(epoch), mark, start_micros);
                 self.segments.push_back(Segment { tracks: Some(tracks), inits, ..segment });
+                self.resume_breaks();
                 self.count_discontinuities_from(first_new);
                 self.trim();
             }

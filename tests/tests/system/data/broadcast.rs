@@ -3,6 +3,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::time::Duration;
 
 use serde_json::{Value, json};
 use weft_tests::cluster::{Cluster, Setup};
@@ -13,6 +14,7 @@ use weft_tests::process::Process;
 use weft_tests::server::Server;
 use weft_tests::{http, ports, rust_files, srt, tools, wait};
 
+use super::renditions::publish;
 use super::{EventReader, NUMBERED_BARS, RECORD, USERS, curl, post};
 use crate::recording::{playback_address, wait_spans};
 
@@ -175,6 +177,43 @@ fn posted_break_is_in_the_playlists_of_all_nodes() {
     let media = format!("/{}", index.lines().last().unwrap());
     wait::until("the tag in a replay", 20, || {
         http::get(playback, &media).unwrap().body.contains(&tags[0]).then_some(())
+    });
+}
+
+#[test]
+fn first_viewer_learns_of_a_running_break() {
+    let _limit = Deadline::seconds(90);
+    let keys = format!("{NAMES}, logKeep: 1s");
+    let cluster = Cluster::with(
+        &["a", "b"].map(|name| Setup::new(name).with_all_protocols().with(USERS).with_path("cam", &keys)),
+    );
+    let rtsp = cluster.nodes[0].rtsp_address();
+    let _publisher = publish(rtsp, "cam", "128x64");
+    let cue = json!({"name": "scte35", "base64": BREAK_BASE64});
+    cluster.wait("the cue", |cluster| post(cluster.nodes[0].hls_address(), &cue).status == 204);
+    // The cue has left the log when three further groups have passed.
+    tools::run(&mut srt::ffmpeg(&format!("-rtsp_transport tcp -i rtsp://{rtsp}/cam -frames:v 45 -c copy -f null -")));
+
+    let playlist = super::media_playlist(cluster.nodes[1].hls_address(), "cam", "main");
+    assert_eq!(playlist.matches(&format!("SCTE35-OUT={BREAK_HEX}")).count(), 1, "{playlist}");
+}
+
+#[test]
+fn forward_gets_a_name_that_is_added() {
+    let _limit = Deadline::seconds(90);
+    let port = ports::udp();
+    let receiver = Server::with_paths("", &format!("  cam: {{{NAMES}, source: 'udp+mpegts://127.0.0.1:{port}'}}\n"));
+    let keys = format!("forward: [{{dest: 'udp://127.0.0.1:{port}'}}]");
+    let cluster = Cluster::with(&[Setup::new("a").with_all_protocols().with(USERS).with_path("cam", &keys)]);
+    let node = &cluster.nodes[0];
+    let _publisher = publish(node.rtsp_address(), "cam", "128x64");
+    receiver.wait_ready("cam");
+    assert_eq!(node.send("PATCH", "/v3/config/paths/patch/cam", &json!({"data": ["scte35"]})).status, 200);
+
+    // The forward reconnects, and a cue that is posted before that is lost.
+    wait::polling(Duration::from_millis(200), "a cue at the destination", 30, || {
+        post(node.hls_address(), &json!({"name": "scte35", "base64": BREAK_BASE64}));
+        receiver.path("cam")?["data"].as_array()?.iter().find(|rate| rate["messages"].as_u64() > Some(0)).cloned()
     });
 }
 
