@@ -1,6 +1,6 @@
 //! Detects closed captions embedded in video (ANSI/CTA-708, carried per ATSC A/53 part 4). Does not decode them.
 
-use super::sei::{UserData, visit_user_data};
+use super::sei::{UserData, Wanted, visit_user_data};
 use crate::media::{Codec, Unit};
 
 /// The kinds of captions present in a frame.
@@ -21,7 +21,7 @@ impl Captions {
     /// Detects the captions in a video unit.
     pub fn of(codec: &Codec, unit: &Unit) -> Self {
         let mut found = Self::default();
-        visit_user_data(codec, unit, |item| match item {
+        visit_user_data(codec, unit, Wanted::Captions, |item| match item {
             UserData::Line21 { field: 0, .. } => found.first = true,
             UserData::Line21 { pair, .. } => found.second |= pair != PADDING,
             UserData::Digital => found.digital = true,

@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 
 use super::cea608::FieldDecoder;
-use super::sei::{UserData, visit_user_data};
+use super::sei::{UserData, Wanted, visit_user_data};
 use crate::limits::{MESSAGE_BYTES_MAX, SEI_MESSAGES_PER_FRAME_MAX};
 use crate::media::{Codec, Unit};
 use crate::time::WallClock;
@@ -95,7 +95,7 @@ impl EmbeddedExtractor {
 impl WaitingFrame {
     fn of(codec: &Codec, unit: &Unit, date: WallClock) -> Self {
         let mut frame = Self { pts: unit.pts, date, sei: Vec::new(), pairs: Vec::new() };
-        visit_user_data(codec, unit, |item| match item {
+        visit_user_data(codec, unit, Wanted::All, |item| match item {
             UserData::Line21 { field, pair } => frame.pairs.push((field, pair)),
             UserData::Unregistered { uuid, bytes } => {
                 if bytes.len() <= MESSAGE_BYTES_MAX && frame.sei.len() < SEI_MESSAGES_PER_FRAME_MAX {

@@ -23,8 +23,15 @@ pub(super) enum UserData<'a> {
     Unregistered { uuid: [u8; 16], bytes: &'a [u8] },
 }
 
+/// The kinds of user data that a visitor gets. The others are not copied.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Wanted {
+    Captions,
+    All,
+}
+
 /// Visits the user data of a video unit, in order.
-pub(super) fn visit_user_data(codec: &Codec, unit: &Unit, mut visit: impl FnMut(UserData<'_>)) {
+pub(super) fn visit_user_data(codec: &Codec, unit: &Unit, wanted: Wanted, mut visit: impl FnMut(UserData<'_>)) {
     for frame in unit.payload.frames() {
         let first = frame.get(0).unwrap_or_default();
         let header_bytes = match codec {
@@ -33,16 +40,17 @@ pub(super) fn visit_user_data(codec: &Codec, unit: &Unit, mut visit: impl FnMut(
             _ => continue,
         };
         let nal = frame.slices().concat();
-        visit_messages(nal.get(header_bytes..).unwrap_or_default(), &mut visit);
+        visit_messages(nal.get(header_bytes..).unwrap_or_default(), wanted, &mut visit);
     }
 }
 
 /// `body` is an SEI NAL unit without its header.
-fn visit_messages(body: &[u8], visit: &mut impl FnMut(UserData<'_>)) {
+fn visit_messages(body: &[u8], wanted: Wanted, visit: &mut impl FnMut(UserData<'_>)) {
     let mut bytes = RbspBytes::new(trimmed(body));
     while let (Some(kind), Some(size)) = (sei_number(&mut bytes), sei_number(&mut bytes)) {
         let message = bytes.by_ref().take(size);
-        if !matches!(kind, REGISTERED | UNREGISTERED) {
+        let is_wanted = kind == REGISTERED || kind == UNREGISTERED && wanted == Wanted::All;
+        if !is_wanted {
             message.for_each(drop);
             continue;
         }

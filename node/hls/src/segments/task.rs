@@ -12,7 +12,7 @@ use weft_cluster::Subscription;
 use weft_cluster::path::EndReason;
 use weft_cluster::stream::{DateQueue, Entry};
 use weft_cluster::task::spawn_local;
-use weft_proto::hls::{SegmentMessage, Segmenter, SegmenterEvent, SegmenterInput};
+use weft_proto::hls::{SegmentMessage, Segmenter, SegmenterEvent, SegmenterInput, Variant};
 use weft_proto::media::marks::Zero;
 use weft_proto::media::{DateState, Marks};
 use weft_proto::ts::MessageStreams;
@@ -77,8 +77,10 @@ pub(super) async fn run(
     let begun = clock.now();
     let (why, rests) = loop {
         let uses_capture_time = muxers.uses_capture_time(muxer.path());
-        let streams = MessageStreams::of_names(muxers.services.config.load().data_names(muxer.path()));
-        pipeline.segmenter.set_message_streams(streams);
+        if config.variant == Variant::Mpegts {
+            let streams = MessageStreams::of_names(muxers.services.config.load().data_names(muxer.path()));
+            pipeline.segmenter.set_message_streams(streams);
+        }
         feed(&muxer, &mut subscription, &mut pipeline, uses_capture_time).await;
         if muxer.is_settling() && clock.now().since(begun) > SETTLE_TIMEOUT {
             muxer.settle();
