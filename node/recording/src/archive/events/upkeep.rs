@@ -28,14 +28,14 @@ const EXPIRE_EVERY: Duration = Duration::from_hours(24);
 
 const QUERY_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// A response ends with the name at which it has this many days, and then has about 500 KB.
+/// A response ends with the name at which it has this many days, and then has about 600 KB.
 const DAYS_PER_RESPONSE: usize = 20_000;
 
-/// Lists the number of events of each day, for some of the names after this one. The response is empty at the end.
+/// Lists the digest of the events of each day, for some of the names after this one. The response is empty at the end.
 #[derive(Serialize, Deserialize)]
 pub(super) struct EventDays(Option<String>);
 
-type NamedDays = Vec<(String, Vec<(i64, usize)>)>;
+type NamedDays = Vec<(String, Vec<(i64, u64)>)>;
 
 impl PeerQuery for EventDays {
     const NAME: &str = "eventDays";
@@ -45,8 +45,8 @@ impl PeerQuery for EventDays {
 
 struct EventUpkeep {
     archive: Archive,
-    /// The number of events that a node had for a name and day when they were fetched.
-    fetched: HashMap<(NodeId, PathName, i64), usize>,
+    /// The digest that a node had for a name and day when its events were fetched.
+    fetched: HashMap<(NodeId, PathName, i64), u64>,
     /// The days that this node has removed. Another may not have done so yet.
     expired: HashSet<(PathName, i64)>,
 }
@@ -74,9 +74,11 @@ impl Archive {
         self.in_store(move |store| {
             let mut listed = NamedDays::new();
             let mut total = 0;
-            for (name, days) in store.counts().range((after, Bound::Unbounded)) {
-                listed.push((name.to_string(), days.iter().map(|(day, count)| (*day, *count)).collect()));
-                total += days.len();
+            let names = Vec::from_iter(store.counts().range((after, Bound::Unbounded)).map(|(name, _)| name.clone()));
+            for name in names {
+                let digests = store.digests(&name)?;
+                total += digests.len();
+                listed.push((name.to_string(), digests.into_iter().collect()));
                 if total >= DAYS_PER_RESPONSE {
                     break;
                 }
@@ -115,13 +117,12 @@ impl EventUpkeep {
             for (name, days) in listed {
                 let Ok(name) = PathName::new(&name) else { continue };
                 let wanted = name.clone();
-                let own = self.archive.in_store(move |store| Ok(store.counts().get(&wanted).cloned())).await?;
-                let own = own.unwrap_or_default();
-                for (day, count) in days.into_iter().filter(|(day, count)| own.get(day) != Some(count)) {
+                let own = self.archive.in_store(move |store| store.digests(&wanted)).await?;
+                for (day, digest) in days.into_iter().filter(|(day, digest)| own.get(day) != Some(digest)) {
                     let key = (node, name.clone(), day);
-                    if self.fetched.get(&key) != Some(&count) && !self.expired.contains(&(name.clone(), day)) {
+                    if self.fetched.get(&key) != Some(&digest) && !self.expired.contains(&(name.clone(), day)) {
                         self.fetch_day(node, &name, day).await?;
-                        self.fetched.insert(key, count);
+                        self.fetched.insert(key, digest);
                     }
                 }
             }

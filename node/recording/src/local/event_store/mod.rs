@@ -89,6 +89,19 @@ impl EventStore {
         Ok(())
     }
 
+    /// Returns a number for each day, which is the same on two nodes if they have the same events.
+    pub(crate) fn digests(&self, name: &PathName) -> io::Result<BTreeMap<i64, u64>> {
+        let Some(folder) = self.folder(name) else { return Ok(BTreeMap::new()) };
+        let days = self.counts().get(name).cloned().unwrap_or_default();
+        let digest = |day| {
+            let index = DayFiles::new(&folder, day).read_index()?;
+            // Ids are random, and a sum does not depend on the order in which the events arrived.
+            let ids = records_in(&index).iter().map(|record| position_of(record).id.as_u64_pair().1);
+            Ok((day, ids.fold(0, u64::wrapping_add)))
+        };
+        days.into_keys().map(digest).collect()
+    }
+
     pub(crate) fn counts(&self) -> MappedMutexGuard<'_, EventCounts> {
         MutexGuard::map(self.counts.lock(), |counts| counts.get_or_insert_with(|| self.load_counts()))
     }

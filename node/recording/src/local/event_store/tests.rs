@@ -99,3 +99,16 @@ fn full_day_refuses_only_new_events() {
     let later = [event(2, "person"), first.with_clip(1..9), event(day_dates(1).start, "person")];
     assert_eq!(later.map(|event| store.add(&cam(), &event).unwrap()), [false, true, true]);
 }
+
+#[test]
+fn digests_tell_equally_many_events_apart() {
+    let folders = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    let [one, other] = folders.each_ref().map(open);
+    let events = [event(1, "car"), event(2, "car")];
+    one.add(&cam(), &events[0]).unwrap();
+    other.add(&cam(), &events[1]).unwrap();
+    assert_ne!(one.digests(&cam()).unwrap(), other.digests(&cam()).unwrap());
+    one.add_missing(&cam(), 0, &events).unwrap();
+    other.add_missing(&cam(), 0, &events).unwrap();
+    assert_eq!(one.digests(&cam()).unwrap(), other.digests(&cam()).unwrap());
+}
