@@ -70,10 +70,10 @@ pub(super) struct MessageGate {
     publisher: Allowance,
 }
 
-/// It holds one second's worth.
+/// A leaky bucket that holds one second's worth of traffic.
 #[derive(Debug, Default)]
 struct Allowance {
-    /// What it has yet to make up for, and when that was.
+    /// The recent traffic that still counts against the limit, and when that was computed.
     used: Traffic,
     used_at: Now,
 }

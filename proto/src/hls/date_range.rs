@@ -37,10 +37,14 @@ impl DateRange {
         if earlier.iter().any(|it| Splice::is_repetition((it.fingerprint, it.date), (splice.fingerprint, date))) {
             return None;
         }
+        let event = match splice.role {
+            SpliceRole::Out | SpliceRole::In => splice.event_id.unwrap_or(splice.fingerprint),
+            // A cancellation has the event of its break, but must not have its id.
+            SpliceRole::Other => splice.fingerprint,
+        };
         let mut range = Self {
             role: splice.role,
-            // A cancellation has the event of its break, but must not have its id.
-            event: splice.event_id.filter(|_| splice.role != SpliceRole::Other).unwrap_or(splice.fingerprint),
+            event,
             fingerprint: splice.fingerprint,
             date,
             start: date,
@@ -90,7 +94,9 @@ impl DateRange {
         let mut line = format!("#EXT-X-DATERANGE:ID=\"{}-{}\",START-DATE=\"{start}\"", self.event, self.start / 1_000);
         if self.date != self.start {
             line += &format!(",DURATION={}", Seconds(self.date.saturating_sub(self.start)));
-        } else if let Some(planned) = self.planned_micros.filter(|_| self.role != SpliceRole::In) {
+        } else if let Some(planned) = self.planned_micros
+            && self.role != SpliceRole::In
+        {
             line += &format!(",PLANNED-DURATION={}", Seconds(planned));
         }
         let attribute = match self.role {

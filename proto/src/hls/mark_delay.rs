@@ -36,7 +36,7 @@ pub(super) struct DelayedUnit {
     tracks: Tracks,
     pub(super) publication: u32,
     pub(super) is_omitted: bool,
-    /// What the unit holds, if it is timed data.
+    /// The message, if the unit is timed data.
     pub(super) message: Option<Box<SegmentMessage>>,
     /// For each playlist that this mark waits for, the fewest frames that have yet to overtake it.
     awaited: SmallVec<Option<u8>, 4>,

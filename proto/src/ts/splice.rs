@@ -31,7 +31,7 @@ const BANDWIDTH_RESERVATION: u8 = 7;
 /// Encoders send a cue several times. The same command for times this close, in microseconds, is a repetition.
 const REPETITION_MICROS: u64 = 1_000_000;
 
-/// What a section says.
+/// The parsed content of a section.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Splice {
     /// Its meaning for a break.

@@ -49,7 +49,7 @@ struct EventQuery {
     data: Option<String>,
 }
 
-/// What has happened, and when.
+/// The label and the date of an event.
 #[derive(Deserialize, ToSchema)]
 struct EventLabelBody {
     /// The word by which the event is searched: up to 64 bytes, without commas.

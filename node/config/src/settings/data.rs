@@ -18,6 +18,11 @@ impl Config {
         self.path(original.as_ref().unwrap_or(path)).map_or(&[], |(_, path)| &path.data_names)
     }
 
+    /// Whether they include this one.
+    pub fn carries_data(&self, path: &PathName, name: &str) -> bool {
+        self.data_names(path).iter().any(|listed| listed == name)
+    }
+
     /// Whether a path or a permission concerns timed data, which nodes of 0.5.0 do not know.
     pub fn uses_data(&self) -> bool {
         let mut rules = self.auth.users().iter().map(|user| &user.rule).chain(&self.auth.anonymous);

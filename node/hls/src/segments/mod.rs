@@ -233,7 +233,7 @@ impl Muxers {
 
     /// Whether a path carries captions, and so has a rendition for them.
     pub(crate) fn has_captions(&self, path: &PathName) -> bool {
-        self.services.config.load().data_names(path).iter().any(|name| name == names::CAPTIONS)
+        self.services.config.load().carries_data(path, names::CAPTIONS)
     }
 
     /// Whether a path has `useAbsoluteTimestamp`.

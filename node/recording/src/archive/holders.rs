@@ -95,8 +95,12 @@ impl Archive {
     ) -> HolderResult<Answers<Q::Response>> {
         let here = &here;
         let answers = nodes.ask(|holder| async move {
-            let Some(node) = holder.node.filter(|_| !holder.is_here()) else { return here().await };
-            query::ask_slowly(&self.cluster, node, query, QUERY_TIMEOUT).await.map_err(|_| ArchiveError::NoAnswer)
+            match holder.node {
+                Some(node) if !holder.is_here() => query::ask_slowly(&self.cluster, node, query, QUERY_TIMEOUT)
+                    .await
+                    .map_err(|_| ArchiveError::NoAnswer),
+                _ => here().await,
+            }
         });
         answers.await
     }

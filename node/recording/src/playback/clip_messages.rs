@@ -121,7 +121,7 @@ pub(super) async fn of_chunk(
     };
     let shift = chunk.shift_micros.saturating_sub(file.start_micros);
     let mut timed = Vec::new();
-    for message in reader.read_all().await? {
+    for message in reader.read_matching(|_| true).await? {
         let date = message.date.unix_micros();
         if date < end {
             timed.push((message, date.saturating_add(shift)));
@@ -138,7 +138,7 @@ fn may_describe<'a>(
     footage: impl IntoIterator<Item = &'a LocatedSegment>,
 ) -> bool {
     // The first messages after a path gets the key describe frames that were recorded without it.
-    let has_key = state.archive.config().path(path).is_some_and(|(_, path)| !path.data_names.is_empty());
+    let has_key = !state.archive.config().data_names(path).is_empty();
     has_key || footage.into_iter().any(|segment| may_have_messages(&segment.summary))
 }
 

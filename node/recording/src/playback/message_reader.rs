@@ -88,20 +88,14 @@ impl MessageReader {
         self.reached.saturating_sub(LATE_MICROS_MAX)
     }
 
-    /// Returns all messages.
-    pub(super) async fn read_all(mut self) -> Result<Vec<TimedMessage>, ArchiveError> {
+    /// Returns all messages whose name passes a test.
+    pub(super) async fn read_matching(
+        mut self,
+        is_wanted: impl Fn(&str) -> bool,
+    ) -> Result<Vec<TimedMessage>, ArchiveError> {
         let mut all = Vec::new();
         while let Some(messages) = self.next().await? {
-            all.extend(messages);
-        }
-        Ok(all)
-    }
-
-    /// Returns all messages with this name.
-    pub(super) async fn read_named(mut self, name: &str) -> Result<Vec<TimedMessage>, ArchiveError> {
-        let mut all = Vec::new();
-        while let Some(messages) = self.next().await? {
-            all.extend(messages.into_iter().filter(|message| message.content.name == name));
+            all.extend(messages.into_iter().filter(|message| is_wanted(&message.content.name)));
         }
         Ok(all)
     }

@@ -17,7 +17,7 @@ const CAPTION_REACH_MICROS: i64 = 10_000_000;
 
 /// Whether the path has this name in its key `data`.
 pub(super) fn carries(state: &PlaybackState, path: &PathName, name: &str) -> bool {
-    state.archive.config().data_names(path).iter().any(|listed| listed == name)
+    state.archive.config().carries_data(path, name)
 }
 
 /// Returns the cues of SCTE-35 with these dates, in the order of their dates.
@@ -26,11 +26,7 @@ pub(super) async fn cues(
     path: &PathName,
     dates: Range<i64>,
 ) -> Result<Vec<TimedMessage>, ArchiveError> {
-    let (reader, _) =
-        MessageReader::open(state, OverlapQuery { is_poll: true, ..OverlapQuery::new(path, dates) }).await?;
-    let mut cues = reader.only_cues().read_named(names::SCTE35).await?;
-    cues.sort_by_key(|cue| cue.date);
-    Ok(cues)
+    read_by_date(state, path, dates, names::SCTE35).await
 }
 
 /// Returns the WebVTT segment that goes with a chunk of `file`.
@@ -43,9 +39,22 @@ pub(super) async fn captions(
     let start = file.start_micros.saturating_add(chunk.micros.start);
     let end = file.start_micros.saturating_add(chunk.micros.end.min(file.duration_micros));
     let near = start.saturating_sub(CAPTION_REACH_MICROS)..end.saturating_add(CAPTION_REACH_MICROS);
-    let (reader, _) =
-        MessageReader::open(state, OverlapQuery { is_poll: true, ..OverlapQuery::new(path, near) }).await?;
-    let mut captions = reader.read_named(names::CAPTIONS).await?;
-    captions.sort_by_key(|caption| caption.date);
+    let captions = read_by_date(state, path, near, names::CAPTIONS).await?;
     Ok(caption_segment(&captions, &(start..end), chunk.shift_micros.saturating_sub(file.start_micros)))
+}
+
+async fn read_by_date(
+    state: &PlaybackState,
+    path: &PathName,
+    dates: Range<i64>,
+    name: &str,
+) -> Result<Vec<TimedMessage>, ArchiveError> {
+    let query = OverlapQuery { is_poll: true, ..OverlapQuery::new(path, dates) };
+    let (mut reader, _) = MessageReader::open(state, query).await?;
+    if name == names::SCTE35 {
+        reader = reader.only_cues();
+    }
+    let mut messages = reader.read_matching(|found| found == name).await?;
+    messages.sort_by_key(|message| message.date);
+    Ok(messages)
 }

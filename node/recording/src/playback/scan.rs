@@ -172,7 +172,7 @@ impl Scan {
 }
 
 impl ScanCache {
-    /// What is known of a file, unless it has become shorter since.
+    /// Returns the cached scan of a file, unless the file has become shorter since.
     fn get(&self, summary: &SegmentSummary) -> Scan {
         let key = key_of(summary);
         let known = self.recent.get(&key).or_else(|| self.older.get(&key));

@@ -80,10 +80,7 @@ impl WriteContext {
 
     /// The names of the timed data that a path's recording has. Only MP4 keeps messages.
     fn stored_data_names(&self, path: &PathName, format: RecordingFormat) -> Vec<String> {
-        match self.files.config.load().path(path) {
-            Some((_, path)) if format == RecordingFormat::Fmp4 => path.data_names.to_vec(),
-            _ => Vec::new(),
-        }
+        if format == RecordingFormat::Fmp4 { self.files.config.load().data_names(path).to_vec() } else { Vec::new() }
     }
 
     /// Passes a finished segment to the uploader, and to the hooks unless it is a copy.

@@ -1,4 +1,4 @@
-//! What a recorder tells the operator: log lines, metrics, and the problem that its path is not being recorded.
+//! Reports on a recorder to the operator: log lines, metrics, and the problem that its path is not being recorded.
 
 use std::sync::Arc;
 use std::time::Duration;

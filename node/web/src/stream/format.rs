@@ -35,7 +35,7 @@ const CODEC_NAMES: &str = "h264, h265, av1, vp9, aac, mp3, opus, flac, ac3";
 /// The rate of a new MP4 reader's first group, in bytes per second. Some players buffer only 2 MB while they append.
 const MP4_BURST_RATE: u32 = 8_000_000;
 
-/// What an endless response carries.
+/// The format of an endless response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum StreamFormat {
     /// Video and audio.

@@ -13,7 +13,7 @@ use crate::ts::Splice;
 #[derive(Debug, Default)]
 pub(super) struct EventReader {
     pub(super) messages: MessageQueue,
-    /// Those of version 0, whose times count from the start of the next fragment.
+    /// The boxes of version 0, whose times count from the start of the next fragment.
     relative: MessageQueue,
 }
 

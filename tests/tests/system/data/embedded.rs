@@ -1,4 +1,4 @@
-//! What a programme has besides its messages: SEI and CEA-608 within the video, and audio in several languages.
+//! SEI and CEA-608 within the video, and audio in several languages.
 
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -26,7 +26,7 @@ pub(crate) struct StoredEvent {
     pub(crate) label: Option<EventLabel>,
 }
 
-/// What has happened.
+/// A detector's description of an event.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct EventLabel {
     /// The word by which it is searched.
