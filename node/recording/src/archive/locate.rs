@@ -1,5 +1,6 @@
 //! Finds the segments from which an interval is played, and reads them.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
@@ -51,6 +52,7 @@ impl Archive {
     /// copies only where the originals are missing.
     pub(crate) async fn segments(&self, query: &OverlapQuery) -> HolderResult<Gathered<Vec<LocatedSegment>>> {
         let mut all = self.camera_segments(query).await?;
+        keep_longest_of_each_start(&mut all.found);
         keep_needed_copies(&mut all.found, &query.interval, self.growing_after(&query.path));
         add_read_ahead(&mut all.found);
         Ok(all)
@@ -65,7 +67,8 @@ impl Archive {
         let find = async |is_poll| {
             let query =
                 OverlapQuery { is_poll, ..OverlapQuery::new(path, start_micros..start_micros.saturating_add(1)) };
-            let all = self.camera_segments(&query).await?;
+            let mut all = self.camera_segments(&query).await?;
+            keep_longest_of_each_start(&mut all.found);
             HolderResult::Ok(all.map(|all| all.into_iter().find(|it| it.summary.start_micros == start_micros)))
         };
         let mut first = find(true).await?;
@@ -322,6 +325,14 @@ fn merge_equal(segments: &mut Vec<LocatedSegment>) {
     });
 }
 
+/// Around a takeover, the copies of both owners may begin with the same frame, in files that differ. A chunk names its
+/// file by the start, so only one of them can be played.
+fn keep_longest_of_each_start<T: AsRef<SegmentSummary>>(segments: &mut Vec<T>) {
+    segments.sort_by_key(|it| (it.as_ref().start_micros, Reverse(it.as_ref().duration_micros)));
+    segments.dedup_by_key(|it| it.as_ref().start_micros);
+    segments.sort_by_key(|it| it.as_ref().sort_key());
+}
+
 /// Gives the segments of each other holder one reader, which expects them to be read in this order.
 fn add_read_ahead(segments: &mut [LocatedSegment]) {
     let mut by_holder = BTreeMap::<_, Vec<&mut LocatedSegment>>::new();
@@ -347,6 +358,17 @@ fn keep_needed_copies<T: AsRef<SegmentSummary>>(segments: &mut Vec<T>, interval:
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn one_file_is_played_for_each_start() {
+        let segment = |(start_micros, duration_micros)| {
+            let file = "copy.mp4".to_owned();
+            Box::new(SegmentSummary { file, start_micros, duration_micros, link: None, tracks_checksum: 0 })
+        };
+        let mut segments = [(0, 6), (4, 3), (4, 9), (6, 1)].map(segment).to_vec();
+        keep_longest_of_each_start(&mut segments);
+        assert_eq!(Vec::from_iter(segments.iter().map(|it| it.duration_micros)), [6, 9, 1]);
+    }
 
     #[test]
     fn copy_fills_a_recent_gap() {

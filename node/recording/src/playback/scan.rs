@@ -19,8 +19,8 @@ use crate::holder::HolderResult;
 use crate::intervals::overlap;
 use crate::limits::PLAYBACK_SCANS_BYTES_MAX;
 
-/// A file's name, start and tracks.
-type ScanKey = (String, i64, u32);
+/// A file's name, start, tracks and stream. Two nodes may have different files that agree in all but the last.
+type ScanKey = (String, i64, u32, Option<[u8; 16]>);
 
 #[derive(Clone, Default)]
 struct Scan {
@@ -193,5 +193,5 @@ impl ScanCache {
 }
 
 fn key_of(summary: &SegmentSummary) -> ScanKey {
-    (summary.file.clone(), summary.start_micros, summary.tracks_checksum)
+    (summary.file.clone(), summary.start_micros, summary.tracks_checksum, summary.link.map(|link| link.stream))
 }
