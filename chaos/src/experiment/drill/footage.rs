@@ -114,7 +114,7 @@ impl FootageLedger {
         self.accounts.get(self.entries.get(&camera)?)
     }
 
-    fn owed_by(&self, path: &str) -> Frames {
+    pub(super) fn owed_by(&self, path: &str) -> Frames {
         let is_own = |account: &EntryAccount| account.name.as_deref() == Some(path) && !account.was_deleted;
         self.owed.iter().filter(|(camera, _)| self.account_of(*camera).is_some_and(is_own)).copied().collect()
     }

@@ -218,6 +218,7 @@ impl DrillSite<'_> {
                 self.ledger.check_same_camera(path, &frames, self.cameras.now())
             });
             DrillRule::SameCamera.unless(is_whole)?;
+            DrillRule::SameCamera.unless(retry(self.options.patience, || self.check_events(path)))?;
         }
         self.next_audit = Instant::now() + begun.elapsed() * AUDIT_SHARE;
         Ok(())

@@ -6,13 +6,14 @@
 //! | `machines`, `cameras` | The nodes, with their files, CLI and API; what they pull |
 //! | `site` | The state of one run |
 //! | `members`, `changes`, `faults` | Carry out the steps on nodes; those on the configuration; the faults |
-//! | `judge`, `footage` | Compare the cluster with the model; keep account of recorded frames |
+//! | `judge`, `footage`, `events` | Compare the cluster with the model; keep account of recorded frames, and of labelled ones |
 //! | `run`, `reduce`, `command` | Run the steps; find the few that fail; report them |
 //! | `full_disk`, `kind` | The drill of `--full-disk`; what the command needs of either drill |
 
 mod cameras;
 mod changes;
 pub(super) mod command;
+mod events;
 mod faults;
 mod footage;
 mod full_disk;

@@ -177,7 +177,9 @@ impl Model {
             DrillStep::Storage { path, storage } => {
                 is_storage(storage) && paths.get(path).is_some_and(|it| it.storage != *storage)
             }
-            DrillStep::Protect { path } | DrillStep::Export { path } => self.live(path).is_some(),
+            DrillStep::Protect { path } | DrillStep::Export { path } | DrillStep::Label { path } => {
+                self.live(path).is_some()
+            }
             DrillStep::AddUser { user, path } => {
                 API_USERS.contains(&&**user) && !users.contains_key(user) && is_path(path)
             }

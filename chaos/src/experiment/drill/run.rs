@@ -90,6 +90,10 @@ impl DrillSite<'_> {
         };
         let may_be_refused = !step.is_on_nodes() && during.as_ref().is_some_and(|fault| self.obstructs(fault, step));
         self.ledger.follow(&self.model.settings, self.cameras.now());
+        // Events are in the data folders, and a backup does not have them.
+        if *step == DrillStep::Restore {
+            self.events.clear();
+        }
         match (step, outcome) {
             (DrillStep::Mistake { .. }, outcome) => DrillRule::TrueExitCodes
                 .unless(require(outcome.is_err(), || "a camera took the name of another".into()))?,
@@ -118,7 +122,7 @@ impl DrillSite<'_> {
     fn obstructs(&self, fault: &DrillFault, step: &DrillStep) -> bool {
         match fault {
             DrillFault::SlowDisks | DrillFault::StallingNode { .. } => false,
-            _ if matches!(step, DrillStep::Protect { .. } | DrillStep::Export { .. }) => true,
+            _ if matches!(step, DrillStep::Protect { .. } | DrillStep::Export { .. } | DrillStep::Label { .. }) => true,
             DrillFault::NodeDown { .. } => self.model.cores.len() < 3,
             DrillFault::FullDisk { .. } | DrillFault::PausingDisk { .. } => true,
             _ => false,

@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use serde_json::{Map, Value, json};
 
 use super::cameras::Cameras;
+use super::events::LabelledFrame;
 use super::footage::{FootageLedger, SHORT_SECONDS};
 use super::machines::{Listener, Machines};
 use super::model::{CameraEntry, Model, Settings, User};
@@ -40,6 +41,7 @@ pub(super) struct DrillSite<'a> {
     pub(super) cameras: Arc<Cameras>,
     pub(super) model: Model,
     pub(super) ledger: FootageLedger,
+    pub(super) events: Vec<LabelledFrame>,
     pub(super) next_audit: Instant,
     /// The number of turns so far. It varies the node that is asked.
     pub(super) turns: usize,
@@ -61,6 +63,7 @@ impl<'a> DrillSite<'a> {
             cameras: Cameras::start(0).map_err(|error| format!("cannot start the cameras: {error}"))?,
             model: Model::new(options.old_weft.is_some()),
             ledger: FootageLedger::default(),
+            events: Vec::new(),
             next_audit: Instant::now(),
             turns: 0,
             revisions: Vec::new(),

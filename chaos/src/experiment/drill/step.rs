@@ -98,6 +98,10 @@ pub(super) enum DrillStep {
     Export {
         path: String,
     },
+    /// Posts an event with a label.
+    Label {
+        path: String,
+    },
     AddUser {
         user: String,
         path: String,

@@ -129,6 +129,19 @@ fn round_trip_and_undo_change_nothing() {
 }
 
 #[test]
+fn long_events_outlive_their_name_and_node() {
+    replay(
+        r#"{"step": "label", "path": "lobby"}
+           {"step": "rename-camera", "path": "lobby", "to": "yard"}
+           {"step": "add-camera", "path": "lobby", "camera": 2, "storage": null}
+           {"step": "grow", "node": "b", "used": false}
+           {"step": "label", "path": "lobby"}
+           {"step": "label", "path": "shop/door"}
+           {"step": "remove-node", "node": "a"}"#,
+    );
+}
+
+#[test]
 fn ca_key_outlives_the_only_voter() {
     replay(
         r#"{"step": "grow", "node": "b", "used": false}
