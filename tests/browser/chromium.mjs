@@ -21,6 +21,8 @@ export async function openPage(size, screenshot, options) {
     ...options,
     executablePath: process.env.WEFT_CHROMIUM || '/usr/bin/chromium',
     headless: true,
+    // Chromium ends when the pipe closes, even if this process is killed.
+    pipe: true,
     userDataDir: profile,
     handleSIGINT: false,
     handleSIGTERM: false,
