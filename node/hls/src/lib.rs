@@ -12,6 +12,7 @@ mod extension;
 mod group;
 mod gzip;
 mod head;
+mod keyframes;
 mod limits;
 mod page;
 mod request;

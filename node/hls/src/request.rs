@@ -18,16 +18,17 @@ use weft_proto::mp4;
 use weft_proto::query::parameter;
 use weft_serve::http::{self, Body, ErrorCode};
 use weft_serve::io::telemetry::refusals::RefusedClient;
+use weft_serve::view::asks_for_keyframes;
 use weft_web::shown_query;
 
 use super::head::RequestHead;
-use super::page;
 use super::respond::{
     CACHE_BRIEFLY, CACHE_PRIVATE, CACHE_PUBLIC, HttpError, HttpResponse, NO_CACHE, done, moved, ok, preflight,
     redirect, refusal,
 };
 use super::segments::{AudioOffer, Muxer, MuxerKey, MuxerResponse, OpenError};
 use super::server::{HlsServer, LocalServer};
+use super::{keyframes, page};
 
 /// The requested resource.
 #[derive(Debug, PartialEq, Eq)]
@@ -297,6 +298,9 @@ impl RequestHead {
             }
             return Err(refusal(error));
         }
+        if asks_for_keyframes(&self.query).map_err(refusal)? {
+            return keyframes::multivariant(local_server, &viewer).await;
+        }
         let omits_audio = server.services.omits_audio(&viewer.target, &self.query);
         let offer = if omits_audio { AudioOffer::None } else { server.muxers.offer(&path, &self.query) };
         // libavformat would download all variants, and show each track twice.
@@ -340,7 +344,7 @@ fn ends_with_segment(playlist: &PlaylistTemplate, segment: Option<u64>) -> bool 
 /// Response header that marks a playlist whose publisher has left.
 const PUBLISHER: HeaderName = HeaderName::from_static("weft-publisher");
 
-async fn open(local_server: &Rc<LocalServer>, key: &MuxerKey) -> Result<Arc<Muxer>, HttpError> {
+pub(super) async fn open(local_server: &Rc<LocalServer>, key: &MuxerKey) -> Result<Arc<Muxer>, HttpError> {
     let muxer = match local_server.server.muxers.find(key) {
         Some(muxer) => muxer,
         None => match Box::pin(start(local_server, key)).await {
@@ -366,7 +370,7 @@ async fn start(local_server: &Rc<LocalServer>, key: &MuxerKey) -> Result<Arc<Mux
     })
 }
 
-fn made<T>(made: MuxerResponse<T>) -> Result<T, HttpError> {
+pub(super) fn made<T>(made: MuxerResponse<T>) -> Result<T, HttpError> {
     match made {
         MuxerResponse::Here(made) => Ok(made),
         MuxerResponse::NotFound => Err(HttpError::NotFound(ErrorCode::NotFound, "not found")),

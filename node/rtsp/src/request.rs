@@ -27,7 +27,7 @@ use weft_serve::session::SessionEnd;
 use weft_serve::session::attending::Attending;
 use weft_serve::session::permit::{Permit, Refusal, Role, standby_rank};
 use weft_serve::session::reading::Reading;
-use weft_serve::view::ReadTarget;
+use weft_serve::view::{ReadTarget, asks_for_keyframes};
 
 use super::auth::AccessRequest;
 use super::data_track;
@@ -226,6 +226,9 @@ impl Session {
             let index = track_index(track, data_track::added_to(&own_tracks, has_data).len());
             if is_multicast && has_data {
                 return Err(Refusal::Unsupported("multicast is shared, so it cannot have `?data=1`".into()));
+            }
+            if is_multicast && asks_for_keyframes(&permit.query)? {
+                return Err(Refusal::Unsupported("multicast is shared, so it cannot have `?frames=key`".into()));
             }
             let reader_slot = match reader_slot {
                 Some(reader_slot) => reader_slot,

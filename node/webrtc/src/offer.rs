@@ -28,8 +28,8 @@ use weft_serve::session::permit::{Permit, Refusal, Role, standby_rank};
 use weft_serve::session::reading::Reading;
 use weft_serve::session::registry::SessionRecord;
 use weft_serve::view::{
-    Catalog, ReadTarget, RenditionState, TRANSCODE_HINT, Viewer, choose, hint_if_without_video, offered_languages,
-    with_transcode_hint,
+    Catalog, ReadTarget, RenditionState, TRANSCODE_HINT, Viewer, asks_for_keyframes, choose, hint_if_without_video,
+    offered_languages, with_transcode_hint,
 };
 
 use super::CNAME;
@@ -224,7 +224,8 @@ pub(super) async fn read(
         (request.negotiate(&target).await?, None)
     } else {
         let (stream, index) = request.first_playable(&catalog, screen).await?;
-        (stream, Some(index))
+        // A stream of keyframes tells nothing about the link, and would seem to stall between them.
+        (stream, (!asks_for_keyframes(&permit.query)?).then_some(index))
     };
     let video = stream.video();
     let PlayableStream { subscription, mut agreed, reordered } = stream;

@@ -32,6 +32,8 @@ pub enum Rendition {
     Converted,
     /// Like `Main`, for viewers that get no audio.
     Mute,
+    /// Like `Mute`, with only the keyframes. It has only whole segments, because most parts would be empty.
+    Keyframes,
     /// A member of the group of a path with `renditions`.
     Member(GroupMember),
     /// The path's captions in WebVTT. Like MPEG-TS, it has only whole segments.
@@ -46,6 +48,7 @@ impl fmt::Display for Rendition {
             Self::Video => f.write_str("video1"),
             Self::Member(member) => member.fmt(f),
             Self::Mute => f.write_str("mute"),
+            Self::Keyframes => f.write_str("keyframes"),
             Self::Captions => f.write_str("captions"),
             Self::Converted => f.write_str("aac"),
             Self::Audio(index) => write!(f, "audio{}", u16::from(*index) + 1),
@@ -61,6 +64,7 @@ impl FromStr for Rendition {
             "main" => Ok(Self::Main),
             "video1" => Ok(Self::Video),
             "mute" => Ok(Self::Mute),
+            "keyframes" => Ok(Self::Keyframes),
             "captions" => Ok(Self::Captions),
             "aac" => Ok(Self::Converted),
             other => {
@@ -159,7 +163,7 @@ impl Rendition {
             Self::Audio(index) | Self::Member(GroupMember::Audio(index)) => (None, audio(index.into()), false),
             Self::Member(GroupMember::Aac) => (None, aac(), false),
             Self::Captions => (None, None, false),
-            Self::Mute => (video, None, variant == Variant::Mpegts),
+            Self::Mute | Self::Keyframes => (video, None, variant == Variant::Mpegts),
             Self::Converted => (video, aac(), variant == Variant::Mpegts),
             Self::Main if variant == Variant::Mpegts => (video, audio(0), true),
             Self::Main => {
@@ -184,7 +188,11 @@ impl Rendition {
     pub const fn is_without_audio(self) -> bool {
         matches!(
             self,
-            Self::Video | Self::Mute | Self::Captions | Self::Member(GroupMember::Track(_) | GroupMember::Path(_))
+            Self::Video
+                | Self::Mute
+                | Self::Keyframes
+                | Self::Captions
+                | Self::Member(GroupMember::Track(_) | GroupMember::Path(_))
         )
     }
 

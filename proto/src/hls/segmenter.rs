@@ -211,6 +211,8 @@ impl Segmenter {
                     self.end(continues.then_some(piece), Some(piece.epoch), out);
                     self.begin(piece, (segment, part), publication, out);
                 }
+                // With one part for each segment, a keyframe lasts until the next.
+                (None, Some(_)) if self.keeps_only_keyframes() => {}
                 (None, Some(part)) if self.is_in_open_epoch(piece) => self.next_part(piece, part, out),
                 _ => {}
             }
@@ -247,6 +249,9 @@ impl Segmenter {
         if !self.is_in_open_epoch(piece) {
             return;
         }
+        if self.keeps_only_keyframes() && !piece.unit.random_access {
+            return;
+        }
         let Some(open) = self.open.as_mut().filter(|open| !open.broken) else { return };
         // Also drop a new publisher's audio until its first keyframe. In the previous publisher's last part, it would
         // stretch a sample over the gap between the two, and players would stall.
@@ -270,6 +275,10 @@ impl Segmenter {
             open.change = Some(change);
         }
         self.limit_size(out);
+    }
+
+    fn keeps_only_keyframes(&self) -> bool {
+        self.renditions == [Rendition::Keyframes]
     }
 
     fn limit_size(&mut self, out: &mut Vec<SegmenterEvent>) {

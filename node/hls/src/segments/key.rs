@@ -24,6 +24,8 @@ pub(crate) enum MuxerOutput {
     Converted,
     /// [`Rendition::Mute`].
     Mute,
+    /// [`Rendition::Keyframes`].
+    Keyframes,
     /// [`Rendition::Captions`].
     Captions,
     /// One member of the path's group.
@@ -36,6 +38,7 @@ impl MuxerKey {
         let output = match rendition {
             Rendition::Converted => MuxerOutput::Converted,
             Rendition::Mute => MuxerOutput::Mute,
+            Rendition::Keyframes => MuxerOutput::Keyframes,
             Rendition::Captions => MuxerOutput::Captions,
             Rendition::Member(member) => MuxerOutput::Member(member),
             Rendition::Main | Rendition::Video | Rendition::Audio(_) => MuxerOutput::Original,
@@ -71,6 +74,7 @@ impl MuxerKey {
         match self.output {
             MuxerOutput::Original | MuxerOutput::Converted => None,
             MuxerOutput::Mute => Some(Rendition::Mute.to_string()),
+            MuxerOutput::Keyframes => Some(Rendition::Keyframes.to_string()),
             MuxerOutput::Captions => Some(Rendition::Captions.to_string()),
             MuxerOutput::Member(member) => Some(member.to_string()),
         }

@@ -224,11 +224,14 @@ impl Muxers {
     /// The settings of a new muxer. Those for WebVTT are the same whatever the media's are.
     fn config_for(&self, key: &MuxerKey) -> Arc<MuxerConfig> {
         let config = self.config.load_full();
-        if key.output != MuxerOutput::Captions {
-            return config;
-        }
-        // Its segments stand alone, as those of MPEG-TS do.
-        Arc::new(MuxerConfig { variant: Variant::Mpegts, directory: None, ..MuxerConfig::clone(&config) })
+        let variant = match key.output {
+            // Its segments stand alone, as those of MPEG-TS do.
+            MuxerOutput::Captions => Variant::Mpegts,
+            MuxerOutput::Keyframes if config.variant == Variant::LowLatency => Variant::Fmp4,
+            MuxerOutput::Keyframes => config.variant,
+            _ => return config,
+        };
+        Arc::new(MuxerConfig { variant, directory: None, ..MuxerConfig::clone(&config) })
     }
 
     /// Whether a path carries captions, and so has a rendition for them.
@@ -291,10 +294,9 @@ impl Muxers {
         };
         let own = match key.output {
             MuxerOutput::Original => renditions(variant, &tracks),
-            MuxerOutput::Mute if tracks.video().any(|(_, track)| variant.carries(&track.codec)) => {
-                vec![Rendition::Mute]
-            }
-            MuxerOutput::Mute => Vec::new(),
+            MuxerOutput::Mute | MuxerOutput::Keyframes if !has_video(variant, &tracks) => Vec::new(),
+            MuxerOutput::Mute => vec![Rendition::Mute],
+            MuxerOutput::Keyframes => vec![Rendition::Keyframes],
             MuxerOutput::Converted => vec![Rendition::Converted],
             MuxerOutput::Captions => vec![Rendition::Captions],
             MuxerOutput::Member(GroupMember::Audio(index)) if usize::from(index) >= tracks.len() => {
@@ -402,6 +404,10 @@ const JOIN: Join = Join { from: Start::Everything, times: Times::True, pace: Non
 /// How the readers of this module appear in traces.
 pub(crate) const fn session_info() -> SessionInfo {
     SessionInfo { kind: "hlsMuxer", id: String::new(), identity: Identity { user: String::new(), address: None } }
+}
+
+fn has_video(variant: Variant, tracks: &Tracks) -> bool {
+    tracks.video().any(|(_, track)| variant.carries(&track.codec))
 }
 
 fn log_start(key: &MuxerKey, variant: Variant, tracks: &Tracks) {

@@ -81,6 +81,11 @@ impl Renditions {
         Some(self.filter(subscription, TrackFilter::NoAudio, tracks))
     }
 
+    /// Takes the audio and all frames but keyframes out of a new subscription. `tracks` are those that remain.
+    pub fn select_keyframes(&self, subscription: Subscription, tracks: Tracks) -> Subscription {
+        self.filter(subscription, TrackFilter::Keyframes, tracks)
+    }
+
     /// Leaves a new subscription only the audio in one language. If it has none in that, the first track's remains.
     pub fn select_language(&self, subscription: Subscription, wanted: Option<Language>) -> Subscription {
         let tracks = tracks_in_language(subscription.tracks(), wanted);

@@ -22,6 +22,8 @@ pub(super) enum TrackFilter {
     Video(u8),
     /// All but audio.
     NoAudio,
+    /// All but audio, and of video only the keyframes.
+    Keyframes,
     /// The audio in this language, or else in that of the first audio track, and all tracks of other kinds.
     Language(Option<Language>),
 }
@@ -83,7 +85,11 @@ impl Transform for TrackSelector {
         let position = selected.kept.iter().position(|id| *id == entry.unit.track);
         let selects_video = matches!(self.filter, TrackFilter::Video(_));
         let awaits_keyframe = selects_video && entry.is_dependent() && self.started != own;
-        if !awaits_keyframe && let Some(position) = position {
+        let is_dropped = self.filter == TrackFilter::Keyframes && !entry.unit.random_access;
+        if !awaits_keyframe
+            && !is_dropped
+            && let Some(position) = position
+        {
             out.push(Unit { track: TrackId(position as u8), ..entry.unit.clone() });
         }
         selected.result.clone()
@@ -136,7 +142,7 @@ impl TrackFilter {
     fn kept(self, tracks: &Tracks) -> impl Iterator<Item = TrackId> {
         let is_kept = move |id: TrackId, kind: Kind| match self {
             Self::Video(position) => kind != Kind::Video || Some(id) == tracks.video_at_most(position),
-            Self::NoAudio => kind != Kind::Audio,
+            Self::NoAudio | Self::Keyframes => kind != Kind::Audio,
             Self::Language(language) => kind != Kind::Audio || Some(tracks.tags(id)) == audio_tags(tracks, language),
         };
         tracks.iter().filter(move |(id, track)| is_kept(*id, track.kind())).map(|(id, _)| id)

@@ -8,6 +8,7 @@ use weft_proto::media::{Language, Track, Tracks};
 use weft_proto::query::parameter;
 
 use super::catalog::ReadTarget;
+use super::keyframes::{asks_for_keyframes, keyframe_tracks};
 use crate::session::Services;
 use crate::session::permit::Refusal;
 
@@ -20,7 +21,8 @@ impl Services {
             || target.rendition.as_ref().is_some_and(|rendition| config.withholds_audio(&rendition.path))
     }
 
-    /// Gives a new subscription the audio that its reader gets, of the codecs that it `accepts`.
+    /// Gives a new subscription the audio that its reader gets, of the codecs that it `accepts`. A reader of keyframes
+    /// gets none.
     pub async fn with_audio(
         &self,
         subscription: Subscription,
@@ -28,6 +30,9 @@ impl Services {
         query: &str,
         accepts: impl Fn(&Track) -> bool,
     ) -> Result<Subscription, Refusal> {
+        if asks_for_keyframes(query)? {
+            return self.only_keyframes(subscription);
+        }
         if self.omits_audio(target, query) {
             return self.renditions.remove_audio(subscription).ok_or_else(only_audio);
         }
@@ -41,6 +46,9 @@ impl Services {
     /// The tracks that a reader of every codec gets, from those of the target's path.
     pub fn reader_tracks(&self, target: &ReadTarget, query: &str, tracks: &Tracks) -> Result<Tracks, Refusal> {
         let tracks = target.select(tracks);
+        if asks_for_keyframes(query)? {
+            return keyframe_tracks(&tracks);
+        }
         if self.omits_audio(target, query) {
             return tracks_without_audio(&tracks).ok_or_else(only_audio);
         }

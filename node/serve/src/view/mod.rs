@@ -7,6 +7,7 @@ pub(crate) mod audio;
 mod catalog;
 pub mod choose;
 mod hint;
+mod keyframes;
 #[cfg(test)]
 mod tests;
 mod viewer;
@@ -14,4 +15,5 @@ mod viewer;
 pub use self::audio::offered_languages;
 pub use self::catalog::{Catalog, ReadTarget, RenditionState, VideoCost};
 pub use self::hint::{TRANSCODE_HINT, hint_if_without_video, with_transcode_hint};
+pub use self::keyframes::asks_for_keyframes;
 pub use self::viewer::Viewer;

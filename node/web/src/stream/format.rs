@@ -19,6 +19,7 @@ use weft_serve::data::{DataForms, FrameDates};
 use weft_serve::http::ErrorCode;
 use weft_serve::pull::labels;
 use weft_serve::session::registry::SessionRecord;
+use weft_serve::view::asks_for_keyframes;
 use weft_serve::view::choose::{CodecSupport, is_common_h264};
 use weft_serve::view::{hint_if_without_video, with_transcode_hint};
 
@@ -222,7 +223,11 @@ impl<'a> TrackChoice<'a> {
             Container::Flv => Box::new(FlvWriter::new(key, &chosen, bodies, data_forms)),
             Container::Mp4 => {
                 let is_vlc = record.status().user_agent.contains("LibVLC");
-                Box::new(Mp4Writer::new(key, &chosen, bodies, is_vlc, FrameDates::of_query(self.query)))
+                let mut writer = Mp4Writer::new(key, &chosen, bodies, is_vlc, FrameDates::of_query(self.query));
+                if asks_for_keyframes(self.query)? {
+                    writer.expect_keyframes();
+                }
+                Box::new(writer)
             }
             Container::Mjpeg => Box::new(MjpegWriter::new(key, chosen[0], bodies)),
             Container::Ts => {

@@ -17,6 +17,9 @@ use super::reader::MuxedBatch;
 /// A longer step between two frames, in microseconds, is a gap.
 const FRAME_MICROS_MAX: i64 = 2_000_000;
 
+/// The same for a reader that gets only keyframes.
+const KEYFRAME_MICROS_MAX: i64 = 60_000_000;
+
 pub(super) struct Mp4Writer {
     stream: StreamKey,
     bodies: Rc<BodyCache>,
@@ -30,6 +33,8 @@ pub(super) struct Mp4Writer {
     dates_all_tracks: bool,
     /// Set if the reader wants the dates of its frames.
     frame_dates: Option<FrameDates>,
+    /// The longest that a frame lasts.
+    frame_micros_max: i64,
 }
 
 impl Mp4Writer {
@@ -41,7 +46,21 @@ impl Mp4Writer {
         frame_dates: Option<FrameDates>,
     ) -> Self {
         let tracks = tracks.iter().map(|(id, track)| (*id, (*track).clone())).collect();
-        Self { stream, bodies, tracks, is_described: false, last_dts: None, dates_all_tracks, frame_dates }
+        Self {
+            stream,
+            bodies,
+            tracks,
+            is_described: false,
+            last_dts: None,
+            dates_all_tracks,
+            frame_dates,
+            frame_micros_max: FRAME_MICROS_MAX,
+        }
+    }
+
+    /// Lets each frame last until the next, although only keyframes are written.
+    pub(super) const fn expect_keyframes(&mut self) {
+        self.frame_micros_max = KEYFRAME_MICROS_MAX;
     }
 
     /// Does nothing until the parameters of all tracks are known.
@@ -91,7 +110,7 @@ impl StreamWriter for Mp4Writer {
             out.pieces.extend(date.map(|date| mp4::date_box(&date, entry.position.seq as u32, micros)));
         }
         let before = if is_video { self.last_dts.replace(own_dts) } else { None };
-        let before = before.filter(|before| (0..=FRAME_MICROS_MAX).contains(&rate.to_micros(own_dts - before)));
+        let before = before.filter(|before| (0..=self.frame_micros_max).contains(&rate.to_micros(own_dts - before)));
         // A first frame needs a decoding time before that of the second, which is its own.
         let dts = before.unwrap_or_else(|| own_dts - i64::from(is_video));
         let key = BodyKey { stream: self.stream, position: entry.position, timing: Some((number, dts, pts)) };
