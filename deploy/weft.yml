@@ -300,6 +300,8 @@ rtspAuthMethods: [basic]
 rtspTrustedProxies: []
 # Whether those proxies send a PROXY header. With `optional`, it is read if it is there.
 rtspProxyHeader: optional
+# With `playback`, also replay recordings over RTSP, for URLs with `?from=`.
+rtspPlayback: yes
 # Listen address for ONVIF cameras that can only push their events.
 onvifEventAddress: ''
 

@@ -210,6 +210,7 @@ fn node_modules_use_only_lower_layers() {
         "hooks camera data",
         "audit",
         "http",
+        "replay",
         "session",
         "pull view",
         "forward",

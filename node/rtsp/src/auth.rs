@@ -1,5 +1,6 @@
 //! Authenticates requests with Basic or Digest credentials, and maps refusals to RTSP responses.
 
+use std::fmt::Display;
 use std::time::Duration;
 
 use weft_cluster::{PublishError, SubscribeError};
@@ -8,7 +9,8 @@ use weft_proto::rtsp::auth::{self, Algorithm, basic_challenge, digest_challenge}
 use weft_proto::rtsp::machine::Outcome;
 use weft_proto::rtsp::{Method, StatusCode};
 use weft_proto::time::Now;
-use weft_serve::auth::{AuthError, Credentials};
+use weft_serve::auth::{Action, AuthError, Credentials};
+use weft_serve::http::Exposure;
 use weft_serve::session::permit::{Permit, PermitRequest, Refusal, Role};
 
 use super::api::PLAIN;
@@ -22,6 +24,7 @@ const PERMIT_REUSE_WINDOW: Duration = Duration::from_secs(30);
 
 /// The reader's latest permit. DESCRIBE and each SETUP need one, but an auth endpoint must see each session only once.
 pub(super) struct ReaderPermit {
+    wanted: WantedAccess,
     request: AccessRequest,
     permit: Permit,
     granted_at: Now,
@@ -37,27 +40,39 @@ pub(super) struct AccessRequest {
     pub(super) authorization: Option<auth::Credentials>,
 }
 
+/// What a client needs a permit for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum WantedAccess {
+    Live(Role),
+    /// Recordings, as far as the playback server lets this connection have them.
+    Footage(Exposure),
+}
+
 impl Session {
-    /// Gets a permit to read, reusing the last one if the path, query and credentials are unchanged.
+    /// Gets a permit to read or to play back, reusing the last one if the path, query and credentials are unchanged.
     pub(super) fn reader_permit(
         &self,
+        wanted: WantedAccess,
         request: AccessRequest,
     ) -> impl Future<Output = Result<Permit, Refusal>> + use<> {
         let (last, now) = (self.last_permit.clone(), self.connection.now());
         let is_reusable = |last: &&ReaderPermit| {
             let AccessRequest { path, query, authorization, .. } = &last.request;
             (path, query, authorization) == (&request.path, &request.query, &request.authorization)
-                && (self.reader_slot.is_some() || now.since(last.granted_at) < PERMIT_REUSE_WINDOW)
+                && last.wanted == wanted
+                && (self.reader_slot.is_some()
+                    || self.replay.is_some()
+                    || now.since(last.granted_at) < PERMIT_REUSE_WINDOW)
                 && !last.permit.is_revoked()
         };
         let reused = last.borrow().as_ref().filter(is_reusable).map(|last| last.permit.clone());
-        let fresh = self.permit(Role::Reader, request.clone());
+        let fresh = self.permit(wanted, request.clone());
         async move {
             if let Some(permit) = reused {
                 return Ok(permit);
             }
             let permit = fresh.await?;
-            *last.borrow_mut() = Some(ReaderPermit { request, permit: permit.clone(), granted_at: now });
+            *last.borrow_mut() = Some(ReaderPermit { wanted, request, permit: permit.clone(), granted_at: now });
             Ok(permit)
         }
     }
@@ -65,7 +80,7 @@ impl Session {
     /// Requests a permit.
     pub(super) fn permit(
         &self,
-        role: Role,
+        wanted: WantedAccess,
         request: AccessRequest,
     ) -> impl Future<Output = Result<Permit, Refusal>> + use<> {
         let (services, nonce) = (self.connection.services.clone(), self.nonce.clone());
@@ -87,19 +102,24 @@ impl Session {
                 }
                 _ => None,
             };
-            services
-                .permit(PermitRequest {
-                    role,
-                    path,
-                    query,
-                    protocol,
-                    peer,
-                    credentials,
-                    id,
-                    user_agent: &user_agent,
-                    needs_login: false,
-                })
-                .await
+            let question = PermitRequest {
+                role: Role::Reader,
+                path,
+                query,
+                protocol,
+                peer,
+                credentials,
+                id,
+                user_agent: &user_agent,
+                needs_login: false,
+            };
+            match wanted {
+                WantedAccess::Live(role) => services.permit(PermitRequest { role, ..question }).await,
+                WantedAccess::Footage(exposure) => {
+                    let needs_login = exposure != Exposure::Open;
+                    services.permit_action(Action::Playback, PermitRequest { needs_login, ..question }).await
+                }
+            }
         }
     }
 
@@ -109,7 +129,7 @@ impl Session {
         if *refusal != Refusal::Auth(AuthError::NoCredentials) {
             self.record.log_refusal(role.as_str(), self.connection.services.loggable_path(role, path), refusal);
         }
-        Outcome::refused(match refusal {
+        let status = match refusal {
             Refusal::Auth(error) => return self.refuse_login(*error),
             Refusal::InvalidPath(_) | Refusal::Malformed(_) => StatusCode::BAD_REQUEST,
             Refusal::Publish(PublishError::AlreadyPublished | PublishError::Pulled) => StatusCode::FORBIDDEN,
@@ -118,17 +138,18 @@ impl Session {
             Refusal::Unsupported(_) | Refusal::Publish(PublishError::NoRandomAccess(_)) => {
                 StatusCode::UNSUPPORTED_MEDIA_TYPE
             }
-            Refusal::Subscribe(SubscribeError::TooManyReaders) => StatusCode::NOT_ENOUGH_BANDWIDTH,
-            Refusal::Subscribe(SubscribeError::NodeFull) => {
-                let headers = vec![("Warning", format!("199 weft \"{refusal}\""))];
-                return Outcome::Refused { status: StatusCode::NOT_ENOUGH_BANDWIDTH, headers };
-            }
-            Refusal::Publish(PublishError::PoolNode) => {
-                let headers = vec![("Warning", format!("199 weft \"{refusal}\""))];
-                return Outcome::Refused { status: StatusCode::SERVICE_UNAVAILABLE, headers };
+            Refusal::Subscribe(SubscribeError::TooManyReaders | SubscribeError::NodeFull) => {
+                StatusCode::NOT_ENOUGH_BANDWIDTH
             }
             Refusal::Publish(_) | Refusal::Subscribe(_) => StatusCode::SERVICE_UNAVAILABLE,
-        })
+        };
+        match refusal {
+            Refusal::Malformed(_)
+            | Refusal::Unsupported(_)
+            | Refusal::Subscribe(SubscribeError::NodeFull)
+            | Refusal::Publish(PublishError::PoolNode) => refused_with(status, refusal),
+            _ => Outcome::refused(status),
+        }
     }
 
     fn refuse_login(&self, error: AuthError) -> Outcome {
@@ -153,4 +174,11 @@ impl Session {
         let has_digest = settings.digest && services.config.load().auth.accepts_proofs();
         (settings.basic, has_digest && services.authenticator.can_check_proofs())
     }
+}
+
+/// A refusal that gives its reason in a `Warning` header (RFC 2068 section 14.45).
+pub(super) fn refused_with(status: StatusCode, why: impl Display) -> Outcome {
+    let is_unsafe = |c: char| c == '"' || c == '\\' || !(' '..='~').contains(&c);
+    let text = why.to_string().replace(is_unsafe, "?");
+    Outcome::Refused { status, headers: vec![("Warning", format!("199 weft \"{text}\""))] }
 }

@@ -14,11 +14,14 @@ pub(super) fn payload_type_after(tracks: &Tracks) -> u8 {
 
 /// Adds the track to a list, if it is wanted and there is space.
 pub(super) fn added_to(tracks: &Tracks, is_wanted: bool) -> Tracks {
-    if !is_wanted {
-        return tracks.clone();
-    }
+    with_further(tracks, is_wanted.then(track))
+}
+
+/// Adds any track to a list, if there is space.
+pub(super) fn with_further(tracks: &Tracks, further: Option<Track>) -> Tracks {
+    let Some(further) = further else { return tracks.clone() };
     let listed = tracks.iter().map(|(id, track)| (track.clone(), tracks.tags(id)));
-    Tracks::tagged(listed.chain([(track(), TrackTags::default())])).unwrap_or_else(|_| tracks.clone())
+    Tracks::tagged(listed.chain([(further, TrackTags::default())])).unwrap_or_else(|_| tracks.clone())
 }
 
 fn track() -> Track {

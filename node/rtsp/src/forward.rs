@@ -19,7 +19,8 @@ use weft_serve::session::reading::Reading;
 use weft_serve::session::registry::SessionCounters;
 
 use super::data_track;
-use super::play::{MediaTransport, Player};
+use super::play::Player;
+use super::send::{MediaTransport, PacketSender};
 use super::server::RtspServer;
 use super::source::client::Client;
 use super::source::link::ServerLink;
@@ -70,7 +71,7 @@ async fn run(
         reader.add_own_track(*channel, data_track::payload_type_after(&tracks));
     }
     let reading = Reading::for_rtp(subscription, &forward.worker);
-    let mut player = Player::new(reading, reader, MediaTransport::Interleaved, Rc::default());
+    let mut player = Player::new(reading, PacketSender::new(reader, MediaTransport::Interleaved, Rc::default()));
     let Err(end) = send(forward, &mut client, &mut player).await;
     if forward.is_final(&end) {
         let teardown = client.machine.teardown();
@@ -132,7 +133,7 @@ async fn send(forward: &ForwardContext, client: &mut Client, player: &mut Player
         tokio::select! {
             biased;
             () = sleep_until(report_at) => {
-                player.send_reports(client.link.output().1, &counters);
+                player.sender.send_reports(client.link.output().1, &counters);
                 report_at = Instant::now() + REPORT_INTERVAL;
             }
             () = sleep_until(keep_alive_at) => {

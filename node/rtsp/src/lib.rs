@@ -1,10 +1,12 @@
 //! RTSP and RTSPS: publish and read, over TCP, UDP and multicast.
 //!
 //! Start with `server`, the state shared by all sessions. `session` runs one connection, and `request` handles its
-//! requests. `publish` receives media and `play` sends it. `api` lists sessions. `source` is the client that pulls
-//! cameras, whose streams `weft_onvif` may find. `forward` publishes to other servers with the same client. `tunnel` carries a session over HTTP or
-//! WebSocket, `keying` exchanges its SRTP keys, and `srtp` holds them.
+//! requests. `publish` receives media and `play` reads it for `send`; `replay` does that for recordings. `api` lists
+//! sessions. `source` is the client that pulls cameras, whose streams `weft_onvif` may find. `forward` publishes to
+//! other servers with the same client. `tunnel` carries a session over HTTP or WebSocket, `keying` exchanges its SRTP
+//! keys, and `srtp` holds them.
 
+mod activity;
 mod api;
 mod auth;
 mod config;
@@ -13,10 +15,13 @@ mod forward;
 mod keying;
 mod limits;
 mod multicast;
+mod output;
 mod play;
 mod publish;
 mod redirect;
+mod replay;
 mod request;
+mod send;
 mod server;
 mod session;
 mod source;

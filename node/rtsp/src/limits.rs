@@ -10,3 +10,6 @@ pub(crate) const RTSP_TUNNEL_POSTS_MAX: usize = 4;
 
 /// Reads from POST connections that wait for their tunnel's session. Further input stays in the socket.
 pub(crate) const RTSP_TUNNEL_READS_MAX: usize = 8;
+
+/// How long the PLAY of a replay waits for its first frame.
+pub(crate) const RTSP_REPLAY_START_TIMEOUT: Duration = Duration::from_secs(30);

@@ -25,7 +25,8 @@ use weft_serve::session::reading::Reading;
 use weft_serve::session::registry::SessionCounters;
 use weft_serve::view::ReadTarget;
 
-use super::play::{MediaTransport, Player, UdpTarget};
+use super::play::Player;
+use super::send::{MediaTransport, PacketSender, UdpTarget};
 use super::server::LocalServer;
 use super::udp_outbox::UdpOutbox;
 
@@ -150,7 +151,8 @@ fn sender(
     let reader = RtpReader::new(egress, tracks.clone(), set_up.collect(), stream.zero());
     let targets = (0..tracks.len()).map(|track| Some(group.target(track))).collect();
     let media_transport = MediaTransport::Udp { targets, outbox: UdpOutbox::new(udp) };
-    Some(Player::new(Reading::for_rtp(subscription, &local.worker), reader, media_transport, std::rc::Rc::default()))
+    let sender = PacketSender::new(reader, media_transport, std::rc::Rc::default());
+    Some(Player::new(Reading::for_rtp(subscription, &local.worker), sender))
 }
 
 /// The delay between a join and the next sender reports, which gives the member time to open its sockets.
@@ -169,15 +171,15 @@ async fn send(player: Option<Player>, path: PathName, address: Ipv4Addr, mut joi
                 Ok(()) => reports.reset_after(JOIN_REPORT_DELAY),
                 Err(_) => break,
             },
-            _ = reports.tick() => player.send_reports(&mut write_queue, &counters),
+            _ = reports.tick() => player.sender.send_reports(&mut write_queue, &counters),
             () = woken => player.pump(&mut write_queue, &counters),
         }
         if player.reading.subscription.ended().is_some() {
-            player.send_byes(&mut write_queue);
+            player.sender.send_byes(&mut write_queue);
             break;
         }
-        if player.is_blocked() {
-            let _ = poll_fn(|cx| player.poll_ready(cx)).await;
+        if player.sender.is_blocked() {
+            let _ = poll_fn(|cx| player.sender.poll_ready(cx)).await;
         }
         player.reading.note_written();
     }

@@ -2,7 +2,7 @@
 //!
 //! Most take two steps: wait for the authenticator or the fabric, then update the session and reply.
 
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -12,32 +12,30 @@ use weft_cluster::path::EndReason;
 use weft_cluster::stream::Stream;
 use weft_cluster::{Publication, ReaderHandle, Subscription};
 use weft_media::egress::reader_start::ClientLibrary;
-use weft_media::egress::rtp::{RtpEgress, RtpStream};
-use weft_media::egress::rtp_reader::{ReaderTrack, RtpReader};
 use weft_proto::id::PathName;
 use weft_proto::media::{TrackId, Tracks};
-use weft_proto::rtp::mikey::TAG_BYTES;
 use weft_proto::rtsp::machine::{Action, Outcome, PendingRequest, State};
 use weft_proto::rtsp::{Delivery, Ports, Request, StatusCode, Transport};
-use weft_proto::sdp::{self, WriteDelivery, WriteParams, payload_type};
+use weft_proto::sdp;
 use weft_serve::data::asks_for_data;
 use weft_serve::io::worker::bind::MULTICAST_TTL;
 use weft_serve::pull::labels;
+use weft_serve::replay::asks_for_replay;
 use weft_serve::session::SessionEnd;
 use weft_serve::session::attending::Attending;
 use weft_serve::session::permit::{Permit, Refusal, Role, standby_rank};
 use weft_serve::session::reading::Reading;
 use weft_serve::view::{ReadTarget, asks_for_keyframes};
 
-use super::auth::AccessRequest;
+use super::activity::Activity;
+use super::auth::{AccessRequest, WantedAccess, refused_with};
 use super::data_track;
 use super::multicast::MulticastGroup;
-use super::play::{MediaTransport, Player, UdpTarget};
+use super::play::Player;
 use super::publish::{Publisher, announced};
 use super::redirect::is_missing_stream;
-use super::session::{Activity, Session};
+use super::session::Session;
 use super::udp::PortKind;
-use super::udp_outbox::UdpOutbox;
 
 /// The pacing rate of the join burst over UDP. A default socket buffer holds about 90 packets. At 8 MB/s, 24 packets
 /// arrive every 4 ms, which any player can keep up with, and a 2 MB GOP takes 250 ms.
@@ -45,13 +43,13 @@ const UDP_BURST_BYTES_PER_SECOND: u32 = 8 << 20;
 
 impl Session {
     /// Handles one request: replies, or defers the reply.
-    pub(super) fn on_request(&mut self, request: Request) -> Result<(), SessionEnd> {
+    pub(super) fn on_request(&mut self, request: &Request) -> Result<(), SessionEnd> {
         if let Some(agent) = request.headers.get("User-Agent") {
             self.record.set_user_agent(agent);
         }
         self.offered_key = request.headers.get("KeyMgmt").map(str::to_owned);
-        let (action, method) = (self.machine.request(&request), request.method);
-        match action {
+        let method = request.method.clone();
+        match self.machine.request(request) {
             Action::Respond(response) => {
                 if !response.status.is_success() {
                     let why = format_args!("{} failed with {}", method.name(), response.status);
@@ -79,6 +77,9 @@ impl Session {
             Action::Setup { pending, path, query, authorization, track, transport, .. } => {
                 self.set_up_reader(pending, AccessRequest { method, path, query, authorization }, track, transport);
             }
+            Action::Play { pending, .. } if let Some(setup) = self.replay.clone() => {
+                self.play_replay(pending, request, &setup);
+            }
             Action::Play { pending, already_playing: true, .. } => {
                 self.reply(pending, Outcome::Playing { rtp_info: Vec::new(), range: None });
             }
@@ -92,17 +93,27 @@ impl Session {
             }
             Action::Record { pending, .. } => self.start_recording(pending),
             Action::Pause { pending } => {
-                if let Activity::Recording(recording) = &mut self.activity {
-                    recording.flush(self.connection.now())?;
-                }
-                self.activity = Activity::Idle;
+                self.pause()?;
                 self.reply(pending, Outcome::Accepted);
             }
         }
         Ok(())
     }
 
-    fn reply(&mut self, pending: PendingRequest, outcome: Outcome) {
+    fn pause(&mut self) -> Result<(), SessionEnd> {
+        match &mut self.activity {
+            Activity::Recording(recording) => recording.flush(self.connection.now())?,
+            Activity::Replaying(replay) => {
+                replay.player.pause();
+                return Ok(());
+            }
+            _ => {}
+        }
+        self.activity = Activity::Idle;
+        Ok(())
+    }
+
+    pub(super) fn reply(&mut self, pending: PendingRequest, outcome: Outcome) {
         if !matches!(outcome, Outcome::Refused { .. }) {
             self.connection.establish();
         }
@@ -115,6 +126,10 @@ impl Session {
         let state = self.machine.state();
         self.record.details.has_session.store(state != State::Init, Ordering::Relaxed);
         self.record.set_role(match state {
+            // Hooks and the audit trail must not take a replay for a viewer of the live stream.
+            State::Playing if let Activity::Replaying(replay) = &self.activity => {
+                replay.player.is_live().then_some(Role::Reader)
+            }
             State::Playing => Some(Role::Reader),
             State::Recording => Some(Role::Publisher),
             State::Init | State::ReadyToPlay | State::ReadyToRecord => None,
@@ -122,7 +137,7 @@ impl Session {
     }
 
     /// Awaits `work`, then replies with the outcome of `finish` or with the refusal. `role` and `path` are for logging.
-    fn reply_later<T: 'static>(
+    pub(super) fn reply_later<T: 'static>(
         &mut self,
         pending: PendingRequest,
         role: Role,
@@ -146,7 +161,7 @@ impl Session {
         &self,
         request: AccessRequest,
     ) -> impl Future<Output = Result<(Permit, ReadTarget, Tracks), Refusal>> + use<> {
-        let (permit, info) = (self.reader_permit(request), self.record.info());
+        let (permit, info) = (self.reader_permit(WantedAccess::Live(Role::Reader), request), self.record.info());
         let services = self.connection.services.clone();
         async move {
             let permit = permit.await?;
@@ -163,38 +178,38 @@ impl Session {
         if let Some(outcome) = self.turn_away(&request) {
             return self.reply(pending, outcome);
         }
+        if asks_for_replay(&request.query) {
+            return self.describe_replay(pending, request);
+        }
         self.booking = self.reader_slot.is_none().then(|| self.connection.services.capacity.book());
         let fallback = self.fallback(uri, &request);
         let (path, readable) = (request.path.clone(), self.readable_tracks(request));
         let services = self.connection.services.clone();
-        let delivery = WriteDelivery::Unicast(unspecified(self.record.peer.ip()));
-        let (srtp, clock) = (self.offers_srtp().then(|| self.srtp.clone()), self.connection.services.fabric.clock());
         let work = async move {
-            let (permit, target, tracks) = match readable.await {
-                Err(refusal) if is_missing_stream(&refusal) => {
-                    return fallback.map(|outcome| (outcome, None)).ok_or(refusal);
+            match readable.await {
+                Err(refusal) if is_missing_stream(&refusal) => fallback.map(Err).ok_or(refusal),
+                Err(refusal) => Err(refusal),
+                Ok((permit, target, tracks)) => {
+                    let tracks = services.reader_tracks(&target, &permit.query, &tracks)?;
+                    Ok(Ok((permit, tracks)))
                 }
-                readable => readable?,
-            };
-            let tracks = services.reader_tracks(&target, &permit.query, &tracks)?;
-            if !tracks.iter().any(|(_, track)| sdp::is_described(&track.codec)) {
-                return Err(Refusal::Unsupported(format!("RTSP supports none of the tracks ({})", labels(&tracks))));
             }
-            let listed = data_track::added_to(&tracks, asks_for_data(&permit.query));
-            let sdp =
-                sdp::write_secure(&WriteParams { title: permit.path.as_str(), tracks: &listed, delivery }, |track| {
-                    srtp.as_ref()?.borrow_mut().offer(track.0.into(), clock.wall()).ok()
-                });
-            Ok((Outcome::Described { sdp }, Some((permit.path, tracks))))
         };
-        self.reply_later(pending, Role::Reader, path, work, |session, (outcome, described)| {
-            session.described = described;
+        self.reply_later(pending, Role::Reader, path, work, |session, found| {
+            session.described = None;
+            let (permit, tracks) = match found {
+                Ok(found) => found,
+                Err(redirect) => return redirect,
+            };
+            let description = session.description(&permit, &tracks);
+            let outcome = description.unwrap_or_else(|why| session.refuse(Role::Reader, permit.path.as_str(), &why));
+            session.described = Some((permit.path, tracks));
             outcome
         });
     }
 
     fn announce(&mut self, pending: PendingRequest, request: AccessRequest, body: Bytes) {
-        let (path, permit) = (request.path.clone(), self.permit(Role::Publisher, request));
+        let (path, permit) = (request.path.clone(), self.permit(WantedAccess::Live(Role::Publisher), request));
         let work = async move {
             let permit = permit.await?;
             let description = sdp::parse(&body).map_err(|error| Refusal::Malformed(format!("ANNOUNCE: {error}")))?;
@@ -215,6 +230,15 @@ impl Session {
         track: Option<usize>,
         mut transport: Transport,
     ) {
+        let is_replay = asks_for_replay(&request.query);
+        // Each needs its own permission, and a session follows only one.
+        if is_replay && self.reader_slot.is_some() || !is_replay && self.replay.is_some() {
+            let why = "a session is either live or a replay: use the same URL for all tracks";
+            return self.reply(pending, refused_with(StatusCode::BAD_REQUEST, why));
+        }
+        if is_replay {
+            return self.set_up_replay(pending, request, track, transport);
+        }
         let (path, readable) = (request.path.clone(), self.readable_tracks(request));
         let (local, is_multicast) = (self.local.clone(), transport.delivery == Delivery::Multicast);
         let (reader_slot, info) = (self.reader_slot.clone(), self.record.info());
@@ -272,7 +296,7 @@ impl Session {
         });
     }
 
-    fn set_up(&mut self, track: usize, transport: Transport, record: bool) -> Outcome {
+    pub(super) fn set_up(&mut self, track: usize, transport: Transport, record: bool) -> Outcome {
         let peer_key = match self.peer_key(track, &transport, record) {
             Ok(key) => key,
             Err(why) => {
@@ -374,27 +398,18 @@ impl Session {
             info!(path = %self.machine.path(), peer = %self.record.peer, "reader refused: {}", EndReason::TracksChanged.as_str());
             return Outcome::refused(StatusCode::SERVICE_UNAVAILABLE);
         }
-        let Some(media_transport) = self.media_transport(tracks.len() + 1, self.uses_udp()) else {
-            return Outcome::refused(StatusCode::UNSUPPORTED_TRANSPORT);
-        };
-        let is_secure = self.record.details.is_secure.load(Ordering::Relaxed);
-        let (egresses, tag_bytes) =
-            if is_secure { (&server.secure_egresses, TAG_BYTES) } else { (&server.egresses, 0) };
-        let egress = egresses.of(subscription.stream(), &tracks, server.settings.load().packet_bytes_max - tag_bytes);
-        let reader_tracks = self.reader_tracks(&tracks, &egress);
-        let mut reader = RtpReader::new(egress, tracks.clone(), reader_tracks, subscription.stream().zero());
+        let egresses = if self.is_secure() { &server.secure_egresses } else { &server.egresses };
+        let egress = egresses.of(subscription.stream(), &tracks, self.packet_bytes_max());
+        let mut reader = self.new_reader(egress, &tracks, subscription.stream().zero());
         if ClientLibrary::from_user_agent(&self.record.status().user_agent) == ClientLibrary::Libavformat {
             reader.keep_reports_steady();
         }
-        let subscription = subscription.relying_on(reader.tracks().map(|(id, _)| id));
-        if asks_for_data(&self.record.status().query)
-            && let Some(channel) = self.channel_of(data_track::id_after(&tracks))
-        {
-            reader.add_own_track(channel, data_track::payload_type_after(&tracks));
-        }
+        let Some(sender) = self.new_sender(reader, &tracks) else {
+            return Outcome::refused(StatusCode::UNSUPPORTED_TRANSPORT);
+        };
+        let subscription = subscription.relying_on(sender.tracks().map(|(id, _)| id));
         let path_micros = self.path_micros(subscription.stream());
-        let mut player =
-            Player::new(Reading::for_rtp(subscription, &self.local.worker), reader, media_transport, self.srtp.clone());
+        let mut player = Player::new(Reading::for_rtp(subscription, &self.local.worker), sender);
         let rtp_info = player.begin(path_micros);
         self.activity = Activity::Playing(Box::new(player));
         self.report_soon();
@@ -428,66 +443,14 @@ impl Session {
         let ids = self.machine.tracks().iter().map(|set_up| TrackId(set_up.track as u8));
         ids.filter_map(|id| tracks.get(id).zip(described.get(id))).any(|(new, old)| !new.continues(old))
     }
-
-    fn reader_tracks(&self, tracks: &Tracks, egress: &Arc<RtpEgress>) -> Vec<Option<ReaderTrack>> {
-        let rtp_streams = egress.rtp_streams_of(tracks);
-        tracks
-            .iter()
-            .zip(rtp_streams)
-            .map(|((id, track), rtp_stream)| {
-                Some(ReaderTrack {
-                    channel: self.channel_of(id)?,
-                    payload_type: payload_type(id, track),
-                    rate: track.clock_rate,
-                    rtp_stream: rtp_stream.unwrap_or(RtpStream { ssrc: 0, payload_type: 0, offset: 0 }),
-                    next_sequence: None,
-                    packets: 0,
-                    octets: 0,
-                })
-            })
-            .collect()
-    }
-
-    /// The interleaved channel of a track, if it is set up. Over UDP it is 0.
-    fn channel_of(&self, id: TrackId) -> Option<u8> {
-        let set_up = self.machine.tracks().iter().find(|set_up| set_up.track == usize::from(id.0))?;
-        Some(set_up.transport.interleaved.map_or(0, |channels| channels.rtp))
-    }
-
-    fn media_transport(&self, tracks: usize, udp: bool) -> Option<MediaTransport> {
-        if !udp {
-            return Some(MediaTransport::Interleaved);
-        }
-        let target = |track: usize| {
-            let set_up = self.machine.tracks().iter().find(|set_up| set_up.track == track)?;
-            let ports = set_up.transport.client_port?;
-            let at = |port| SocketAddr::new(self.record.peer.ip(), port);
-            Some(UdpTarget { rtp: at(ports.rtp), rtcp: at(ports.rtcp) })
-        };
-        let sockets = self.local.sockets(self.connection.accepted.is_encrypted)?.clone();
-        Some(MediaTransport::Udp { targets: (0..tracks).map(target).collect(), outbox: UdpOutbox::new(sockets) })
-    }
-
-    fn uses_udp(&self) -> bool {
-        self.machine.tracks().iter().any(|track| track.transport.interleaved.is_none())
-    }
-
-    fn transport(&self) -> &'static str {
-        self.record.details.transport.lock().unwrap_or("none")
-    }
 }
 
 /// Resolves the track of a SETUP among `count` tracks. The index may be omitted if there is only one.
-const fn track_index(track: Option<usize>, count: usize) -> Result<usize, StatusCode> {
+pub(super) const fn track_index(track: Option<usize>, count: usize) -> Result<usize, StatusCode> {
     match track {
         Some(index) if index < count => Ok(index),
         Some(_) => Err(StatusCode::NOT_FOUND),
         None if count == 1 => Ok(0),
         None => Err(StatusCode::AGGREGATE_NOT_ALLOWED),
     }
-}
-
-/// Returns the unspecified address of the client's address family, for use in SDP.
-fn unspecified(peer: IpAddr) -> IpAddr {
-    if peer.to_canonical().is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() }
 }

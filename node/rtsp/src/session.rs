@@ -20,18 +20,18 @@ use weft_proto::time::Now;
 use weft_serve::io::worker::udp::{Datagram, UdpInbox};
 use weft_serve::pull::labels;
 use weft_serve::session::SessionEnd;
-use weft_serve::session::attending::Attending;
 use weft_serve::session::capacity::ViewerBooking;
 use weft_serve::session::permit::{Refusal, Role, standby_rank};
 use weft_serve::session::reading::Reading;
 use weft_serve::session::registry::{Registration, SessionCounters, SessionRecord};
 use weft_serve::session::stream_loop::{Accepted, Connection, StreamSession};
 
+use super::activity::Activity;
 use super::api::{Details, ENCRYPTED, PLAIN};
 use super::auth::ReaderPermit;
 use super::multicast::MulticastGroup;
-use super::play::{CNAME, Player};
-use super::publish::Publisher;
+use super::replay::ReplaySetup;
+use super::send::CNAME;
 use super::server::LocalServer;
 use super::srtp::SrtpTracks;
 use super::tunnel::Tunnel;
@@ -71,23 +71,13 @@ pub(super) struct Session {
     pub(super) group: Option<Arc<MulticastGroup>>,
     /// Counts towards `maxReaders` from the first SETUP, even while paused.
     pub(super) reader_slot: Option<Arc<ReaderHandle>>,
+    /// Set instead if the session is a replay.
+    pub(super) replay: Option<Rc<ReplaySetup>>,
     /// Holds a place from DESCRIBE until the first SETUP.
     pub(super) booking: Option<ViewerBooking>,
     report_at: Now,
     /// The time of the last request or datagram, for the session timeout.
     pub(super) alive_at: Now,
-}
-
-/// The media activity of a session.
-pub(super) enum Activity {
-    /// No media is flowing.
-    Idle,
-    /// The client is reading over unicast.
-    Playing(Box<Player>),
-    /// The client is reading from a multicast group.
-    Attending(Attending),
-    /// The client is publishing.
-    Recording(Box<Publisher>),
 }
 
 impl Session {
@@ -118,6 +108,7 @@ impl Session {
             routes: Vec::new(),
             group: None,
             reader_slot: None,
+            replay: None,
             booking: None,
             report_at: now.after(REPORT_INTERVAL),
             alive_at: now,
@@ -140,7 +131,7 @@ impl Session {
         };
         match &mut self.activity {
             Activity::Recording(recording) => recording.packet(track, is_rtcp, bytes, now),
-            Activity::Playing(_) if is_rtcp => self.on_receiver_report(&bytes),
+            Activity::Playing(_) | Activity::Replaying(_) if is_rtcp => self.on_receiver_report(&bytes),
             _ => {}
         }
     }
@@ -152,7 +143,7 @@ impl Session {
             Ok(Some(RtspMessage::Interleaved { channel, data })) => self.on_interleaved(channel, data, now),
             Ok(Some(RtspMessage::Request(request))) => {
                 self.alive_at = now;
-                self.on_request(request)?;
+                self.on_request(&request)?;
             }
             Ok(Some(RtspMessage::Response(_))) => {}
             Err(error) => {
@@ -199,16 +190,15 @@ impl Session {
     }
 
     fn send_reports(&mut self, now: Now) {
-        match &mut self.activity {
-            // Do not queue reports for a blocked reader.
-            Activity::Playing(player) if !self.connection.is_blocked() => {
-                player.send_reports(&mut self.connection.write_queue, &self.record.counters);
-            }
-            Activity::Recording(recording) => {
-                let reports = recording.reports(now, CNAME);
-                reports.into_iter().for_each(|(track, packet)| self.send_receiver_rtcp(track, &packet));
-            }
-            _ => {}
+        // Do not queue reports for a blocked reader.
+        if let Some(sender) = self.activity.sender()
+            && !self.connection.is_blocked()
+        {
+            sender.send_reports(&mut self.connection.write_queue, &self.record.counters);
+        }
+        if let Activity::Recording(recording) = &mut self.activity {
+            let reports = recording.reports(now, CNAME);
+            reports.into_iter().for_each(|(track, packet)| self.send_receiver_rtcp(track, &packet));
         }
     }
 
@@ -292,6 +282,10 @@ impl StreamSession for Session {
         }
     }
 
+    fn poll_send_own_media(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), SessionEnd>> {
+        self.poll_replay(cx)
+    }
+
     fn on_drain(&mut self, role: Role) {
         self.redirect(role.as_str());
     }
@@ -327,12 +321,14 @@ impl StreamSession for Session {
         if let Tunnel::Post(post) = &self.tunnel {
             return post.check_open();
         }
+        // A TCP reader counts as alive as long as it accepts data.
+        if self.activity.sender().is_some_and(|sender| sender.is_interleaved()) {
+            return Ok(());
+        }
         match &self.activity {
             Activity::Recording(recording) => self.connection.check_publisher(recording.last_media(), now),
-            // A TCP reader counts as alive as long as it accepts data.
-            Activity::Playing(player) if player.is_interleaved() => Ok(()),
             _ if now.since(self.alive_at) <= RTSP_SESSION_TIMEOUT => Ok(()),
-            Activity::Playing(_) | Activity::Attending(_) => {
+            Activity::Playing(_) | Activity::Replaying(_) | Activity::Attending(_) => {
                 Err(SessionEnd::TimedOut("no keepalive request or RTCP report"))
             }
             Activity::Idle => Err(SessionEnd::TimedOut("no request")),
@@ -340,7 +336,7 @@ impl StreamSession for Session {
     }
 
     fn poll_send_datagrams(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        if let Activity::Playing(player) = &mut self.activity { player.poll_ready(cx) } else { Poll::Ready(Ok(())) }
+        self.activity.sender().map_or(Poll::Ready(Ok(())), |sender| sender.poll_ready(cx))
     }
 
     fn poll_receive_datagrams(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), SessionEnd>> {
@@ -368,13 +364,15 @@ impl StreamSession for Session {
     }
 
     fn on_close(&mut self) {
+        if let Some(sender) = self.activity.sender() {
+            return sender.send_byes(&mut self.connection.write_queue);
+        }
         match &mut self.activity {
-            Activity::Playing(player) => player.send_byes(&mut self.connection.write_queue),
             Activity::Recording(recording) => {
                 recording.byes().into_iter().for_each(|(track, packet)| self.send_receiver_rtcp(track, &packet));
             }
             // An idle session has no RTCP, and a BYE to a group would disconnect all its members.
-            Activity::Idle | Activity::Attending(_) => self.tear_down(),
+            _ => self.tear_down(),
         }
     }
 }

@@ -138,7 +138,10 @@ async fn pipelined_requests_yield_to_other_clients() {
     let local =
         Rc::new(LocalServer { server: node.server(), worker: node.worker.clone(), udp: None, secure_udp: None });
     let peer = ([127, 0, 0, 1], 1).into();
-    let session = Session::new(local, Accepted { peer, is_proxied: false, local_port: 554, is_encrypted: false });
+    let session = Session::new(
+        local,
+        Accepted { peer, is_proxied: false, local_ip: peer.ip(), local_port: 554, is_encrypted: false },
+    );
     let (requests, mut responses) = (RtspTestClient::ping().repeat(2000), Vec::new());
     let admitted = node.services.admission.admit(PORT, peer.ip()).unwrap();
     assert!(StreamLoop::new(session, admitted, &requests[..], &mut responses).run().now_or_never().is_none());

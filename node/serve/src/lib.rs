@@ -1,9 +1,10 @@
 //! The code that all protocols share.
 //!
 //! Start with [`server`]: a protocol implements its `ProtocolServer`, and builds its sessions from the parts in
-//! [`session`]. [`view`] decides what a reader gets, [`http`] serves players, [`pull`] runs sources, [`forward`] sends
-//! streams to other servers, and [`ptz`] moves cameras. They rest on [`io`] (workers, sockets, logs), [`camera`], [`data`], [`auth`],
-//! [`logins`], [`audit`] and [`hooks`], which on an edge use its [`uplink`].
+//! [`session`]. [`view`] decides what a reader gets, [`replay`] brings it recordings, [`http`] serves players, [`pull`]
+//! runs sources, [`forward`] sends streams to other servers, and [`ptz`] moves cameras. They rest on [`io`] (workers,
+//! sockets, logs), [`camera`], [`data`], [`auth`], [`logins`], [`audit`] and [`hooks`], which on an edge use its
+//! [`uplink`].
 
 pub mod audit;
 pub mod auth;
@@ -17,6 +18,7 @@ pub mod limits;
 pub mod logins;
 pub mod ptz;
 pub mod pull;
+pub mod replay;
 mod retry;
 pub mod server;
 pub mod session;

@@ -24,6 +24,7 @@ use weft_serve::data::DataPosts;
 use weft_serve::hooks::Hooks;
 use weft_serve::http::{HealthProbes, PlaybackLink, PlayerLink};
 use weft_serve::pull::{PullContext, SourceRegistry};
+use weft_serve::replay::FootageLink;
 use weft_serve::server::ProtocolClient;
 use weft_serve::session::Services;
 use weft_serve::session::capacity::NodeCapacity;
@@ -171,6 +172,7 @@ fn services(config: &Config) -> Arc<Services> {
         faults: None,
         probes: HealthProbes::default(),
         playback: PlaybackLink::default(),
+        footage: FootageLink::default(),
         player: PlayerLink::default(),
         http_streams: Arc::default(),
         cameras: Arc::default(),

@@ -29,7 +29,7 @@ pub use fragment::{HEAD_START_MICROS, TrackRun, fragment, fragment_from, fragmen
 pub use index::FragmentIndex;
 pub use init::{TrackEntry, init, init_of};
 pub use messages::{date_box, event_boxes, message_block, message_block_range, read_message_block};
-pub use read::{BoxHeader, Movie, Mp4Demuxer, Mp4Error, Sample};
+pub use read::{BoxHeader, Movie, Mp4Demuxer, Mp4Error, Sample, SampleUnpacker};
 pub use recorded::{SegmentLink, duration_field, segment_header};
 pub use remux::{file_head, fragment_head};
 pub use start_times::with_all_start_times;

@@ -13,7 +13,7 @@ use crate::time::ClockRate;
 pub struct Clip {
     tracks: Vec<ClipTrack>,
     duration_micros: i64,
-    squeezes_preroll: bool,
+    preroll_times: PrerollTimes,
     /// One track is so far past the end that no other track can have more samples.
     is_past_end: bool,
     preroll_bytes: usize,
@@ -37,6 +37,14 @@ pub struct FileRange {
     pub offset: u64,
     /// The number of bytes.
     pub length: u64,
+}
+
+/// The timestamps that the pre-roll gets.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum PrerollTimes {
+    Hidden,
+    Squeezed,
+    Unchanged,
 }
 
 #[derive(Debug)]
@@ -86,12 +94,17 @@ impl Clip {
         };
         let (tracks, duration_micros) =
             (tracks.iter().map(track).collect(), duration_micros.clamp(0, DISTANCE_MICROS_MAX));
-        Self { tracks, duration_micros, squeezes_preroll: false, is_past_end: false, preroll_bytes: 0 }
+        Self { tracks, duration_micros, preroll_times: PrerollTimes::Hidden, is_past_end: false, preroll_bytes: 0 }
     }
 
     /// Creates a clip for fragmented MP4, whose players may ignore edit lists. Each pre-roll frame lasts one tick.
     pub fn fragmented(tracks: &[TrackEntry], duration_micros: i64) -> Self {
-        Self { squeezes_preroll: true, ..Self::plain(tracks, duration_micros) }
+        Self { preroll_times: PrerollTimes::Squeezed, ..Self::plain(tracks, duration_micros) }
+    }
+
+    /// Creates a clip for a replay, which shows the pre-roll at its own times.
+    pub fn replayed(tracks: &[TrackEntry], duration_micros: i64) -> Self {
+        Self { preroll_times: PrerollTimes::Unchanged, ..Self::plain(tracks, duration_micros) }
     }
 
     /// Announces the segments of another recorder. `next` has the first samples of the run after it, if there is one,
@@ -165,7 +178,7 @@ impl Clip {
         let mut selected = Vec::new();
         for track in &mut self.tracks {
             let until = track.ticks(until_micros.min(self.duration_micros));
-            track.release_preroll(Some(until), self.squeezes_preroll, &mut selected);
+            track.release_preroll(Some(until), self.preroll_times, &mut selected);
         }
         selected
     }
@@ -193,7 +206,7 @@ impl Clip {
                 }
                 return;
             }
-            track.release_preroll(still_until, self.squeezes_preroll, selected);
+            track.release_preroll(still_until, self.preroll_times, selected);
         }
         // Audio that returned very late after a long gap overlaps the silence before it.
         if !track.is_video && Some(sample.dts.saturating_add(sample.duration.into())) <= track.last_dts {
@@ -217,11 +230,11 @@ impl ClipTrack {
     }
 
     /// Selects the pre-roll. With `still_until`, its newest frame is shown from zero up to that time.
-    fn release_preroll(&mut self, still_until: Option<i64>, squeezes: bool, selected: &mut Vec<ClipSample>) {
+    fn release_preroll(&mut self, still_until: Option<i64>, times: PrerollTimes, selected: &mut Vec<ClipSample>) {
         let Some(newest) = self.preroll.iter().map(|hidden| hidden.sample.pts).max() else { return };
-        if squeezes {
+        if times == PrerollTimes::Squeezed {
             squeeze(&mut self.preroll);
-        } else if still_until.is_some() && newest < 0 {
+        } else if times == PrerollTimes::Hidden && still_until.is_some() && newest < 0 {
             for ClipSample { sample, .. } in &mut self.preroll {
                 (sample.dts, sample.pts) = (sample.dts - newest, sample.pts - newest);
             }

@@ -11,6 +11,7 @@
 pub mod auth;
 pub mod machine;
 mod message;
+mod range;
 mod reader;
 mod status;
 mod transport;
@@ -18,6 +19,7 @@ pub mod tunnel;
 mod uri;
 
 pub use message::{Headers, Method, Request, Response, Version};
+pub use range::{ClockRange, RangeError};
 pub use reader::{MessageReader, ReadError, RtspMessage, write_interleaved_header};
 pub use status::StatusCode;
 pub use transport::{Channels, Delivery, LowerTransport, Mode, Ports, Profile, Transport};

@@ -14,7 +14,7 @@ use weft_proto::time::{ClockRate, NtpTime, WallClock};
 use super::rtp::{FRAME_BYTES, PackedUnit, RtpEgress, RtpStream};
 
 /// How far the dates in steady sender reports may be off before they are corrected.
-const STEADY_ERROR_MICROS_MAX: u64 = 500_000;
+pub const STEADY_ERROR_MICROS_MAX: u64 = 500_000;
 
 /// A track that the reader has set up.
 #[derive(Clone, Debug)]

@@ -98,6 +98,11 @@ impl ClipReader {
         MediaFiles::new(self.segments.iter().map(|placed| placed.segment.clone()))
     }
 
+    /// One of those segments.
+    pub(super) fn segment(&self, index: usize) -> &PlacedSegment<LocatedSegment> {
+        &self.segments[index]
+    }
+
     /// The samples of the next fragment that has any; `None` at the end.
     pub(super) async fn next(&mut self) -> Result<Option<MediaPart>, ArchiveError> {
         while let Some(samples) = self.next_selected().await? {
@@ -111,7 +116,8 @@ impl ClipReader {
         Ok(Some(self.tracks.finish()).filter(|rest| !rest.samples.is_empty()))
     }
 
-    async fn next_selected(&mut self) -> Result<Option<Vec<ClipSample>>, ArchiveError> {
+    /// Like [`Self::next`], for a caller that reads the stored samples itself.
+    pub(super) async fn next_selected(&mut self) -> Result<Option<Vec<ClipSample>>, ArchiveError> {
         while !self.clip.is_complete() {
             let Some(samples) = self.next_fragment().await? else { break };
             let index = self.opened - 1;

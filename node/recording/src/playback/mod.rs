@@ -22,6 +22,7 @@
 //! | `playlist`, `chunk` | `GET /get` as HLS: the playlists; their media |
 //! | `scan`, `session` | Find the chunks of a file; admit a playlist's requests by a token |
 //! | `seek`, `clip_reader`, `body` | Find where to begin in a file; the samples of a span; stream them from their files |
+//! | `replay_source`, `replay_reader`, `span_walk` | Footage for RTSP: the entry; its units; its spans, as they grow |
 //! | `aac` | Converts PCM tracks for `audio=aac` |
 
 mod aac;
@@ -43,11 +44,14 @@ mod plan;
 mod playlist;
 mod query;
 mod replay_messages;
+mod replay_reader;
+mod replay_source;
 mod request;
 mod scan;
 mod seek;
 mod session;
 mod snapshot;
+mod span_walk;
 mod state;
 mod timeline;
 mod tracks;
@@ -55,6 +59,7 @@ mod tracks;
 use weft_serve::server::ThreadedServer;
 
 pub use self::pages::PageServer;
+pub use self::replay_source::ReplaySource;
 pub use self::request::PlaybackHandler;
 
 /// Serves recordings.

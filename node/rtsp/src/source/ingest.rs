@@ -14,8 +14,8 @@ use weft_serve::io::worker::read_batch::ReadBatcher;
 use weft_serve::pull::{PullContext, SourceEnd, publication_end};
 use weft_serve::session::registry::SessionCounters;
 
-use super::super::play::CNAME;
 use super::super::publish::{Publisher, announced};
+use super::super::send::CNAME;
 use super::super::session::REPORT_INTERVAL;
 use super::codec_check::check_codecs;
 use super::{AttemptError, RtpTransport};

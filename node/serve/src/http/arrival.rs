@@ -55,6 +55,11 @@ impl Arrival {
         arrival
     }
 
+    /// Describes a connection of a protocol other than HTTP. Behind a proxy, the client counts as the peer.
+    pub const fn of_connection(client: SocketAddr, local: IpAddr) -> Self {
+        Self { client, is_proxied: false, peer: client.ip(), local }
+    }
+
     /// Applies the rule to a server that listens on `listener`.
     pub fn exposure(&self, listener: IpAddr) -> Exposure {
         if listener.to_canonical().is_loopback() && !self.peer.to_canonical().is_loopback() {

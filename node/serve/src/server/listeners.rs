@@ -187,7 +187,13 @@ impl<S: StreamSession, F: Fn(Accepted) -> S> SessionAcceptor<F> {
             Err(error) => return debug!(%peer, "invalid PROXY protocol header: {error}"),
         };
         let Ok(local) = stream.local_addr() else { return };
-        let accepted = Accepted { peer, is_proxied, local_port: local.port(), is_encrypted: self.tls.is_some() };
+        let accepted = Accepted {
+            peer,
+            is_proxied,
+            local_ip: local.ip(),
+            local_port: local.port(),
+            is_encrypted: self.tls.is_some(),
+        };
         if let Some(tls) = &self.tls {
             // Boxed so that the futures of plain connections do not reserve space for a handshake.
             let handshake = async { accept::handshake(tls, stream, peer, &mut admitted).await.map(tokio::io::split) };

@@ -44,6 +44,7 @@ use crate::camera::Cameras;
 use crate::hooks::Hooks;
 use crate::http::{HealthProbes, PlaybackLink, PlayerLink};
 use crate::io::worker::admission::Admission;
+use crate::replay::FootageLink;
 
 /// The kind of internal reader that sends to a group of viewers, as for multicast.
 pub const SHARED_SENDER: &str = "sharedSender";
@@ -70,6 +71,8 @@ pub struct Services {
     pub probes: HealthProbes,
     /// Recordings, for the timeline of pages.
     pub playback: PlaybackLink,
+    /// Recordings, for the protocols that replay them.
+    pub footage: FootageLink,
     /// The servers of the player element, for the port that has served it.
     pub player: PlayerLink,
     /// The readers of HTTP streams, whichever port serves them.

@@ -111,6 +111,7 @@ impl TestNode {
             faults: None,
             probes: crate::http::HealthProbes::default(),
             playback: crate::http::PlaybackLink::default(),
+            footage: crate::replay::FootageLink::default(),
             player: crate::http::PlayerLink::default(),
             http_streams: Arc::default(),
             cameras: Arc::default(),
@@ -132,7 +133,8 @@ impl TestNode {
     pub fn connect<S: StreamSession>(&self, open: impl FnOnce(Accepted) -> S) -> TestConnection {
         let (stream, server_end) = tokio::io::duplex(PIPE_BYTES);
         let (reader, writer) = tokio::io::split(server_end);
-        let mut session = open(Accepted { peer: PEER, is_proxied: false, local_port: 554, is_encrypted: false });
+        let mut session =
+            open(Accepted { peer: PEER, is_proxied: false, local_ip: PEER.ip(), local_port: 554, is_encrypted: false });
         let (record, admitted) =
             (session.connection().record.clone(), self.services.admission.admit(PORT, PEER.ip()).unwrap());
         TestConnection {

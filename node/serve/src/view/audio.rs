@@ -80,7 +80,7 @@ fn languages_of(tracks: &Tracks) -> Vec<String> {
 }
 
 /// Reads `?language=`, without a region such as that of `pt-BR`, because tracks have none.
-fn language_tag(query: &str) -> Option<&str> {
+pub(super) fn language_tag(query: &str) -> Option<&str> {
     parameter(query, "language")?.split('-').next().filter(|tag| !tag.is_empty())
 }
 

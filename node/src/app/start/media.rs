@@ -6,7 +6,7 @@ use weft_admin::problems::Problems;
 use weft_cluster::membership::Cluster;
 use weft_cluster::task::spawn_local;
 use weft_recording::Recording;
-use weft_recording::playback::{PageServer, PlaybackHandler, PlaybackServer};
+use weft_recording::playback::{PageServer, PlaybackHandler, PlaybackServer, ReplaySource};
 use weft_serve::forward::{ForwardRegistry, Forwarder};
 use weft_serve::pull::SourceRegistry;
 use weft_serve::server::{RunningServer, Sockets};
@@ -58,6 +58,7 @@ impl MediaParts {
         cameras::start(&services.cameras, cluster, recording.archive().clone());
         camera_news::start(services, cluster);
         services.playback.connect(PageServer::of(&playback));
+        services.footage.connect(ReplaySource::of(&playback));
         spawn_local(token_key::share(services.clone(), cluster.clone()));
         let servers = start_protocols(shared, cluster, protocol_sockets)?;
 

@@ -23,6 +23,7 @@ use weft_serve::hooks::HookAuthenticator;
 use weft_serve::http::{HealthProbes, PlaybackLink, PlayerLink};
 use weft_serve::io::worker::WorkerPool;
 use weft_serve::io::worker::admission::Admission;
+use weft_serve::replay::FootageLink;
 use weft_serve::session::Services;
 use weft_serve::session::capacity::NodeCapacity;
 use weft_serve::session::token::TokenSigner;
@@ -117,6 +118,7 @@ fn start_services(
         faults: config.chaos.then(|| Faults::new(clock)),
         probes: HealthProbes::default(),
         playback: PlaybackLink::default(),
+        footage: FootageLink::default(),
         player: PlayerLink::default(),
         http_streams: Arc::default(),
         cameras: Arc::default(),

@@ -79,6 +79,15 @@ pub(in crate::mp4) fn pcm_config(sample_entry: &[u8], timescale: u32) -> Option<
     Some(LpcmConfig { bit_depth, sample_rate: sample_rate(entry).unwrap_or(timescale), channels })
 }
 
+/// Whether a whole sample entry box describes M-JPEG (ISO/IEC 14496-1 table 5).
+pub(super) fn is_jpeg(sample_entry: &[u8]) -> bool {
+    let object_type = || {
+        let boxes = sample_entry.get(4..)?.strip_prefix(b"mp4v")?.get(VISUAL..)?;
+        Some(described(find(boxes, b"esds").ok()??.get(4..)?)?.0)
+    };
+    object_type() == Some(0x6c)
+}
+
 /// Returns the sample rate of an audio entry, which is limited to 65,535.
 fn sample_rate(entry: &[u8]) -> Option<u32> {
     let rate = entry.get(24..26)?;

@@ -13,6 +13,7 @@ mod init;
 mod movie;
 mod sample;
 mod seek;
+mod unpacker;
 
 use std::collections::VecDeque;
 
@@ -27,6 +28,7 @@ use event::EventReader;
 pub use fragment::Sample;
 use init::TrackHeader;
 pub use movie::Movie;
+pub use unpacker::SampleUnpacker;
 
 /// A larger `emsg` cannot become a message, and is skipped.
 const EVENT_BYTES_MAX: usize = MESSAGE_BYTES_MAX + 1024;

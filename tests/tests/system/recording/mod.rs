@@ -38,6 +38,7 @@ mod released_footage;
 mod renames;
 mod retention;
 mod retirement;
+mod rtsp_replay;
 mod s3;
 mod seeking;
 mod slow_links;

@@ -5,6 +5,7 @@ mod fallbacks;
 mod few_frames;
 mod frame_rate;
 mod hold;
+mod keyframes;
 mod multicast;
 mod protocols;
 mod publisher_change;

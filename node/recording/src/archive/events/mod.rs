@@ -40,7 +40,7 @@ impl Archive {
         Ok(spawn_blocking(move || job(&store)).await.map_err(io::Error::other)??)
     }
 
-    fn now_micros(&self) -> i64 {
+    pub(crate) fn now_micros(&self) -> i64 {
         self.fabric.clock().wall().unix_micros()
     }
 }

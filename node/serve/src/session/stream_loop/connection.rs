@@ -1,6 +1,6 @@
 //! The state that a session shares with its loop.
 
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
 use weft_proto::time::Now;
@@ -18,6 +18,8 @@ pub struct Accepted {
     pub peer: SocketAddr,
     /// Whether it came through a trusted proxy.
     pub is_proxied: bool,
+    /// The address that the client connected to.
+    pub local_ip: IpAddr,
     /// The port that the client connected to.
     pub local_port: u16,
     /// Whether the connection uses TLS.

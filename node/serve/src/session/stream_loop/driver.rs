@@ -202,8 +202,9 @@ impl<S: StreamSession, R: AsyncRead + Unpin, W: AsyncWrite + Unpin> StreamLoop<S
         Poll::Ready(self.check_handshake(now))
     }
 
-    fn poll_media(&mut self, cx: &Context<'_>) -> StepPoll {
-        if !self.session.reading().is_some_and(|reading| reading.poll_readable(cx)) {
+    fn poll_media(&mut self, cx: &mut Context<'_>) -> StepPoll {
+        let Some(reading) = self.session.reading() else { return self.session.poll_send_own_media(cx) };
+        if !reading.poll_readable(cx) {
             return Poll::Pending;
         }
         self.session.send_media();

@@ -62,6 +62,11 @@ pub trait StreamSession: Sized + 'static {
     /// Sends the next batch of [`Self::reading`].
     fn send_media(&mut self) {}
 
+    /// Sends the next media that does not come from a log, such as a replay. Ready if there was progress.
+    fn poll_send_own_media(&mut self, _cx: &mut Context<'_>) -> Poll<Result<(), SessionEnd>> {
+        Poll::Pending
+    }
+
     /// The node is being drained: asks the client to go elsewhere, if the protocol can.
     fn on_drain(&mut self, _role: Role) {}
 
