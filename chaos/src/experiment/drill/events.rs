@@ -2,17 +2,10 @@
 
 use serde_json::{Value, json};
 
-use super::footage::Frames;
+use super::footage::{Frames, LabelledFrame};
 use super::machines::Listener;
 use super::site::{DrillSite, items, require, text};
 use crate::experiment::Result;
-
-/// An event that a node has accepted.
-pub(super) struct LabelledFrame {
-    id: String,
-    /// The camera, and the number of its frame at that moment.
-    frame: (u16, u32),
-}
 
 impl DrillSite<'_> {
     pub(super) fn label(&mut self, node: &str, path: &str) -> Result<()> {

@@ -19,6 +19,13 @@ pub(super) const SEAM_FRAMES: usize = 2;
 /// Each is a camera and a frame's number.
 pub(super) type Frames = BTreeSet<(u16, u32)>;
 
+/// An event that a node has accepted.
+pub(super) struct LabelledFrame {
+    pub(super) id: String,
+    /// The camera, and the number of its frame at that moment.
+    pub(super) frame: (u16, u32),
+}
+
 #[derive(Default)]
 pub(super) struct FootageLedger {
     owed: Frames,

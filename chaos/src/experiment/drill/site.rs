@@ -8,8 +8,7 @@ use std::time::{Duration, Instant};
 use serde_json::{Map, Value, json};
 
 use super::cameras::Cameras;
-use super::events::LabelledFrame;
-use super::footage::{FootageLedger, SHORT_SECONDS};
+use super::footage::{FootageLedger, LabelledFrame, SHORT_SECONDS};
 use super::machines::{Listener, Machines};
 use super::model::{CameraEntry, Model, Settings, User};
 use super::step::{CORES, EDGE, FOUNDERS, POOL, Right};
