@@ -300,8 +300,6 @@ rtspAuthMethods: [basic]
 rtspTrustedProxies: []
 # Whether those proxies send a PROXY header. With `optional`, it is read if it is there.
 rtspProxyHeader: optional
-# With `playback`, also replay recordings over RTSP, for URLs with `?from=`.
-rtspPlayback: yes
 # Listen address for ONVIF cameras that can only push their events.
 onvifEventAddress: ''
 
@@ -362,7 +360,7 @@ hlsDirectory: ''
 hlsMuxerCloseAfter: 60s
 # Secret with which a CDN authenticates.
 hlsCDNSecret: ''
-# With `playback`, also serve recordings on this port, for the page's timeline.
+# With `playback`, also serve recordings on this port, for the page's timeline, and over RTSP.
 hlsPlayback: yes
 
 ###############################################

@@ -26,8 +26,6 @@ pub struct Settings {
     pub(super) multicast_rtp_port: u16,
     /// The maximum RTP packet size in bytes, including the header.
     pub(super) packet_bytes_max: usize,
-    /// Whether recordings are replayed.
-    pub(super) passes_playback: bool,
     /// Where cameras may push their events.
     pub(super) event_address: Option<SocketAddr>,
 }
@@ -44,7 +42,6 @@ impl Settings {
             multicast_groups: keys.multicast("multicastIPRange"),
             multicast_rtp_port: keys.port("multicastRTPPort"),
             packet_bytes_max: config.udp_max_payload_size,
-            passes_playback: keys.bool("rtspPlayback"),
             event_address: sockets.local_addr(PushReceiver::KEY),
         }
     }

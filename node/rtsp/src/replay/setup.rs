@@ -137,7 +137,7 @@ impl Session {
                 Err(error) => return Ok(Err(error)),
             };
             let recorded = replay_tracks(&stored, &permit.query)?;
-            let has_klv = services.config.load().data_names(&permit.path).iter().any(|name| name == names::KLV);
+            let has_klv = services.config.load().carries_data(&permit.path, names::KLV);
             let klv = has_klv.then(|| track_of(Kind::Data, 96, "SMPTE336M/90000", None));
             Ok(Ok(ReplaySetup {
                 tracks: data_track::with_further(&recorded, klv),
@@ -164,10 +164,11 @@ impl Session {
 
     fn playback_exposure(&self) -> Exposure {
         let accepted = self.connection.accepted;
-        match self.connection.services.footage.source() {
-            Ok(source) if self.local.server.settings.load().passes_playback => {
-                source.exposure(&Arrival::of_connection(accepted.peer, accepted.local_ip))
-            }
+        let services = &self.connection.services;
+        // This key keeps recordings off the viewers' ports, for users who protect them with a firewall alone.
+        let is_offered = services.config.load().protocol_keys.bool("hlsPlayback");
+        match services.footage.source() {
+            Ok(source) if is_offered => source.exposure(&Arrival::of_connection(accepted.peer, accepted.local_ip)),
             _ => Exposure::Closed,
         }
     }

@@ -91,7 +91,9 @@ pub enum ReplayError {
 impl ReplayError {
     /// The node serves no recordings to this client.
     pub fn off() -> Self {
-        Self::NotFound("playback is off, or not served on this port".into())
+        Self::NotFound(
+            "this port serves no recordings: see the keys `playback`, `playbackAddress` and `hlsPlayback`".into(),
+        )
     }
 }
 

@@ -59,8 +59,13 @@ static KEYS: &[Key] = &[
         .shared()
         .served(),
     key("hlsCDNSecret", Secret, "", "Secret with which a CDN authenticates.").shared().served(),
-    key("hlsPlayback", Bool, "yes", "With `playback`, also serve recordings on this port, for the page's timeline.")
-        .served(),
+    key(
+        "hlsPlayback",
+        Bool,
+        "yes",
+        "With `playback`, also serve recordings on this port, for the page's timeline, and over RTSP.",
+    )
+    .served(),
 ];
 
 fn declare(keys: &KeySet) -> Declaration {

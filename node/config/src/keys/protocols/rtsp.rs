@@ -52,8 +52,6 @@ static KEYS: &[Key] = &[
         .served(),
     key("rtspTrustedProxies", Texts, "[]", "Proxies trusted to report the client's address (PROXY protocol).").served(),
     ProxyHeader::key("rtspProxyHeader"),
-    key("rtspPlayback", Bool, "yes", "With `playback`, also replay recordings over RTSP, for URLs with `?from=`.")
-        .served(),
     key("onvifEventAddress", OptionalAddress, "", "Listen address for ONVIF cameras that can only push their events.")
         .served(),
 ];

@@ -88,7 +88,7 @@ fn replay_needs_playback_on_this_port() {
     let _limit = Deadline::seconds(90);
     let (playback, keys) = playback_address();
     let elsewhere = keys.replace(&playback.ip().to_string(), "127.0.0.2");
-    for (more, expected) in [(String::new(), 404), (format!("{keys}rtspPlayback: no\n"), 404), (elsewhere, 401)] {
+    for (more, expected) in [(String::new(), 404), (format!("{keys}hlsPlayback: no\n"), 404), (elsewhere, 401)] {
         let (server, _) = start(&more);
         let response = connect(server.rtsp_address(), "", &target(0, "")).ask(ClientMachine::describe).unwrap();
         assert_eq!(response.status.code(), expected, "{more}");
