@@ -529,6 +529,8 @@ pathDefaults:
   forwardExclusive: yes
   # How long readers wait for the publisher to come back.
   # readerHold: 10s
+  # With `record`, how far readers may go back within the present show, up to 12h; 0s is not at all.
+  readerRewind: 0s
   # Where readers start, except over HLS: at the latest keyframe, catching up to live, or at the next keyframe.
   # readerStart: automatic
   # Convert audio to AAC or Opus for readers that cannot take the original.

@@ -88,6 +88,9 @@ pub(crate) const RECORDING_SEARCH_ENTRIES_MAX: usize = 10_000_000;
 /// its header of up to 20 MB.
 pub(crate) const PLAYBACK_DOWNLOADS_MAX: usize = 64;
 
+/// Concurrent downloads of readers who rewind, besides those; more get 503. Each is one chunk or playlist.
+pub(crate) const REWIND_DOWNLOADS_MAX: usize = 128;
+
 /// Gaps named in the header `Weft-Gaps`. They take 2.9 KB, and proxies commonly allow 4 KB for all headers.
 pub(crate) const PLAYBACK_HEADER_GAPS_MAX: usize = 50;
 

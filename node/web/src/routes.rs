@@ -35,6 +35,8 @@ pub enum WebRoute {
     Camera(String, String),
     /// `/PATH/~playback/ROUTE`, as the URL for the playback server.
     Playback(Uri),
+    /// `/PATH/~rewind/ROUTE` or `/PATH/index.m3u8?rewind=1`, likewise.
+    Rewind(Uri),
     /// WHEP, or the WHIP of talk, for the WebRTC server.
     PeerConnection,
     /// `/weft-player.js`.
@@ -55,7 +57,9 @@ impl WebRoute {
             None if is_peer_connection => Some(Self::PeerConnection),
             None if path.strip_prefix('/') == Some(PLAYER_SCRIPT) => Some(Self::Script),
             None if path == "/weft-player.d.ts" => Some(Self::Declarations),
-            None => playback::target(uri).map(Self::Playback),
+            None => {
+                playback::target(uri).map(Self::Playback).or_else(|| playback::rewind_target(uri).map(Self::Rewind))
+            }
         }
     }
 
@@ -116,6 +120,13 @@ impl WebPort {
             _ if !matches!(head.method, Method::GET | Method::HEAD) => Err(WebError::wrong_method()),
             WebRoute::Stream(path, format) => stream::answer(&self, &rules, &mut head, request, (path, format)).await,
             _ if let Some(url) = head.elsewhere(services) => redirect(&url),
+            WebRoute::Rewind(target) => {
+                let mut passed = request.into_parts().0;
+                passed.uri = target;
+                let mut response = services.playback.rewind(PageRequest { head: passed, arrival }).await;
+                head.login_prompt.apply(&mut response);
+                Ok(response.map(ResponseBody::Streamed))
+            }
             WebRoute::Snapshot(path, file) => self.snapshot(&head, &request, &path, file).await,
             WebRoute::Declarations => Ok(ok("text/plain; charset=utf-8", http::Body::from(assets::PLAYER_TYPES))),
             WebRoute::Script => {
@@ -163,6 +174,9 @@ mod tests {
             ("GET /cam/snapshot.jpg/snapshot.jpg", Some(Snapshot("cam/snapshot.jpg".into(), SnapshotFile::Jpeg))),
             ("PUT /whep/.camera/stop", Some(Camera("whep".into(), "stop".into()))),
             ("GET /cam/~playback/list?a=1", Some(Playback(Uri::from_static("/list?path=cam&a=1")))),
+            ("GET /cam/~rewind/get?path=a", Some(Rewind(Uri::from_static("/get?path=cam&")))),
+            ("GET /cam/index.m3u8?rewind=1", Some(Rewind(Uri::from_static("/index.m3u8?path=cam&rewind=1")))),
+            ("GET /cam/index.m3u8?rewind=0", None),
             ("GET /cam/data.sse", Some(Stream(PathName::new("cam").unwrap(), StreamFormat::Events))),
             ("POST /whep/data.json", Some(Data("whep".into()))),
             ("POST /cam/whep", Some(PeerConnection)),

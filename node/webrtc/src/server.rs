@@ -219,9 +219,14 @@ impl HttpHandler for LocalServer {
         peer: SocketAddr,
         secure: bool,
     ) -> impl Future<Output = Response<ResponseBody>> + 'static {
-        match WebRoute::of(request.method(), request.uri()) {
+        let is_served = |route: &WebRoute| match route {
             // The page falls back to a WebSocket. Any other request for such a URL is for the page of a path.
-            Some(route @ WebRoute::Stream(..)) if request.headers().contains_key(UPGRADE) => {
+            WebRoute::Stream(..) => request.headers().contains_key(UPGRADE),
+            WebRoute::Rewind(_) => true,
+            _ => false,
+        };
+        match WebRoute::of(request.method(), request.uri()) {
+            Some(route) if is_served(&route) => {
                 let rules = self.server.settings.load().rules.clone();
                 let request = request.map(axum::body::Body::new);
                 self.web.clone().answer(rules, route, request, (peer, secure)).boxed_local().left_future()

@@ -13,6 +13,7 @@
 //! | `stored` | Names and describes segments in the second storage |
 //! | `clip` | Selects the samples of an interval |
 //! | `chunk`, `playlist` | Cut files into the chunks of an HLS playlist; list those of an interval |
+//! | `rewind` | Finds the present show, and how much of it a reader may play |
 //! | `byte_range` | Parses the `Range` header of a download |
 
 mod byte_range;
@@ -23,6 +24,7 @@ mod copies;
 mod input;
 mod late_audio;
 mod playlist;
+mod rewind;
 mod run;
 mod segment;
 mod segmenter;
@@ -40,6 +42,7 @@ pub use clip::{Clip, ClipSample, FileRange, file_ranges};
 pub use copies::{Coverage, PublisherId, copy_name, drop_redundant_copies, is_copy, stream_id};
 pub use late_audio::LateAudioQueue;
 pub use playlist::RecordedPlaylist;
+pub use rewind::{RewindRule, RewindWindow, filler_id};
 pub use run::{Run, SegmentSummary, runs};
 pub use segment::RecordingFormat;
 pub use segmenter::{RecordingEvent, RecordingOptions, RecordingSegmenter};

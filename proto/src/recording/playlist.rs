@@ -19,6 +19,10 @@ use crate::ts::PesStart;
 pub struct RecordedPlaylist {
     interval: Range<i64>,
     entries: Vec<PlaylistEntry>,
+    /// In a sliding playlist, the date before which no listed chunk begins.
+    listed_from_micros: Option<i64>,
+    /// The number of entries before that. They still count for the numbers and times of the others.
+    expired: usize,
     /// The sum of their durations.
     position_micros: i64,
     /// The file of the last entry.
@@ -61,12 +65,19 @@ impl RecordedPlaylist {
         Self {
             interval,
             entries: Vec::new(),
+            listed_from_micros: None,
+            expired: 0,
             position_micros: 0,
             previous: None,
             begins_run: true,
             gaps: Vec::new(),
             date_ranges: Vec::new(),
         }
+    }
+
+    /// Makes it a live playlist, which leaves out the chunks that begin before a date. Call it before adding any.
+    pub const fn slide_to(&mut self, micros: i64) {
+        self.listed_from_micros = Some(micros);
     }
 
     /// Announces the files of the next run.
@@ -110,6 +121,9 @@ impl RecordedPlaylist {
                 self.gaps.push(covered..dates.start);
             }
             self.position_micros = self.position_micros.saturating_add(end_micros - cut.micros).min(i64::MAX / 2);
+            if self.listed_from_micros.is_some_and(|micros| dates.start < micros) {
+                self.expired = self.entries.len() + 1;
+            }
             self.entries.push(PlaylistEntry {
                 chunk: Chunk { file_micros: file.start_micros, bytes, micros: cut.micros..to, shift_micros },
                 dates,
@@ -137,9 +151,9 @@ impl RecordedPlaylist {
         self.covered_micros() >= self.interval.end
     }
 
-    /// The number of chunks.
+    /// The number of listed chunks.
     pub const fn chunk_count(&self) -> usize {
-        self.entries.len()
+        self.entries.len() - self.expired
     }
 
     /// The dates from its first chunk to the end of its last, unless it is empty.
@@ -168,25 +182,24 @@ impl RecordedPlaylist {
         uri: impl Fn(&Chunk) -> String,
         map_uri: impl Fn(&Chunk) -> Option<String>,
     ) -> String {
-        let micros = |entry: &PlaylistEntry| entry.dates.end.saturating_sub(entry.dates.start);
-        let longest = self.entries.iter().map(micros).max().unwrap_or(0);
-        let target = (longest.saturating_add(500_000) / 1_000_000).max(TARGET_SECONDS_MIN);
-        let hidden = self.dates().map_or(0, |dates| self.interval.start.saturating_sub(dates.start).max(0));
-        let mut out = format!(
-            "#EXTM3U\n#EXT-X-VERSION:6\n#EXT-X-TARGETDURATION:{target}\n#EXT-X-MEDIA-SEQUENCE:0\n\
-             #EXT-X-PLAYLIST-TYPE:EVENT\n#EXT-X-START:TIME-OFFSET={:.3},PRECISE=YES\n",
-            hidden as f64 / 1e6
-        );
-        let mut ranges = self.date_ranges.iter().peekable();
+        let (expired, listed) = self.entries.split_at(self.expired);
+        let mut out = self.head();
+        let expired_until = expired.last().map_or(i64::MIN, |entry| entry.dates.end);
+        let mut ranges = self.date_ranges.iter().filter(|range| range.date().unix_micros() >= expired_until).peekable();
+        // The first entry may need the map of one that has expired. Its URI must not change.
+        let mut described = expired.iter().rfind(|entry| entry.has_new_tracks);
         // Writing to a string cannot fail.
-        for entry in &self.entries {
+        for (index, entry) in listed.iter().enumerate() {
             if entry.is_discontinuous {
                 out += "#EXT-X-DISCONTINUITY\n";
             }
-            if let Some(map) = entry.has_new_tracks.then(|| map_uri(&entry.chunk)).flatten() {
+            if entry.has_new_tracks {
+                described = Some(entry);
+            }
+            if let Some(map) = described.take().and_then(|entry| map_uri(&entry.chunk)) {
                 let _ = writeln!(out, "#EXT-X-MAP:URI=\"{map}\"");
             }
-            if entry.begins_file {
+            if entry.begins_file || index == 0 {
                 let CivilTime { year, month, day, hour, minute, second, micros } =
                     CivilTime::in_utc(WallClock::from_unix_micros(entry.dates.start));
                 let date =
@@ -196,7 +209,7 @@ impl RecordedPlaylist {
             while let Some(range) = ranges.next_if(|range| range.date().unix_micros() < entry.dates.end) {
                 let _ = writeln!(out, "{}", range.line());
             }
-            let _ = writeln!(out, "#EXTINF:{:.5},\n{}", micros(entry) as f64 / 1e6, uri(&entry.chunk));
+            let _ = writeln!(out, "#EXTINF:{:.5},\n{}", entry.micros() as f64 / 1e6, uri(&entry.chunk));
         }
         if has_ended {
             out += "#EXT-X-ENDLIST\n";
@@ -204,8 +217,29 @@ impl RecordedPlaylist {
         out
     }
 
+    /// The tags before the first entry.
+    fn head(&self) -> String {
+        let longest = self.entries.iter().map(PlaylistEntry::micros).max().unwrap_or(0);
+        let target = (longest.saturating_add(500_000) / 1_000_000).max(TARGET_SECONDS_MIN);
+        let sequence = self.expired;
+        let kind = if self.listed_from_micros.is_some() {
+            let discontinuities = self.entries[..sequence].iter().filter(|entry| entry.is_discontinuous).count();
+            format!("#EXT-X-DISCONTINUITY-SEQUENCE:{discontinuities}")
+        } else {
+            let hidden = self.dates().map_or(0, |dates| self.interval.start.saturating_sub(dates.start).max(0));
+            format!("#EXT-X-PLAYLIST-TYPE:EVENT\n#EXT-X-START:TIME-OFFSET={:.3},PRECISE=YES", hidden as f64 / 1e6)
+        };
+        format!("#EXTM3U\n#EXT-X-VERSION:6\n#EXT-X-TARGETDURATION:{target}\n#EXT-X-MEDIA-SEQUENCE:{sequence}\n{kind}\n")
+    }
+
     fn covered_micros(&self) -> i64 {
         self.entries.last().map_or(self.interval.start, |last| last.dates.end)
+    }
+}
+
+impl PlaylistEntry {
+    const fn micros(&self) -> i64 {
+        self.dates.end.saturating_sub(self.dates.start)
     }
 }
 

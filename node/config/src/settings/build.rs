@@ -223,6 +223,7 @@ fn path(defaults: &Values, own: &Values, default_record: &Arc<RecordConfig>) -> 
         reader_start: StartMode::named(&view.text("readerStart")).unwrap_or_default(),
         audio: super::audio::AudioConfig::of(&view),
         reader_hold: view.duration("readerHold"),
+        reader_rewind: view.duration("readerRewind"),
         standby: view.bool("standby"),
         standby_return: view.bool("standbyReturn"),
         log_keep: view.duration("logKeep"),

@@ -23,6 +23,7 @@ pub(crate) mod rebuild;
 pub mod record;
 pub mod redirect;
 pub mod renditions;
+mod rewind;
 pub(crate) mod rules;
 pub(crate) mod sources;
 pub mod transcode;

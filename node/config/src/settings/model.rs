@@ -270,6 +270,8 @@ pub struct PathConfig {
     pub audio: super::audio::AudioConfig,
     /// `readerHold`: how long readers wait for the publisher to come back.
     pub reader_hold: Duration,
+    /// `readerRewind`; see [`Config::rewind_rule`].
+    pub reader_rewind: Duration,
     /// `standby`: a second publisher waits until the active one fails.
     pub standby: bool,
     /// `standbyReturn`: a better publisher gets the path back once it has recovered.

@@ -30,6 +30,7 @@ pub(crate) fn check(layers: &mut Layers, config: &Config) {
     super::record::check(layers, config);
     super::redirect::check(layers, config);
     super::renditions::check(layers, config);
+    super::rewind::check(layers, config);
     super::hooks::check(layers, config);
     super::webhooks::check(layers);
     cluster(layers, config);

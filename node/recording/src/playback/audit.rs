@@ -1,7 +1,6 @@
 //! Describes a request for footage to the audit trail.
 
 use weft_serve::audit::{AuditAct, AuditEvent};
-use weft_serve::auth::Action;
 use weft_serve::session::permit::Permit;
 
 use super::query::{self, DownloadFormat};
@@ -13,12 +12,8 @@ const PREVIEW_MICROS: i64 = 200_000;
 
 /// A playlist's URLs can be passed on, or reach another node.
 pub(super) fn chunk_event(request: &PlaybackRequest, permit: &Permit) -> AuditEvent {
-    let mut event = AuditEvent::new(
-        AuditAct::Use(Action::Playback),
-        &permit.user,
-        Some(request.client().ip()),
-        permit.path.as_str(),
-    );
+    let mut event =
+        AuditEvent::new(AuditAct::Use(request.action), &permit.user, Some(request.client().ip()), permit.path.as_str());
     event.set_series(());
     event
 }

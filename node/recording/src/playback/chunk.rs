@@ -47,13 +47,15 @@ struct BoxReader<'a> {
     window: (u64, Vec<u8>),
 }
 
-/// Returns a response that streams the content.
+/// Returns a response that streams the content. A reader who rewinds gets no message before `rewinds_to`, and none
+/// whose name the path has stopped listing.
 pub(super) async fn respond(
     state: &PlaybackState,
     chunk: &Chunk,
     content: ChunkContent,
     choice: WantedTracks,
     permit: Permit,
+    rewinds_to: Option<i64>,
 ) -> Result<Response, PlaybackError> {
     let slot = DownloadSlot::take(state)?;
     let Gathered { found, missing } = state.archive.segment_at(&permit.path, chunk.file_micros).await?;
@@ -81,7 +83,11 @@ pub(super) async fn respond(
             let (fragments, lead_in, messages) =
                 join3(samples, OptionFuture::from(lead_in), OptionFuture::from(messages)).await;
             let fragments = if is_whole { fragments? } else { vec![keyframes(fragments?.concat(), &tracks.entries)] };
-            let events = event_boxes(messages.transpose()?.unwrap_or_default().beside(&fragments, &stored));
+            let mut messages = messages.transpose()?.unwrap_or_default().beside(&fragments, &stored);
+            if rewinds_to.is_some() {
+                messages.retain(|(message, _)| replay_messages::carries(state, &permit.path, &message.content.name));
+            }
+            let events = event_boxes(messages);
             if let Some(lead_in) = lead_in.flatten() {
                 // Their output belongs to the previous chunk.
                 lead_in.fragments.iter().for_each(|samples| drop(tracks.push(samples)));
@@ -93,7 +99,8 @@ pub(super) async fn respond(
             (events.chain(media).collect(), "video/mp4")
         }
         ChunkContent::Captions => {
-            let text = replay_messages::captions(state, &permit.path, &segment.summary, chunk).await?;
+            let earliest = rewinds_to.unwrap_or(i64::MIN);
+            let text = replay_messages::captions(state, &permit.path, &segment.summary, chunk, earliest).await?;
             (vec![Piece::Generated(text.into())], "text/vtt; charset=utf-8")
         }
         ChunkContent::Packets => {

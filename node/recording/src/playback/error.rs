@@ -29,6 +29,16 @@ pub(super) enum PlaybackError {
     Off,
     #[error("not found: this port serves GET /list and GET /get")]
     NoRoute,
+    #[error("this path cannot be rewound: it needs `readerRewind`, and `record: yes` in fMP4")]
+    NoRewind,
+    #[error("not found")]
+    NoRewindRoute,
+    #[error("no show is being recorded on this path")]
+    NoShow,
+    #[error("this is outside the time that readers may rewind")]
+    OutsideWindow,
+    #[error("a node that may have this show does not answer: try again")]
+    ShowUnreachable,
     #[error("method not allowed")]
     WrongMethod,
     #[error("no recording segments found")]
@@ -74,10 +84,11 @@ impl IntoResponse for PlaybackError {
             | Self::PlaylistTooLong => (StatusCode::BAD_REQUEST, None),
             Self::Auth(error) => error.http_status(),
             Self::Off | Self::NoRoute | Self::NoSegments => (StatusCode::NOT_FOUND, None),
+            Self::NoRewind | Self::NoRewindRoute | Self::NoShow | Self::OutsideWindow => (StatusCode::NOT_FOUND, None),
             Self::Snapshot(error) => (error.status(), None),
             Self::WrongMethod => (StatusCode::METHOD_NOT_ALLOWED, Some((ALLOW, "GET, HEAD, OPTIONS"))),
             Self::OutOfRange(_) => (StatusCode::RANGE_NOT_SATISFIABLE, None),
-            Self::NodesMissing(_) | Self::Busy | Self::Archive(_) => {
+            Self::NodesMissing(_) | Self::ShowUnreachable | Self::Busy | Self::Archive(_) => {
                 (StatusCode::SERVICE_UNAVAILABLE, Some((RETRY_AFTER, "1")))
             }
         };
@@ -87,7 +98,7 @@ impl IntoResponse for PlaybackError {
             Self::Auth(error) => ErrorCode::from(*error),
             Self::Off => ErrorCode::ProtocolOff,
             Self::NoRoute => ErrorCode::NoRoute,
-            Self::NoSegments => ErrorCode::NoSegment,
+            Self::NoSegments | Self::NoShow | Self::OutsideWindow => ErrorCode::NoSegment,
             _ => ErrorCode::of_status(status),
         };
         let range = match self {

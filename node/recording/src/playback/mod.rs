@@ -9,6 +9,7 @@
 //! | `audit` | Describes it to the audit trail |
 //! | `state` | The limits and caches that requests share |
 //! | `pages` | Serves the timeline of the HLS page and the console, on their ports |
+//! | `rewind` | Serves the present show to readers, on those ports too |
 //! | `query`, `error` | Parse the parameters; report errors |
 //! | `timeline`, `list` | Find the spans of an interval; `GET /list` |
 //! | `fragmented`, `plain` | `GET /get` as fragmented and as plain MP4 |
@@ -47,6 +48,7 @@ mod replay_messages;
 mod replay_reader;
 mod replay_source;
 mod request;
+mod rewind;
 mod scan;
 mod seek;
 mod session;

@@ -13,29 +13,33 @@ use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use actix_rt::ArbiterHandle;
+use actix_rt::{Arbiter, ArbiterHandle};
 use axum::Json;
 use axum::response::{IntoResponse as _, Response};
 use futures_util::future::BoxFuture;
-use hyper::header::{CACHE_CONTROL, HeaderValue};
+use hyper::header::{ACCESS_CONTROL_EXPOSE_HEADERS, CACHE_CONTROL, HeaderValue};
 use hyper::{Method, StatusCode};
 use serde_json::json;
 use tokio::sync::{oneshot, watch};
 use weft_cluster::task::spawn_local;
-use weft_proto::query::parameter;
-use weft_serve::auth::AuthError;
+use weft_proto::id::PathName;
+use weft_proto::query::{parameter, query_value};
 use weft_serve::auth::web::LoginPrompt;
+use weft_serve::auth::{Action, AuthError};
 use weft_serve::http::{Exposure, PagePlayback, PageRequest};
 
 use super::error::PlaybackError;
 use super::query::{self, DownloadFormat};
 use super::request::PlaybackRequest;
+use super::rewind::RewindRequest;
 use super::session::PlaylistSession;
 use super::{PlaybackHandler, PlaybackServer};
 
 /// Runs the requests of pages on the playback server's thread, where they delay neither media nor the API.
 pub struct PageServer {
     handler: PlaybackHandler,
+    /// The handler for [rewinding](super::rewind).
+    for_readers: PlaybackHandler,
     thread: Arc<OnceLock<ArbiterHandle>>,
     address: watch::Receiver<Option<SocketAddr>>,
 }
@@ -43,7 +47,9 @@ pub struct PageServer {
 impl PageServer {
     /// Creates the entry to a server.
     pub fn of(server: &PlaybackServer) -> Self {
-        Self { handler: server.handler().clone(), thread: server.thread(), address: server.address() }
+        let handler = server.handler().clone();
+        let for_readers = PlaybackHandler { state: Arc::new(handler.state.for_readers()), ..handler.clone() };
+        Self { handler, for_readers, thread: server.thread(), address: server.address() }
     }
 }
 
@@ -55,27 +61,64 @@ impl PagePlayback for PageServer {
             Some(listener) if config.playback.enabled => arrival.exposure(listener.ip()),
             _ => Exposure::Closed,
         };
-        let request = PlaybackRequest { head, arrival, needs_login: exposure != Exposure::Open, secure: false, config };
+        let needs_login = exposure != Exposure::Open;
+        let request = PlaybackRequest { head, arrival, action: Action::Playback, needs_login, secure: false, config };
         let (Some(thread), Exposure::Open | Exposure::LoginOnly) = (self.thread.get(), exposure) else {
             let is_list = route(&request) == "/list";
             let outcome = if is_list { Ok(StatusCode::NO_CONTENT.into_response()) } else { Err(PlaybackError::Off) };
             return Box::pin(std::future::ready(request.finish(outcome)));
         };
-        let (mut sender, response) = oneshot::channel();
-        thread.spawn_fn(move || {
-            spawn_local(async move {
-                let outcome = tokio::select! {
-                    biased;
-                    () = sender.closed() => return,
-                    outcome = answer(&handler, &request) => outcome,
-                };
-                let mut response = request.finish(outcome);
-                LoginPrompt::Form.apply(&mut response);
-                let _ = sender.send(response);
-            });
-        });
-        Box::pin(async { response.await.unwrap_or_else(|_| StatusCode::SERVICE_UNAVAILABLE.into_response()) })
+        run_on(thread, async move || {
+            let mut response = request.finish(answer(&handler, &request).await);
+            LoginPrompt::Form.apply(&mut response);
+            response
+        })
     }
+
+    fn rewind(&self, PageRequest { head, arrival }: PageRequest) -> BoxFuture<'static, Response> {
+        let handler = self.for_readers.clone();
+        let config = handler.services.config.load_full();
+        let request =
+            PlaybackRequest { head, arrival, action: Action::Read, needs_login: false, secure: false, config };
+        let path = query_value(request.query(), "path").and_then(|path| PathName::new(&path).ok());
+        let Some(rule) = path.and_then(|path| request.config.rewind_rule(&path)) else {
+            // Every player asks for the window, so "no" is not an error, and costs no login.
+            let is_window = route(&request) == "/window";
+            let response = if is_window {
+                StatusCode::NO_CONTENT.into_response()
+            } else {
+                PlaybackError::NoRewind.into_response()
+            };
+            return Box::pin(std::future::ready(response));
+        };
+        // Without `playback: yes`, the first reader who rewinds starts the thread.
+        let thread = self.thread.get_or_init(|| Arbiter::new().handle());
+        run_on(thread, async move || {
+            let rewind = RewindRequest { handler: &handler, request: &request, rule };
+            let mut response = request.response_of(rewind.answer(route(&request)).await);
+            response.headers_mut().insert(ACCESS_CONTROL_EXPOSE_HEADERS, HeaderValue::from_static("Weft-Languages"));
+            response
+        })
+    }
+}
+
+/// Makes a response on the playback server's thread. Dropping the future cancels that.
+fn run_on(
+    thread: &ArbiterHandle,
+    respond: impl AsyncFnOnce() -> Response + Send + 'static,
+) -> BoxFuture<'static, Response> {
+    let (mut sender, response) = oneshot::channel();
+    thread.spawn_fn(move || {
+        spawn_local(async move {
+            let response = tokio::select! {
+                biased;
+                () = sender.closed() => return,
+                response = respond() => response,
+            };
+            let _ = sender.send(response);
+        });
+    });
+    Box::pin(async { response.await.unwrap_or_else(|_| StatusCode::SERVICE_UNAVAILABLE.into_response()) })
 }
 
 fn route(request: &PlaybackRequest) -> &str {
@@ -128,7 +171,7 @@ async fn gaps(handler: &PlaybackHandler, request: &PlaybackRequest) -> Result<Re
 
 async fn link(handler: &PlaybackHandler, request: &PlaybackRequest) -> Result<Response, PlaybackError> {
     let (permit, interval) = (handler.permit(request).await?, query::download_interval(request.query())?);
-    let session = PlaylistSession::open(&handler.services, permit, interval).await;
+    let session = PlaylistSession::open(&handler.services, request.action, permit, interval).await;
     Ok(([(CACHE_CONTROL, "no-store")], Json(json!({"query": session.query}))).into_response())
 }
 

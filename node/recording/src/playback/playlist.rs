@@ -1,6 +1,7 @@
 //! The HLS playlists of an interval. `/get` answers with a multivariant playlist, which opens a session and names the
 //! media playlist. Players reload only that one, so credentials are checked once.
 
+use std::collections::BTreeSet;
 use std::time::{Duration, SystemTime};
 
 use axum::response::{IntoResponse as _, Response};
@@ -11,7 +12,9 @@ use weft_base::clock::from_unix_micros;
 use weft_config::record::RecordConfig;
 use weft_proto::media::message::names;
 use weft_proto::mp4::{self, Mp4Demuxer, TrackEntry};
-use weft_proto::recording::{Chunk, RecordedPlaylist, RecordingFormat, offer_captions, runs};
+use weft_proto::recording::{
+    Chunk, RecordedPlaylist, RecordingFormat, RewindWindow, Run, SegmentSummary, offer_captions, runs,
+};
 
 use super::aac::OutputTracks;
 use super::body::DownloadSlot;
@@ -22,7 +25,7 @@ use super::state::PlaybackState;
 use super::timeline::{interval_headers, name_missing, read_movie};
 use super::tracks::{KeptTracks, StoredTrackFilter, WantedTracks, language_header, rendition_names};
 use super::{replay_messages, scan};
-use crate::archive::Gathered;
+use crate::archive::{Gathered, LocatedSegment};
 use crate::holder::OverlapQuery;
 use crate::limits::PLAYBACK_PLAYLIST_BYTES_MAX;
 
@@ -41,6 +44,14 @@ pub(super) enum PlaylistKind {
     Captions,
 }
 
+/// The limits of a playlist for a reader who rewinds.
+#[derive(Clone, Copy)]
+pub(super) struct RewindPlaylist<'a> {
+    pub(super) window: &'a RewindWindow<LocatedSegment>,
+    /// Precedes the URLs in a multivariant playlist.
+    pub(super) folder: &'static str,
+}
+
 /// Returns a playlist of the session's interval as it is recorded now.
 pub(super) async fn respond(
     state: &PlaybackState,
@@ -48,42 +59,38 @@ pub(super) async fn respond(
     config: &RecordConfig,
     kind: PlaylistKind,
     choice: WantedTracks,
+    rewind: Option<RewindPlaylist<'_>>,
 ) -> Result<Response, PlaybackError> {
     let slot = DownloadSlot::take(state)?;
     // Taken before the search, so that a slow one does not make a growing file look finished.
     let past = SystemTime::now() - FINISHED_AFTER - config.options.part_duration;
-    let is_poll = kind != PlaylistKind::Multivariant;
-    let query = OverlapQuery { is_poll, ..OverlapQuery::new(&session.permit.path, session.interval.clone()) };
-    let Gathered { found, missing } = state.archive.segments(&query).await?;
+    let mut playlist = RecordedPlaylist::new(session.interval.clone());
+    let Gathered { found, missing } = if let Some(RewindPlaylist { window, .. }) = rewind {
+        playlist.slide_to(window.listed_from_micros);
+        Gathered { found: window.segments.clone(), missing: BTreeSet::new() }
+    } else {
+        let is_poll = kind != PlaylistKind::Multivariant;
+        let query = OverlapQuery { is_poll, ..OverlapQuery::new(&session.permit.path, session.interval.clone()) };
+        state.archive.segments(&query).await?
+    };
     let runs = runs(&found, &session.interval, |_, _| true);
     let first = &runs.first().ok_or_else(|| PlaybackError::not_found(&missing))?.segments[0];
     let newest_start = found.iter().map(|segment| segment.summary.start_micros).max();
-    let (mut playlist, mut is_growing) = (RecordedPlaylist::new(session.interval.clone()), false);
+    let is_show_over = rewind.is_some_and(|rewind| !rewind.window.is_live);
+    let is_finished = |file: &SegmentSummary| {
+        is_show_over || Some(file.start_micros) != newest_start || from_unix_micros(file.end_micros()) < past
+    };
     // A playlist has one format, so it ends where `recordFormat` has changed.
     let format = first.format();
     let playable = runs.iter().take_while(|run| run.segments[0].format() == format).count();
-    for run in &runs[..playable] {
-        playlist.begin_run();
-        for segment in run.segments {
-            let file = &segment.summary;
-            if !playlist.needs(file) {
-                continue;
-            }
-            let is_finished = Some(file.start_micros) != newest_start || from_unix_micros(file.end_micros()) < past;
-            let index = scan::chunks(&state.scans, segment, session.interval.end, is_finished).await?;
-            playlist.add(file, &index, is_finished);
-            is_growing |= !is_finished;
-            if playlist.chunk_count() * (ENTRY_BYTES + session.query.len()) > PLAYBACK_PLAYLIST_BYTES_MAX {
-                return Err(PlaybackError::PlaylistTooLong);
-            }
-        }
-    }
+    let is_growing = add_runs(state, session, &mut playlist, &runs[..playable], is_finished).await?;
     let is_past = session.interval.end != i64::MAX && from_unix_micros(session.interval.end) < past;
-    let has_ended = playlist.is_complete() || playable < runs.len() || is_past && !is_growing;
+    let has_ended = is_show_over || playlist.is_complete() || playable < runs.len() || is_past && !is_growing;
     // Without the tracks, which MPEG-TS files do not list, players inspect the media.
     let is_described = kind == PlaylistKind::Multivariant && format == RecordingFormat::Fmp4;
-    let tracks =
+    let mut tracks =
         if is_described { read_movie(first).await.map(|it| it.tracks).unwrap_or_default() } else { Vec::new() };
+    tracks.retain(|track| track.is_video || choice.filter != StoredTrackFilter::Video);
     let path = &session.permit.path;
     let carries = |name| format == RecordingFormat::Fmp4 && replay_messages::carries(state, path, name);
     let text = match kind {
@@ -97,14 +104,45 @@ pub(super) async fn respond(
         }
         PlaylistKind::Captions => playlist.write(has_ended, |chunk| session.chunk_uri("captions.vtt", chunk), |_| None),
         PlaylistKind::Multivariant => {
-            multivariant(&tracks, choice, playlist.peak_bits_per_second(), &session.query, carries(names::CAPTIONS))
+            let folder = rewind.map_or("", |rewind| rewind.folder);
+            let uri = |route: &str| format!("{folder}{route}?{}", session.query);
+            multivariant(&tracks, choice, playlist.peak_bits_per_second(), uri, carries(names::CAPTIONS))
         }
     };
     let headers = [(CONTENT_TYPE, "application/vnd.apple.mpegurl"), (CACHE_CONTROL, "no-store")];
-    let dates = playlist.dates().map(|dates| interval_headers(&dates, playlist.gaps()));
+    let covered = if rewind.is_some() { None } else { playlist.dates() };
+    let dates = covered.map(|dates| interval_headers(&dates, playlist.gaps()));
     let length = [(CONTENT_LENGTH, text.len())];
     let body = slot.stream(session.permit.clone(), stream::iter([Ok(Bytes::from(text))]));
     Ok(name_missing(&missing, (headers, length, dates, language_header(&tracks), body).into_response()))
+}
+
+/// Returns whether one of their files still grows.
+async fn add_runs(
+    state: &PlaybackState,
+    session: &PlaylistSession<'_>,
+    playlist: &mut RecordedPlaylist,
+    runs: &[Run<'_, LocatedSegment>],
+    is_finished: impl Fn(&SegmentSummary) -> bool,
+) -> Result<bool, PlaybackError> {
+    let mut is_growing = false;
+    for run in runs {
+        playlist.begin_run();
+        for segment in run.segments {
+            let file = &segment.summary;
+            if !playlist.needs(file) {
+                continue;
+            }
+            let is_finished = is_finished(file);
+            let index = scan::chunks(&state.scans, segment, session.interval.end, is_finished).await?;
+            playlist.add(file, &index, is_finished);
+            is_growing |= !is_finished;
+            if playlist.chunk_count() * (ENTRY_BYTES + session.query.len()) > PLAYBACK_PLAYLIST_BYTES_MAX {
+                return Err(PlaybackError::PlaylistTooLong);
+            }
+        }
+    }
+    Ok(is_growing)
 }
 
 fn media(
@@ -123,10 +161,10 @@ fn multivariant(
     stored: &[TrackEntry],
     choice: WantedTracks,
     bits_per_second: u64,
-    query: &str,
+    session_uri: impl Fn(&str) -> String,
     has_captions: bool,
 ) -> String {
-    let uri = |filter| format!("playlist.m3u8?{query}{}", WantedTracks { filter, ..choice }.parameters());
+    let uri = |filter| session_uri("playlist.m3u8") + &WantedTracks { filter, ..choice }.parameters();
     let kept = KeptTracks::new(stored, choice.filter).entries(stored);
     let mut attributes = format!("BANDWIDTH={}", bits_per_second.max(1));
     attributes.extend(codecs(&kept, choice.audio).map(|codecs| format!(",CODECS=\"{codecs}\"")));
@@ -146,7 +184,7 @@ fn multivariant(
         variant = if audio.len() < kept.len() { StoredTrackFilter::Video } else { StoredTrackFilter::Audio(0) };
     }
     if has_captions {
-        offer_captions(&format!("captions.m3u8?{query}"), &mut text, &mut attributes);
+        offer_captions(&session_uri("captions.m3u8"), &mut text, &mut attributes);
     }
     format!("{text}#EXT-X-STREAM-INF:{attributes}\n{}\n", uri(variant))
 }

@@ -29,16 +29,17 @@ pub(super) async fn cues(
     read_by_date(state, path, dates, names::SCTE35).await
 }
 
-/// Returns the WebVTT segment that goes with a chunk of `file`.
+/// Returns the WebVTT segment that goes with a chunk of `file`, without the captions before `earliest`.
 pub(super) async fn captions(
     state: &PlaybackState,
     path: &PathName,
     file: &SegmentSummary,
     chunk: &Chunk,
+    earliest: i64,
 ) -> Result<String, ArchiveError> {
     let start = file.start_micros.saturating_add(chunk.micros.start);
     let end = file.start_micros.saturating_add(chunk.micros.end.min(file.duration_micros));
-    let near = start.saturating_sub(CAPTION_REACH_MICROS)..end.saturating_add(CAPTION_REACH_MICROS);
+    let near = start.saturating_sub(CAPTION_REACH_MICROS).max(earliest)..end.saturating_add(CAPTION_REACH_MICROS);
     let captions = read_by_date(state, path, near, names::CAPTIONS).await?;
     Ok(caption_segment(&captions, &(start..end), chunk.shift_micros.saturating_sub(file.start_micros)))
 }

@@ -57,6 +57,8 @@ pub struct PlaybackHandler {
 pub(super) struct PlaybackRequest {
     pub(super) head: Parts,
     pub(super) arrival: Arrival,
+    /// The permission that it needs: `playback`, or `read` if it rewinds.
+    pub(super) action: Action,
     /// Another port passed the request on, from an address where this server does not listen.
     pub(super) needs_login: bool,
     pub(super) secure: bool,
@@ -89,7 +91,8 @@ impl HttpHandler for PlaybackHandler {
             config.playback.declaration().trusted_proxies.and_then(|it| it.ranges).unwrap_or_default();
         let trust = http::ProxyTrust::new(&trusted_proxies, &config);
         let arrival = Arrival::at_media_port(trust, peer, &request);
-        let request = PlaybackRequest { head: request.into_parts().0, arrival, needs_login: false, secure, config };
+        let head = request.into_parts().0;
+        let request = PlaybackRequest { head, arrival, action: Action::Playback, needs_login: false, secure, config };
         request.finish(self.route(&request, request.head.uri.path()).await)
     }
 }
@@ -161,7 +164,7 @@ impl PlaybackHandler {
         if format == DownloadFormat::Playlist {
             let interval = query::playlist_interval(request.query())?;
             self.check_known(&permit.path).await?;
-            let session = PlaylistSession::open(&self.services, permit, interval).await;
+            let session = PlaylistSession::open(&self.services, request.action, permit, interval).await;
             return self.playlist(request, session, PlaylistKind::Multivariant).await;
         }
         let interval = query::download_interval(request.query())?;
@@ -242,7 +245,7 @@ impl PlaybackHandler {
         if kind == PlaylistKind::Media {
             session.query.push_str(&choice.parameters());
         }
-        around_damage(async || playlist::respond(&self.state, &session, config, kind, choice).await).await
+        around_damage(async || playlist::respond(&self.state, &session, config, kind, choice, None).await).await
     }
 
     pub(super) async fn check_known(&self, path: &PathName) -> Result<(), PlaybackError> {
@@ -255,24 +258,14 @@ impl PlaybackHandler {
         let chunk = session.chunk(request.query())?;
         let choice = request.session_tracks(&session.permit.path)?.for_chunks();
         let mut event = audit::chunk_event(request, &session.permit);
-        let outcome = chunk::respond(&self.state, &chunk, content, choice, session.permit).await;
+        let outcome = chunk::respond(&self.state, &chunk, content, choice, session.permit, None).await;
         event.result = AuditResult::of(outcome.is_ok());
         self.services.audit.record(&event);
         outcome
     }
 
     pub(super) async fn session(&self, request: &PlaybackRequest) -> Result<PlaylistSession<'_>, PlaybackError> {
-        let address = request.client().ip();
-        let log_in = self.permit(request);
-        PlaylistSession::resume(
-            &self.services,
-            &self.state.rechecked,
-            request.query(),
-            address,
-            request.needs_login,
-            log_in,
-        )
-        .await
+        PlaylistSession::resume(&self.services, &self.state.rechecked, request, self.permit(request)).await
     }
 
     pub(super) async fn permit(&self, request: &PlaybackRequest) -> Result<Permit, PlaybackError> {
@@ -283,14 +276,14 @@ impl PlaybackHandler {
             path: &path,
             query: request.query(),
             // MediaMTX sends no protocol to the authentication endpoint for playback.
-            protocol: "",
+            protocol: if request.action == Action::Playback { "" } else { "HLS" },
             peer,
             credentials: shown.as_ref().map(Credentials::from),
             id: None,
             user_agent: request.header(header::USER_AGENT),
             needs_login: request.needs_login,
         };
-        self.services.permit_action(Action::Playback, question).await.map_err(|refusal| match refusal {
+        self.services.permit_action(request.action, question).await.map_err(|refusal| match refusal {
             Refusal::Auth(error) => {
                 RefusedClient { who: "playback client", protocol: "HTTP", path: &path, peer }.log(error);
                 PlaybackError::Auth(error)
@@ -303,12 +296,7 @@ impl PlaybackHandler {
 impl PlaybackRequest {
     /// Turns the outcome of this request into a response with the common headers.
     pub(super) fn finish(&self, outcome: Result<Response, PlaybackError>) -> Response {
-        let mut response = outcome.unwrap_or_else(|error| {
-            if let PlaybackError::Archive(cause) = &error {
-                warn!(peer = %self.client(), "playback failed: {cause}");
-            }
-            error.into_response()
-        });
+        let mut response = self.response_of(outcome);
         let origin = self.head.headers.get(header::ORIGIN);
         if http::finish(response.headers_mut(), &self.config.playback.allow_origins, origin) {
             response
@@ -316,6 +304,16 @@ impl PlaybackRequest {
                 .insert(header::ACCESS_CONTROL_EXPOSE_HEADERS, HeaderValue::from_static(EXPOSED_HEADERS));
         }
         response
+    }
+
+    /// The same without those headers.
+    pub(super) fn response_of(&self, outcome: Result<Response, PlaybackError>) -> Response {
+        outcome.unwrap_or_else(|error| {
+            if let PlaybackError::Archive(cause) = &error {
+                warn!(peer = %self.client(), "playback failed: {cause}");
+            }
+            error.into_response()
+        })
     }
 
     /// The tracks that the client has asked for. The path may rule conversion out.
@@ -362,7 +360,9 @@ impl PlaybackRequest {
 }
 
 /// Repeats an attempt that has found a damaged file, because the next one plays a copy or reports a gap.
-async fn around_damage(attempt: impl AsyncFn() -> Result<Response, PlaybackError>) -> Result<Response, PlaybackError> {
+pub(super) async fn around_damage(
+    attempt: impl AsyncFn() -> Result<Response, PlaybackError>,
+) -> Result<Response, PlaybackError> {
     for _ in 0..DAMAGED_FILES_MAX {
         match attempt().await {
             Err(PlaybackError::Archive(ArchiveError::Damaged(_))) => {}

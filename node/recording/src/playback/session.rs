@@ -5,7 +5,6 @@
 //! interval, and the chunks in its playlist are signed.
 
 use std::collections::BTreeMap;
-use std::net::IpAddr;
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
@@ -24,6 +23,7 @@ use weft_serve::session::permit::Permit;
 use weft_serve::session::token::{TOKEN_LIFETIME, TokenSubject};
 
 use super::error::PlaybackError;
+use super::request::PlaybackRequest;
 use crate::limits::PLAYBACK_RECHECKED_SESSIONS_MAX;
 
 const SESSION_OVER: PlaybackError = PlaybackError::Auth(AuthError::SessionOver);
@@ -46,12 +46,12 @@ pub(super) struct PlaylistSession<'a> {
 }
 
 impl<'a> PlaylistSession<'a> {
-    /// Opens a session for a client that has been admitted.
-    pub(super) async fn open(services: &'a Services, permit: Permit, interval: Range<i64>) -> Self {
+    /// Opens a session for a client that has been admitted to an action.
+    pub(super) async fn open(services: &'a Services, action: Action, permit: Permit, interval: Range<i64>) -> Self {
         let (signer, id) = (&services.signer, Uuid::new_v4());
         signer.ready().await;
         let subject = TokenSubject { id, user: permit.user.clone(), sealed_grant: signer.seal(id, permit.grant()) };
-        let token = signer.token(&subject, &scope(&permit.path, &interval), SystemTime::now());
+        let token = signer.token(&subject, &scope(action, &permit.path, &interval), SystemTime::now());
         Self::new(services, id, permit, interval, &token)
     }
 
@@ -60,26 +60,25 @@ impl<'a> PlaylistSession<'a> {
     pub(super) async fn resume(
         services: &'a Services,
         permits: &RecheckedPermits,
-        query: &str,
-        address: IpAddr,
-        needs_login: bool,
+        request: &PlaybackRequest,
         log_in: impl Future<Output = Result<Permit, PlaybackError>>,
     ) -> Result<Self, PlaybackError> {
+        let query = request.query();
         let path = query_value(query, "path").and_then(|path| PathName::new(&path).ok()).ok_or(SESSION_OVER)?;
         let number = |name| parameter(query, name).map(|text| text.parse().map_err(|_| SESSION_OVER)).transpose();
         let interval = number("from")?.ok_or(SESSION_OVER)?..number("to")?.unwrap_or(i64::MAX);
         let (signer, token) = (&services.signer, parameter(query, "session").ok_or(SESSION_OVER)?);
         signer.ready().await;
-        let claims = signer.check(token, &scope(&path, &interval), SystemTime::now());
+        let claims = signer.check(token, &scope(request.action, &path, &interval), SystemTime::now());
         let subject = claims.filter(|claims| !claims.is_expired).ok_or(SESSION_OVER)?.subject;
         let grant = signer.unseal(&subject).ok_or(SESSION_OVER)?;
         let is_rechecked = matches!(grant, Grant::Endpoint(Some(_)));
         let permit = services.resume_permit(
-            Action::Playback,
+            request.action,
             services.unchecked_permit(path, "", &subject.user),
             grant.clone(),
-            address,
-            needs_login,
+            request.client().ip(),
+            request.needs_login,
         );
         let permit = match permit {
             Ok(permit) => permit,
@@ -115,8 +114,10 @@ impl<'a> PlaylistSession<'a> {
 }
 
 /// What a token is signed for. No path name contains `~`, so it is never valid for the live stream, or the reverse.
-fn scope(path: &PathName, interval: &Range<i64>) -> String {
-    format!("{path}~{}~{}", interval.start, interval.end)
+/// Nor is a reader's token valid for playback, which some grants would not notice.
+fn scope(action: Action, path: &PathName, interval: &Range<i64>) -> String {
+    let mark = if action == Action::Playback { "" } else { "~rewind" };
+    format!("{path}~{}~{}{mark}", interval.start, interval.end)
 }
 
 /// Returns the session's permit that is being rechecked, and starts that with `fresh` if there is none.

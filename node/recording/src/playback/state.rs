@@ -9,7 +9,7 @@ use super::plan::PlanCache;
 use super::scan::ScanCache;
 use super::session::RecheckedPermits;
 use crate::archive::Archive;
-use crate::limits::PLAYBACK_DOWNLOADS_MAX;
+use crate::limits::{PLAYBACK_DOWNLOADS_MAX, REWIND_DOWNLOADS_MAX};
 
 pub(super) struct PlaybackState {
     pub(super) archive: Archive,
@@ -27,6 +27,15 @@ impl PlaybackState {
             plans: Arc::new(PlanCache::new()),
             scans: Arc::default(),
             rechecked: RecheckedPermits::default(),
+        }
+    }
+
+    /// Shares the caches, but not the limits, so that readers cannot crowd out those who may play back.
+    pub(super) fn for_readers(&self) -> Self {
+        Self {
+            downloads: Arc::new(Semaphore::new(REWIND_DOWNLOADS_MAX)),
+            scans: self.scans.clone(),
+            ..Self::new(self.archive.clone())
         }
     }
 }

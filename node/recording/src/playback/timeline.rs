@@ -15,7 +15,7 @@ use crate::holder::OverlapQuery;
 use crate::limits::PLAYBACK_HEADER_GAPS_MAX;
 
 /// The response headers that scripts on other origins may read.
-pub(super) const EXPOSED_HEADERS: &str = "Weft-Start, Weft-End, Weft-Gaps, Weft-Gap-Count, Weft-Missing-Nodes, Accept-Ranges, Content-Range, ETag, Weft-Date, Weft-Languages";
+pub(super) const EXPOSED_HEADERS: &str = "Weft-Start, Weft-End, Weft-Gaps, Weft-Gap-Count, Weft-Missing-Nodes, Accept-Ranges, Content-Range, ETag, Weft-Date, Weft-Languages, Weft-Now";
 
 const HEADER_READS_AT_ONCE: usize = 4;
 

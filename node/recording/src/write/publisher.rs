@@ -10,7 +10,7 @@ use weft_cluster::path::{Identity, LocalFeed, SessionInfo, SubscribeError};
 use weft_cluster::stream::{Entry, Join, Start, Times, WorkerWaker};
 use weft_cluster::{Fabric, Subscription};
 use weft_proto::id::{Epoch, PathName};
-use weft_proto::recording::PublisherId;
+use weft_proto::recording::{PublisherId, filler_id};
 
 /// A lease can arrive before this node has learned of the path's owner. The relay is then tried again.
 const RELAY_ATTEMPTS: u32 = 20;
@@ -36,9 +36,9 @@ pub(super) enum RecorderFeed {
 }
 
 impl RecordedPublisher {
-    pub(super) fn local(LocalFeed { generation, tag, continues_from, .. }: LocalFeed) -> Self {
+    pub(super) fn local(LocalFeed { generation, tag, continues_from, is_filler }: LocalFeed) -> Self {
         Self {
-            id: tag.to_be_bytes(),
+            id: if is_filler { filler_id(tag.to_be_bytes()) } else { tag.to_be_bytes() },
             feed: RecorderFeed::Local { generation, continues_from },
             is_failing: Arc::default(),
         }

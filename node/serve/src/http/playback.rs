@@ -24,6 +24,9 @@ pub struct PageRequest {
 pub trait PagePlayback: Send + Sync {
     /// Answers a request. Dropping the future cancels it.
     fn answer(&self, request: PageRequest) -> BoxFuture<'static, Response>;
+
+    /// Answers a reader who rewinds, even while playback is off. The caller adds its own CORS headers.
+    fn rewind(&self, request: PageRequest) -> BoxFuture<'static, Response>;
 }
 
 /// A handle to the playback server, which starts after the services that it uses.
@@ -38,9 +41,15 @@ impl PlaybackLink {
 
     /// Passes a request to the server.
     pub fn answer(&self, request: PageRequest) -> BoxFuture<'static, Response> {
-        match self.0.get() {
-            Some(playback) => playback.answer(request),
-            None => Box::pin(std::future::ready(StatusCode::SERVICE_UNAVAILABLE.into_response())),
-        }
+        self.0.get().map_or_else(unavailable, |playback| playback.answer(request))
     }
+
+    /// The same for [`PagePlayback::rewind`].
+    pub fn rewind(&self, request: PageRequest) -> BoxFuture<'static, Response> {
+        self.0.get().map_or_else(unavailable, |playback| playback.rewind(request))
+    }
+}
+
+fn unavailable() -> BoxFuture<'static, Response> {
+    Box::pin(std::future::ready(StatusCode::SERVICE_UNAVAILABLE.into_response()))
 }

@@ -66,6 +66,22 @@ impl PlanBasis {
         self.committed.contains_key(id)
     }
 
+    /// Refuses a change that begins to use what a node of 0.5.0 cannot read.
+    fn check_older_node(&self, next: &Config) -> Result<(), ConfigError> {
+        let Some(node) = &self.older_node else { return Ok(()) };
+        let begins = |uses: fn(&Config) -> bool| uses(next) && !uses(&self.config.config);
+        let subject = if begins(Config::uses_data) {
+            "the key and the action `data` need".to_owned()
+        } else if begins(Config::uses_rewind) {
+            "the key `readerRewind` needs".to_owned()
+        } else if begins(|config| config.webhooks.iter().any(|webhook| webhook.wants(LABELLED_EVENT))) {
+            format!("the event `{LABELLED_EVENT}` needs")
+        } else {
+            return Ok(());
+        };
+        Err(invalid(format!("{subject} Weft 0.6.0 on all nodes: upgrade {node}")))
+    }
+
     /// Validates the changes in order, each on top of the accepted ones. `admit` is told whether a caller without
     /// credentials touches a protected key. An error concerns the accepted changes together.
     pub(super) fn plan(
@@ -89,19 +105,7 @@ impl PlanBasis {
             [only] => only.edit.what(&self.config),
             [first, others @ ..] => format!("{} and {} more", first.edit.what(&self.config), others.len()),
         };
-        if let Some(node) = &self.older_node
-            && draft.config().uses_data()
-            && !self.config.config.uses_data()
-        {
-            return Err(invalid(format!("the key and the action `data` need Weft 0.6.0 on all nodes: upgrade {node}")));
-        }
-        let names_labelled = |config: &Config| config.webhooks.iter().any(|webhook| webhook.wants(LABELLED_EVENT));
-        if let Some(node) = &self.older_node
-            && names_labelled(draft.config())
-            && !names_labelled(&self.config.config)
-        {
-            return Err(invalid(format!("the event `{LABELLED_EVENT}` needs Weft 0.6.0 on all nodes: upgrade {node}")));
-        }
+        self.check_older_node(draft.config())?;
         let formed = accepted[0].request.formation;
         let document = draft.document(self.is_whole, RevisionInfo { what, formed, ..write });
         if document.repeats(&self.config.document) {

@@ -55,6 +55,32 @@ fn each_sample_is_in_one_chunk() {
 }
 
 #[test]
+fn sliding_playlist_keeps_its_entries() {
+    let file = record(LONG, &units(9, 0), |_| tracks()).remove(0);
+    let (summary, scanned) = scan(&file, usize::MAX);
+    let later = SegmentSummary { start_micros: summary.start_micros + 20 * SECOND, ..summary.clone() };
+    let slid = |seconds: i64| {
+        let mut playlist = RecordedPlaylist::new(0..i64::MAX);
+        playlist.slide_to(summary.start_micros + seconds * SECOND);
+        for file in [&summary, &later] {
+            playlist.begin_run();
+            playlist.add(file, &scanned, true);
+        }
+        playlist
+    };
+    let all = chunks(&slid(0));
+    for (seconds, expired, discontinuities) in [(0, 0, 0), (1, 1, 0), (3, 2, 0), (15, 5, 0), (21, 6, 1)] {
+        let playlist = slid(seconds);
+        assert_eq!(chunks(&playlist), all[expired..]);
+        let text = playlist.write(false, Chunk::to_string, |chunk| Some(chunk.to_string()));
+        let numbers = format!("MEDIA-SEQUENCE:{expired}\n#EXT-X-DISCONTINUITY-SEQUENCE:{discontinuities}\n");
+        let (head, _) = text.split_once("#EXTINF").unwrap();
+        assert!(head.contains(&numbers) && head.contains("DATE-TIME") && !head.contains("EVENT"), "{text}");
+        assert!(head.contains(&format!("#EXT-X-MAP:URI=\"{}\"", all[0])), "{text}");
+    }
+}
+
+#[test]
 fn growing_playlist_only_appends() {
     let file = record(LONG, &units(9, 0), |_| tracks()).remove(0);
     let mut before = String::new();

@@ -21,7 +21,7 @@ use crate::recording::{playback_address, wait_spans};
 const NAMES: &str = "data: [scte35, id3]";
 
 /// A `splice_insert` that begins a break of 60.3 s, from section 14.2 of SCTE 35.
-const BREAK_BASE64: &str = "/DAvAAAAAAAA///wFAVIAACPf+/+c2nALv4AUsz1AAAAAAAKAAhDVUVJAAABNWLbowo=";
+pub(crate) const BREAK_BASE64: &str = "/DAvAAAAAAAA///wFAVIAACPf+/+c2nALv4AUsz1AAAAAAAKAAhDVUVJAAABNWLbowo=";
 const BREAK_HEX: &str =
     "0xFC302F000000000000FFFFF014054800008F7FEFFE7369C02EFE0052CCF500000000000A0008435545490000013562DBA30A";
 

@@ -1,6 +1,6 @@
 //! Timed data: posts, what publishers send, recordings and players.
 
-mod broadcast;
+pub(crate) mod broadcast;
 mod browsers;
 mod embedded;
 mod generated_client;

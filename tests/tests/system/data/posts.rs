@@ -184,13 +184,15 @@ fn long_key_is_refused_beside_the_last_release() {
     };
     upgrade(&mut cluster, 0);
     upgrade(&mut cluster, 1);
-    let add =
-        |cluster: &Cluster| cluster.nodes[0].send("POST", "/v3/config/paths/add/cam", &json!({"data": ["boxes"]}));
-    let refusal = add(&cluster);
-    assert!(refusal.status == 400 && refusal.body.contains("upgrade c"), "{}", refusal.body);
+    let add = |cluster: &Cluster, keys: &Value| cluster.nodes[0].send("POST", "/v3/config/paths/add/cam", keys);
+    for keys in [json!({"data": ["boxes"]}), json!({"readerRewind": "1h"})] {
+        let refusal = add(&cluster, &keys);
+        assert!(refusal.status == 400 && refusal.body.contains("upgrade c"), "{}", refusal.body);
+    }
     let hooks = json!({"webhooks": [{"url": "http://127.0.0.1:1/", "secret": "hunter2", "events": ["labelledEvent"]}]});
     let refusal = cluster.nodes[0].send_as_owner("PATCH", "/v3/config/global/patch", &hooks);
     assert!(refusal.status == 400 && refusal.body.contains("upgrade c"), "{}", refusal.body);
     upgrade(&mut cluster, 2);
-    cluster.wait("the key to be accepted", |cluster| add(cluster).status == 200);
+    let both = json!({"data": ["boxes"], "readerRewind": "1h"});
+    cluster.wait("the keys to be accepted", |cluster| add(cluster, &both).status == 200);
 }

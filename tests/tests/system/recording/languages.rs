@@ -18,7 +18,8 @@ use super::{decode, playback_address, wait_spans};
 fn record_show() -> (Server, SocketAddr, String) {
     let (playback, keys) = playback_address();
     let port = ports::udp();
-    let path = format!("  cam: {{source: 'udp+mpegts://127.0.0.1:{port}', record: yes, recordSegmentDuration: 2s}}\n");
+    let record = "record: yes, recordSegmentDuration: 2s, readerRewind: 1h";
+    let path = format!("  cam: {{source: 'udp+mpegts://127.0.0.1:{port}', {record}}}\n");
     let server = Server::with_paths(&keys, &path);
     let words = format!(
         "-nostdin -v warning -re -f lavfi -i testsrc2=size=160x120:rate=10 -f lavfi -i sine=440:r=48000 \
@@ -70,6 +71,14 @@ fn language_chooses_one_audio_track() {
         assert!(frames > 30, "{format}: {frames}");
         assert_eq!(decode(&url("&language=es")), frames, "{format}");
     }
+}
+
+#[test]
+fn rewind_offers_each_language() {
+    let (server, _, _) = record_show();
+    let (rates, languages) = audio_tracks(&format!("{}?rewind=1", server.hls("cam")));
+    assert_eq!(rates, ["48000", "32000"]);
+    assert_eq!(languages, ["en", "es"]);
 }
 
 #[test]

@@ -139,6 +139,14 @@ key("addedInRevision", Int(0, i64::MAX), "0", "Maintained by the API: tells a re
         .shared()
         .served(),
     key(
+        "readerRewind",
+        Duration(0, DAY / 2),
+        "0s",
+        "With `record`, how far readers may go back within the present show, up to 12h; 0s is not at all.",
+    )
+    .shared()
+    .served(),
+    key(
         "readerStart",
         Choice(&["automatic", "whole", "quick", "live"]),
         "automatic",
