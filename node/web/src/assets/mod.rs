@@ -27,15 +27,15 @@ macro_rules! modules {
 }
 
 const MODULES: &[(&str, &str)] = modules!(
-    "common/codecs.js" "common/dom.js" "common/languages.js" "common/mp4.js" "common/requests.js" "common/retry.js"
-    "common/time.js" "common/trouble.js" "common/waiting.js"
+    "common/codecs.js" "common/dom.js" "common/icons.js" "common/languages.js" "common/mp4.js" "common/requests.js"
+    "common/retry.js" "common/time.js" "common/trouble.js" "common/waiting.js"
     "hls/playback.js" "hls/playlist.js" "hls/quality.js" "hls/requests.js" "hls/session.js" "hls/switch.js"
     "hls/track.js" "hls/transport.js"
     "page/capture.js" "page/controls.js" "page/login.js" "page/page.js" "page/poster.js" "page/screen.js"
     "page/ways.js"
     "player/attempt.js" "player/camera.js" "player/captions.js" "player/data.js" "player/display.js"
-    "player/element.js" "player/fallback.js" "player/language-menu.js"
-    "player/live.js" "player/mse.js" "player/overlay.js" "player/progress.js"
+    "player/element.js" "player/fallback.js" "player/footage.js" "player/language-menu.js"
+    "player/live.js" "player/mse.js" "player/overlay.js" "player/progress.js" "player/rewind.js" "player/rewind-bar.js"
     "player/schedule.js" "player/socket.js" "player/steering.js"
     "scripts/hls-page.js" "scripts/hls-timeline-page.js" "scripts/publisher.js" "scripts/reader.js"
     "scripts/shared.js" "scripts/weft-player.js"

@@ -40,10 +40,13 @@ export interface WeftPlayerElement extends HTMLElement {
   language: string;
   /** The seconds by which live video waits for late messages, up to 4. */
   delay: string;
+  /** Plays from this date, in RFC 3339 or milliseconds since 1970. The players of a page with the same date stay in step. */
+  from: string;
   /** The value of the header, such as `Bearer TOKEN`. */
   authorization: string;
 
-  /** The event `statechange` fires when `state`, `code`, `transport`, `message` or `languages` changes. */
+  /** The event `statechange` fires when `state`, `code`, `transport`, `message` or `languages` changes, and when
+   * `earliestDate` becomes or ceases to be null. */
   readonly state: WeftPlayerState;
   /** The state with its cause, for a page that has its own texts. */
   readonly code: WeftPlayerCode;
@@ -57,9 +60,16 @@ export interface WeftPlayerElement extends HTMLElement {
   readonly languages: string[];
   /** The date of the frame that is shown, in milliseconds since 1970. */
   readonly frameDate: number | null;
+  /** The date that is paused or replayed, likewise. Null while the player is live. */
+  readonly currentDate: number | null;
+  /** The oldest date that the controls offer. Null unless the player can rewind. */
+  readonly earliestDate: number | null;
 
   play(): void;
   pause(): void;
+  /** Has no effect while `earliestDate` is null. A date within the last 5 s goes live. */
+  seek(date: number | Date): void;
+  goLive(): void;
   /** Connects again, even after a refusal. */
   reload(): void;
 }

@@ -30,6 +30,13 @@ export function write(element, words) {
   written.set(element, words);
 }
 
+/** @type {(player: HTMLElement, video: HTMLVideoElement) => void} */
+export function toggleFullScreen(player, video) {
+  if (document.fullscreenElement) document.exitFullscreen();
+  else if (document.fullscreenEnabled) player.requestFullscreen();
+  else video.webkitEnterFullscreen?.();
+}
+
 /** A string in session or local storage. Browsers may deny storage to iframes, in which case nothing is stored. */
 export class StoredText {
   /**

@@ -17,6 +17,8 @@ import { CAMERA_STYLE, CameraButtons } from './camera.js';
 import { Display } from './display.js';
 import { liveRounds } from './live.js';
 import { Overlay, PLAYER_STYLE } from './overlay.js';
+import { Rewinder } from './rewind.js';
+import { REWIND_STYLE, RewindBar } from './rewind-bar.js';
 
 const DEFAULT_TRANSPORTS = 'webrtc websocket hls mjpeg';
 
@@ -35,6 +37,7 @@ const DELAY_MAX = 4;
 /** The attributes that are properties too: those with text, and those that are only present or absent. */
 const TEXT_ATTRIBUTES = {
   src: 'src', transports: 'transports', smallRendition: 'small-rendition', nodes: 'nodes', delay: 'delay', language: 'language',
+  from: 'from',
 };
 const FLAG_ATTRIBUTES = { controls: 'controls', noAudio: 'no-audio', timedData: 'timed-data', closedCaptions: 'closed-captions' };
 
@@ -43,6 +46,9 @@ const FLAG_ATTRIBUTES = { controls: 'controls', noAudio: 'no-audio', timedData: 
 /** @implements {DeclaredPlayer} */
 export class WeftPlayer extends HTMLElement {
   static observedAttributes = Object.values({ ...TEXT_ATTRIBUTES, ...FLAG_ATTRIBUTES });
+
+  /** Whether the players of this page may leave the live stream by themselves. */
+  static rewinds = true;
 
   /** Why nothing plays. */
   message = '';
@@ -63,13 +69,21 @@ export class WeftPlayer extends HTMLElement {
   #isVisible = false;
   #isBlockedByPolicy = false;
   /** The state that `statechange` has last reported. */
-  #reported = 'stopped stopped   ';
+  #reported = 'stopped stopped    false';
   #timer = 0;
   /** @type {CameraButtons | null} */
   #buttons = null;
   /** The camera and the login that the buttons are for, as text. */
   #camera = '';
   #cameraUse = new AbortController();
+  /** @type {Rewinder | null} */
+  #rewinder = null;
+  /** @type {RewindBar | null} */
+  #bar = null;
+  /** The path and the `from` that those two are for, as text. */
+  #rewound = '';
+  #rewinderUse = new AbortController();
+  #isReplacingRewinder = false;
 
   /** The parts are made on first use, because a page may create elements only to compare them. */
   get #overlay() { return this.#parts ??= new Overlay(this, new Display(() => this.#draw())); }
@@ -91,6 +105,10 @@ export class WeftPlayer extends HTMLElement {
 
   get languages() { return [...this.#display.languages]; }
 
+  get currentDate() { return this.#rewinder?.date ?? null; }
+
+  get earliestDate() { return this.#rewinder?.earliest ?? null; }
+
   /** For Weft's own pages, as are `facts`, `wantedLanguage`, `playRecording` and the event `draw`. */
   get trouble() {
     const { trouble } = this.#display;
@@ -107,6 +125,13 @@ export class WeftPlayer extends HTMLElement {
 
   get #wantsData() { return this.hasAttribute('timed-data') || this.hasAttribute('closed-captions'); }
 
+  /** Whether its page has a timeline, or the view for audio. It then does not rewind by itself. */
+  get #hasOwnControls() {
+    return this.hasAttribute('data-timeline') || (this.hasAttribute('data-page') && this.facts.hasVideo === false);
+  }
+
+  get #playsTimeline() { return this.#recording !== null && !this.#rewinder?.replay.isActive; }
+
   /** The value of the `Authorization` header, which keeps credentials out of URLs. */
   get authorization() { return this.#authorization; }
 
@@ -118,6 +143,10 @@ export class WeftPlayer extends HTMLElement {
   play() { this.#display.setPaused(false); }
 
   pause() { this.#display.setPaused(true); }
+
+  seek(/** @type {number | Date} */ date) { this.#rewinder?.seek(Number(date)); }
+
+  goLive() { this.#rewinder?.goLive(); }
 
   /** Connects again, even after a refusal. */
   reload() {
@@ -178,8 +207,8 @@ export class WeftPlayer extends HTMLElement {
     const root = this.attachShadow({ mode: 'open' });
     // The last frame lies on top, because a video with controls is opaque even without a source.
     root.append(element('div', 'frame', {}, this.video, this.#display.still, ...this.#overlay.parts));
-    addStyle(root, PLAYER_STYLE + CAMERA_STYLE);
-    this.video.addEventListener('click', () => this.#recording && this.#display.setPaused(!this.paused));
+    addStyle(root, PLAYER_STYLE + CAMERA_STYLE + REWIND_STYLE);
+    this.video.addEventListener('click', () => this.#playsTimeline && this.#display.setPaused(!this.paused));
   }
 
   #schedule(/** @type {number} */ milliseconds) {
@@ -190,10 +219,12 @@ export class WeftPlayer extends HTMLElement {
 
   /** Starts, restarts or stops playback. */
   #update() {
+    if (this.#isReplacingRewinder) return;
+    this.#updateRewinder();
     const display = this.#display;
     const recording = this.isConnected ? this.#recording : null;
     const request = !recording && this.#isWatched() ? this.#request() : null;
-    this.video.controls = this.hasAttribute('controls') && !recording;
+    this.#drawControls();
     const next = recording ? `recording ${this.wantedLanguage} ${this.#wantsData}` : request ? JSON.stringify(request) : '';
     if (next === this.#current || (request && this.#awaitsAdmission(request, next))) return;
     this.#current = next;
@@ -202,7 +233,7 @@ export class WeftPlayer extends HTMLElement {
     const { signal } = this.#playback;
     this.#updateButtons(this.hasAttribute('data-page') ? null : request);
 
-    const subject = this.#recording ? 'recording' : this.getAttribute('src') ?? '';
+    const subject = this.#playsTimeline ? 'recording' : this.getAttribute('src') ?? '';
     if (this.#subject && subject !== this.#subject) {
       display.clear();
       display.isPaused = false;
@@ -244,6 +275,40 @@ export class WeftPlayer extends HTMLElement {
     this.#buttons = request && new CameraButtons(request, this.video, this.#cameraUse.signal);
   }
 
+  /** A rewinder outlasts new credentials, so that a page can renew its token while the viewer is behind. */
+  #updateRewinder() {
+    const request = this.isConnected && WeftPlayer.rewinds ? this.#request() : null;
+    const from = this.getAttribute('from') ?? '';
+    const rewound = request ? JSON.stringify([request.source.origin, request.source.pathname, from]) : '';
+    if (rewound === this.#rewound) return;
+    this.#rewound = rewound;
+    // Ending a replay updates the player again, which must not start the live stream before the next replay.
+    this.#isReplacingRewinder = true;
+    this.#rewinderUse.abort();
+    this.#isReplacingRewinder = false;
+    this.#rewinderUse = new AbortController();
+    this.#rewinder = request && new Rewinder(this, () => this.#request() ?? request, this.#rewinderUse.signal);
+    this.#bar = this.#rewinder && new RewindBar(this.#rewinder);
+    this.#rewinder?.start(from);
+  }
+
+  /** Chooses between the browser's controls and the bar. */
+  #drawControls() {
+    const isReplaying = this.#rewinder?.replay.isActive ?? false;
+    const hasBar = this.hasAttribute('controls') && (isReplaying || (!this.#hasOwnControls && this.earliestDate !== null));
+    const frame = this.video.parentElement;
+    frame?.classList.toggle('rewinding', isReplaying);
+    frame?.classList.toggle('has-bar', hasBar);
+    const hasNative = this.hasAttribute('controls') && !this.#recording && !hasBar;
+    if (this.video.controls !== hasNative) this.video.controls = hasNative;
+    const bar = this.#bar;
+    if (!hasBar) bar?.root.remove();
+    else if (bar) {
+      if (!bar.root.parentNode) frame?.append(bar.root);
+      bar.draw();
+    }
+  }
+
   /** A hidden player stops, unless it is heard, is shown elsewhere, or is a page of its own. */
   #isWatched() {
     const isCovered = document.fullscreenElement && this.getRootNode() === document && !document.fullscreenElement.contains(this);
@@ -278,6 +343,8 @@ export class WeftPlayer extends HTMLElement {
   }
 
   #draw() {
+    if (!this.#hasOwnControls || this.#rewinder?.replay.isActive) this.#rewinder?.observe();
+    this.#drawControls();
     this.message = this.#overlay.draw(this.trouble, this.#recording !== null);
     this.#overlay.languageMenu.draw(this.languages, this.wantedLanguage);
     const buttons = this.#buttons;
@@ -287,7 +354,7 @@ export class WeftPlayer extends HTMLElement {
       buttons.load();
     }
     this.dispatchEvent(new Event('draw'));
-    const state = `${this.state} ${this.code} ${this.transport} ${this.message} ${this.languages}`;
+    const state = `${this.state} ${this.code} ${this.transport} ${this.message} ${this.languages} ${this.earliestDate !== null}`;
     if (state === this.#reported) return;
     this.#reported = state;
     this.dispatchEvent(new Event('statechange'));

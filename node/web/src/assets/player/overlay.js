@@ -4,7 +4,7 @@
 /** @import { Trouble } from '../common/trouble.js' */
 /** @import { Display } from './display.js' */
 import { codecName, missing } from '../common/codecs.js';
-import { element, write } from '../common/dom.js';
+import { element, toggleFullScreen, write } from '../common/dom.js';
 import { lengthText } from '../common/time.js';
 import { LanguageMenu } from './language-menu.js';
 import { STALE_MIN } from './progress.js';
@@ -56,11 +56,7 @@ export class Overlay {
       event.preventDefault();
       display.setPaused(false);
     };
-    this.#fullScreen.onclick = () => {
-      if (document.fullscreenElement) document.exitFullscreen();
-      else if (document.fullscreenEnabled) player.requestFullscreen();
-      else display.video.webkitEnterFullscreen?.();
-    };
+    this.#fullScreen.onclick = () => toggleFullScreen(player, display.video);
   }
 
   /**

@@ -7,6 +7,8 @@ import { canFeed } from '../player/mse.js';
 import { Recordings } from '../timeline/recordings.js';
 import { Timeline } from '../timeline/timeline.js';
 
+// The API's port has no rewind window, and the console has the timeline.
+WeftPlayer.rewinds = false;
 definePlayer();
 
 export { Recordings, Timeline, WeftPlayer, canFeed, codecName, isVideoName };

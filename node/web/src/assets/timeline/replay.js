@@ -20,6 +20,9 @@ import { RecordingsError } from './recordings.js';
 /** Media to keep ahead of the position. */
 const REPLAY_AHEAD = 12 * SECOND;
 
+/** Recordings lag behind the stream, so a seek this close to the present goes live. */
+export const LIVE_WITHIN = 5 * SECOND;
+
 export const REPLAY_RATES = [1, 2, 4, 8, 16];
 
 /** How long before a gap playback of keyframes may stall. */

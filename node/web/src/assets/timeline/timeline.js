@@ -5,12 +5,13 @@
 /** @import { WeftPlayer } from '../player/element.js' */
 /** @import { Interval } from './recordings.js' */
 import { element, write } from '../common/dom.js';
+import { setIcon } from '../common/icons.js';
 import { MINUTE, SECOND, lengthText, localDate, parseLocalDate } from '../common/time.js';
 import { ClipEditor, dateField } from './clip.js';
 import { FootagePictures } from './pictures.js';
 import { FramePreview } from './preview.js';
 import { Recordings, RecordingsError } from './recordings.js';
-import { REPLAY_RATES, Replay } from './replay.js';
+import { LIVE_WITHIN, REPLAY_RATES, Replay } from './replay.js';
 import { Ruler, describeSlider, keyStep } from './ruler.js';
 import { DATE_FORMATS, TimeScale } from './scale.js';
 
@@ -24,38 +25,8 @@ import { DATE_FORMATS, TimeScale } from './scale.js';
  * @property {(interval: Interval, isProtected: boolean, note: string) => Promise<string>} [protect] returns the outcome in words
  */
 
-/** Recordings lag behind the stream, so a seek this close to the present goes live. */
-const LIVE_WITHIN = 5 * SECOND;
-
 /** How often to ask for new footage, and for all footage in the view, which may have been deleted. */
 const [REFRESH_NEWEST, REFRESH_VIEW] = [10 * SECOND, 2 * MINUTE];
-
-/** Outlines in a box of 24 by 24. */
-const ICONS = {
-  play: 'M8 5l11 7-11 7z',
-  pause: 'M8.5 5v14M15.5 5v14',
-  earlier: 'M15 6l-6 6 6 6',
-  later: 'M9 6l6 6-6 6',
-  previous: 'M6 6v12M18 6l-8 6 8 6z',
-  next: 'M18 6v12M6 6l8 6-8 6z',
-  shorter: 'M12 6v12M6 12h12',
-  longer: 'M6 12h12',
-  clip: 'M12 4v11M7 11l5 5 5-5M5 20h14',
-  heard: 'M4 10v4h3l5 4V6l-5 4zM16 9a4 4 0 010 6M18.5 6a8 8 0 010 12',
-  muted: 'M4 10v4h3l5 4V6l-5 4zM16 9.5l5 5M21 9.5l-5 5',
-};
-
-/** @type {(button: HTMLElement, icon: keyof typeof ICONS, label: string) => void} */
-function setIcon(button, icon, label) {
-  if (button.title === label) return;
-  const [svg, path] = ['svg', 'path'].map((tag) => document.createElementNS('http://www.w3.org/2000/svg', tag));
-  svg.setAttribute('viewBox', '0 0 24 24');
-  path.setAttribute('d', ICONS[icon]);
-  svg.append(path);
-  button.replaceChildren(svg);
-  button.title = label;
-  button.setAttribute('aria-label', label);
-}
 
 export class Timeline {
   root = element('section', 'tl', { hidden: '', 'aria-label': 'Recordings' });
