@@ -7,6 +7,7 @@
 import assert from 'node:assert/strict';
 import { mkdirSync, readdirSync } from 'node:fs';
 import { openPage } from './chromium.mjs';
+import { defineClockIn } from './clock.mjs';
 import { behindProxy } from './proxy.mjs';
 
 const [pageUrl, consoleUrl, , , downloads, folder] = process.argv.slice(2);
@@ -24,17 +25,8 @@ page.on('pageerror', (error) => errors.push(error.message));
 page.on('console', (message) => /Content Security Policy/.test(message.text()) && errors.push(message.text()));
 page.on('request', (request) => request.url().includes('playback/') && requests.push(new URL(request.url())));
 
+await page.evaluateOnNewDocument(defineClockIn);
 await page.evaluateOnNewDocument(() => {
-  /** Reads the date in a frame that covers these columns of an image. */
-  window.clockIn = (image, left, width) => {
-    const context = new OffscreenCanvas(160, 120).getContext('2d', { willReadFrequently: true });
-    context.drawImage(image, left, 0, width, image.videoHeight || image.height, 0, 0, 160, 120);
-    const { data } = context.getImageData(0, 5, 160, 1);
-    let tenths = 0;
-    for (let bit = 0; bit < 16; bit += 1) if (data[(bit * 10 + 5) * 4] > 128) tenths += 2 ** bit;
-    const period = 2 ** 16 * 100;
-    return tenths * 100 + Math.floor((performance.timeOrigin + performance.now() + 60000 - tenths * 100) / period) * period;
-  };
   /** Returns the dates in the picture and on the timeline, or null while there is no frame. */
   window.clocks = () => {
     const video = document.querySelector('weft-player')?.video;

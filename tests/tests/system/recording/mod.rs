@@ -38,6 +38,8 @@ mod released_footage;
 mod renames;
 mod retention;
 mod retirement;
+mod rewind;
+mod rewind_players;
 mod rtsp_replay;
 mod s3;
 mod seeking;

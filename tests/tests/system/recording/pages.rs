@@ -110,7 +110,7 @@ fn pages_reach_recordings_with_the_permission() {
     }
 }
 
-fn now_millis() -> i64 {
+pub(super) fn now_millis() -> i64 {
     unix_millis(SystemTime::now())
 }
 
@@ -126,7 +126,7 @@ fn clock(seconds: &str) -> String {
 }
 
 /// Publishes video that shows the time of its capture, and audio.
-fn publish_clock(url: &str) -> Process {
+pub(super) fn publish_clock(url: &str) -> Process {
     let arguments = format!(
         "-re -f lavfi -i testsrc2=size=160x120:rate=25 -re -f lavfi -i sine=sample_rate=48000 -vf {} -c:v libx264 \
          -preset ultrafast -tune zerolatency -pix_fmt yuv420p -g 25 -threads 1 -c:a aac -aac_coder fast \
