@@ -21,7 +21,11 @@ impl DrillSite<'_> {
         let (request, body) = match step {
             DrillStep::AddCamera { path, .. } => (on_path("POST", "add", path), keys(path)),
             DrillStep::ReplaceCamera { path, .. } => (on_path("POST", "replace", path), keys(path)),
+            DrillStep::Rewind { path, allowed: false } => {
+                (on_path("PATCH", "patch", path), json!({"readerRewind": "0s"}))
+            }
             DrillStep::DisableCamera { path, .. }
+            | DrillStep::Rewind { path, .. }
             | DrillStep::Retention { path, .. }
             | DrillStep::Copies { path, .. }
             | DrillStep::Storage { path, .. } => {

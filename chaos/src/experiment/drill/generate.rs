@@ -9,7 +9,7 @@ use super::step::{
 use crate::experiment::schedule::Seeded;
 
 /// The arms of [`TurnGenerator::step`] and [`TurnGenerator::fault`].
-const STEP_CHOICES: usize = 46;
+const STEP_CHOICES: usize = 47;
 const FAULT_CHOICES: usize = 11;
 
 /// One turn in this many has a fault.
@@ -95,6 +95,7 @@ impl TurnGenerator {
             35 | 36 => DrillStep::Bootstrap { used: flag },
             39 => DrillStep::RoundTrip,
             40 => DrillStep::Undo { path },
+            46 => DrillStep::Rewind { path, allowed: flag },
             _ => DrillStep::Wait,
         }
     }

@@ -128,7 +128,11 @@ impl DrillSite<'_> {
             })?;
             for path in items(&paths["items"]) {
                 let name = text(&path["name"]);
-                for (key, value) in self.path_keys(&self.model.settings.paths[name]).as_object().into_iter().flatten() {
+                let entry = &self.model.settings.paths[name];
+                require(entry.rewinds || matches!(text(&path["readerRewind"]), "" | "0s"), || {
+                    format!("on node {node}, readers may still rewind {name}")
+                })?;
+                for (key, value) in self.path_keys(entry).as_object().into_iter().flatten() {
                     require(path[key] == *value, || {
                         format!("on node {node}, {name} has {key}: {}, and not {value}", path[key])
                     })?;

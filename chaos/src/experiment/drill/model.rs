@@ -45,6 +45,7 @@ pub(super) struct CameraEntry {
     pub(super) is_on_edge: bool,
     pub(super) is_disabled: bool,
     pub(super) is_short: bool,
+    pub(super) rewinds: bool,
     pub(super) copies: u8,
     pub(super) storage: Option<String>,
 }
@@ -171,6 +172,7 @@ impl Model {
                 paths.get(path).is_some_and(|it| it.is_disabled != *disabled)
             }
             DrillStep::Retention { path, short } => paths.get(path).is_some_and(|it| it.is_short != *short),
+            DrillStep::Rewind { path, allowed } => paths.get(path).is_some_and(|it| it.rewinds != *allowed),
             DrillStep::Copies { path, copies } => {
                 (1..=2).contains(copies) && paths.get(path).is_some_and(|it| it.copies != *copies)
             }
@@ -294,6 +296,7 @@ impl Model {
             DrillStep::ReplaceCamera { path, camera } => change(path, &|entry| entry.camera = *camera),
             DrillStep::DisableCamera { path, disabled } => change(path, &|entry| entry.is_disabled = *disabled),
             DrillStep::Retention { path, short } => change(path, &|entry| entry.is_short = *short),
+            DrillStep::Rewind { path, allowed } => change(path, &|entry| entry.rewinds = *allowed),
             DrillStep::Copies { path, copies } => change(path, &|entry| entry.copies = *copies),
             DrillStep::Storage { path, storage } => change(path, &|entry| entry.storage.clone_from(storage)),
             DrillStep::AddCamera { path, camera, storage } => self.add_camera(path, *camera, storage.clone()),
@@ -350,8 +353,16 @@ impl Model {
     fn add_camera(&mut self, path: &str, camera: u16, storage: Option<String>) {
         self.take_name(path);
         let is_on_edge = self.edge_has(path);
-        let entry =
-            CameraEntry { id: camera, camera, is_on_edge, is_disabled: false, is_short: false, copies: 1, storage };
+        let entry = CameraEntry {
+            id: camera,
+            camera,
+            is_on_edge,
+            is_disabled: false,
+            is_short: false,
+            rewinds: false,
+            copies: 1,
+            storage,
+        };
         self.settings.paths.insert(path.to_owned(), entry);
     }
 

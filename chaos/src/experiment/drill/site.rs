@@ -145,7 +145,7 @@ impl<'a> DrillSite<'a> {
     /// With a storage, files leave the disk soon, so that the upload matters.
     pub(super) fn path_keys(&self, entry: &CameraEntry) -> Value {
         let retention = if entry.is_short { format!("{SHORT_SECONDS}s") } else { "2d".to_owned() };
-        json!({
+        let mut keys = json!({
             "source": self.cameras.url(entry.camera),
             "sourceNodes": Vec::from_iter(entry.is_on_edge.then_some(EDGE)),
             "disabled": entry.is_disabled,
@@ -153,7 +153,12 @@ impl<'a> DrillSite<'a> {
             "recordUploadPath": entry.storage.as_ref().map(|storage| format!("../{SHARE}/{storage}")).unwrap_or_default(),
             "recordDeleteAfter": if entry.storage.is_some() { "10s" } else { &retention },
             "recordUploadDeleteAfter": retention,
-        })
+        });
+        // The last release does not know this key.
+        if entry.rewinds {
+            keys["readerRewind"] = "30s".into();
+        }
+        keys
     }
 }
 

@@ -88,6 +88,11 @@ pub(super) enum DrillStep {
         path: String,
         copies: u8,
     },
+    /// Sets `readerRewind`, or takes it away.
+    Rewind {
+        path: String,
+        allowed: bool,
+    },
     Storage {
         path: String,
         storage: Option<String>,
