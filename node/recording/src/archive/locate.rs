@@ -325,11 +325,14 @@ fn merge_equal(segments: &mut Vec<LocatedSegment>) {
     });
 }
 
-/// Around a takeover, the copies of both owners may begin with the same frame, in files that differ. A chunk names its
-/// file by the start, so only one of them can be played.
+/// Around a takeover, the copies of both owners may begin with the same frame, and so have the same name on two nodes.
+/// A chunk names its file by the start, so only one of them can be played.
 fn keep_longest_of_each_start<T: AsRef<SegmentSummary>>(segments: &mut Vec<T>) {
     segments.sort_by_key(|it| (it.as_ref().start_micros, Reverse(it.as_ref().duration_micros)));
-    segments.dedup_by_key(|it| it.as_ref().start_micros);
+    segments.dedup_by(|next, kept| {
+        let [next, kept] = [next, kept].map(|it| T::as_ref(it));
+        next.start_micros == kept.start_micros && next.file == kept.file
+    });
     segments.sort_by_key(|it| it.as_ref().sort_key());
 }
 
