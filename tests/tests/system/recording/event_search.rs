@@ -143,6 +143,19 @@ fn only_events_without_a_label_merge() {
 }
 
 #[test]
+fn stop_ends_an_event_behind_many_others() {
+    let site = Site::start("");
+    let long = format!("start/door?after=3600&label=long&date={}", site.date(1));
+    assert_eq!(site.post(&long, &Value::Null).status, 200);
+    for _ in 0..105 {
+        site.label("door", "short", 2);
+    }
+    assert_eq!(site.post("stop/door", &Value::Null).status, 200);
+    let soon = rfc3339(SystemTime::now() + Duration::from_secs(2));
+    assert!(matches!(&site.search("label=long", "end")[..], [end] if end.as_str() < Some(&soon)));
+}
+
+#[test]
 fn search_has_only_what_may_be_played_back() {
     let site = Site::start(
         "authInternalUsers:

@@ -19,7 +19,7 @@ use weft_serve::camera::CameraLabel;
 use super::view::EventView;
 use crate::archive::{Archive, ArchiveError, Gathered};
 use crate::holder::HolderResult;
-use crate::limits::{EVENTS_PER_DAY_MAX, RECORDING_EVENT_MAX};
+use crate::limits::{EVENT_PAGE_MAX, EVENTS_PER_DAY_MAX, RECORDING_EVENT_MAX};
 use crate::local::{EventLabel, EventPosition, EventSearch, StoredEvent};
 use crate::write::lead_of;
 
@@ -29,8 +29,8 @@ const LEAD_MICROS_MAX: i64 = 5_000_000;
 /// An event that ended longer ago than this and the pre-roll has nothing left to record.
 const RECENT_FOR: Duration = Duration::from_secs(60);
 
-/// The newest events of a camera, among which the running ones are looked for.
-const RUNNING_EVENTS_MAX: usize = 100;
+/// An event without a label extends a running one only if that is among this many newest, so that a start stays cheap.
+const EXTENDED_EVENTS_MAX: usize = 100;
 
 /// The request for an event with a label.
 #[derive(Debug)]
@@ -93,7 +93,11 @@ impl Archive {
     /// Starts an event without a label, or extends the running one.
     pub async fn start_event(&self, path: &PathName, start: EventStart) -> HolderResult<Option<EventOutcome>> {
         let date = self.now_micros();
-        let running = self.running_events_of(path, date).await.into_iter().find(|it| it.event.label.is_none());
+        let running = self
+            .running_events_of(path, date, EXTENDED_EVENTS_MAX)
+            .await
+            .into_iter()
+            .find(|it| it.event.label.is_none());
         let Some(mut outcome) = self.command_event(path, EventCommand::Start(start)).await? else { return Ok(None) };
         let clip = outcome.clip.clone();
         let query = match running {
@@ -154,7 +158,7 @@ impl Archive {
                 warn!(%path, "an event is stopped, but searches show its earlier end: {error}");
             }
         };
-        join_all(self.running_events_of(path, now).await.into_iter().map(stop)).await;
+        join_all(self.running_events_of(path, now, usize::MAX).await.into_iter().map(stop)).await;
         Ok(outcome)
     }
 
@@ -219,12 +223,21 @@ impl Archive {
         if is_stored { Ok(answers.missing) } else { Err(EventError::TooMany) }
     }
 
-    /// The events of a camera that last beyond a date, as this node knows them. Newest first.
-    async fn running_events_of(&self, path: &PathName, date: i64) -> Vec<StoreEvent> {
+    /// The events of a camera that last beyond a date, among the `depth` newest that this node knows. Newest first.
+    async fn running_events_of(&self, path: &PathName, date: i64, depth: usize) -> Vec<StoreEvent> {
         let sources = self.event_sources(path, &(date - 2 * AGE_MICROS_MAX..i64::MAX));
-        let search = EventSearch { sources, labels: Vec::new(), before: EventPosition::END, limit: RUNNING_EVENTS_MAX };
-        let newest = self.in_store(move |store| store.search(&search)).await.unwrap_or_default().events;
-        let running = newest.into_iter().filter(|(_, event)| event.clip.end > date);
-        running.map(|(name, event)| StoreEvent { name, event }).collect()
+        let limit = depth.min(EVENT_PAGE_MAX);
+        let mut search = EventSearch { sources, labels: Vec::new(), before: EventPosition::END, limit };
+        let running = self.in_store(move |store| {
+            let mut running = Vec::new();
+            for _ in 0..depth.div_ceil(limit) {
+                let page = store.search(&search)?;
+                running.extend(page.events.into_iter().filter(|(_, event)| event.clip.end > date));
+                let Some(rest) = page.rest else { break };
+                search.before = rest;
+            }
+            Ok(running)
+        });
+        running.await.unwrap_or_default().into_iter().map(|(name, event)| StoreEvent { name, event }).collect()
     }
 }
