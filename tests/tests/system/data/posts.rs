@@ -185,7 +185,7 @@ fn long_key_is_refused_beside_the_last_release() {
     upgrade(&mut cluster, 0);
     upgrade(&mut cluster, 1);
     let add = |cluster: &Cluster, keys: &Value| cluster.nodes[0].send("POST", "/v3/config/paths/add/cam", keys);
-    for keys in [json!({"data": ["boxes"]}), json!({"readerRewind": "1h"})] {
+    for keys in [json!({"data": ["boxes"]}), json!({"record": true, "readerRewind": "1h"})] {
         let refusal = add(&cluster, &keys);
         assert!(refusal.status == 400 && refusal.body.contains("upgrade c"), "{}", refusal.body);
     }
@@ -193,6 +193,6 @@ fn long_key_is_refused_beside_the_last_release() {
     let refusal = cluster.nodes[0].send_as_owner("PATCH", "/v3/config/global/patch", &hooks);
     assert!(refusal.status == 400 && refusal.body.contains("upgrade c"), "{}", refusal.body);
     upgrade(&mut cluster, 2);
-    let both = json!({"data": ["boxes"], "readerRewind": "1h"});
+    let both = json!({"data": ["boxes"], "record": true, "readerRewind": "1h"});
     cluster.wait("the keys to be accepted", |cluster| add(cluster, &both).status == 200);
 }

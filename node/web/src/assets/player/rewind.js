@@ -103,7 +103,8 @@ export class Rewinder {
     this.#wasPlayingLive = isPlayingLive;
 
     const awaitsShow = isPlayingLive && !footage.isLive && performance.now() >= this.#lookAt;
-    if (footage.length !== 0 && (hasStarted || hasPaused || awaitsShow)) this.#look();
+    // A path without a window is asked again only at a pause, in case it has got one.
+    if (hasPaused || (footage.length !== 0 && (hasStarted || awaitsShow))) this.#look();
 
     const pausedAt = hasPaused ? this.#liveDate() : this.#pausedAt;
     this.#pausedAt = player.paused ? pausedAt : null;
