@@ -13,3 +13,7 @@ pub(crate) const RTSP_TUNNEL_READS_MAX: usize = 8;
 
 /// How long the PLAY of a replay waits for its first frame.
 pub(crate) const RTSP_REPLAY_START_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// How long the client of a replay may stop reading. Footage waits for it, and a slow detector frees the socket's buffer
+/// only in large steps.
+pub(crate) const RTSP_REPLAY_WRITE_TIMEOUT: Duration = Duration::from_mins(10);

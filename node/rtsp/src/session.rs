@@ -9,6 +9,7 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use bytes::BytesMut;
+use tracing::info;
 use uuid::Uuid;
 use weft_cluster::{Publication, ReaderHandle};
 use weft_proto::id::PathName;
@@ -36,7 +37,7 @@ use super::server::LocalServer;
 use super::srtp::SrtpTracks;
 use super::tunnel::Tunnel;
 use super::udp::{PortKind, TrackPort};
-use crate::limits::RTSP_SESSION_TIMEOUT;
+use crate::limits::{RTSP_REPLAY_WRITE_TIMEOUT, RTSP_SESSION_TIMEOUT};
 
 /// The interval between sender or receiver reports (RFC 3550 section 6.2: 5 s).
 pub(super) const REPORT_INTERVAL: Duration = Duration::from_secs(5);
@@ -286,6 +287,11 @@ impl StreamSession for Session {
         self.poll_replay(cx)
     }
 
+    fn write_timeout(&self) -> Option<Duration> {
+        let Activity::Replaying(replay) = &self.activity else { return None };
+        (!replay.player.is_live()).then_some(RTSP_REPLAY_WRITE_TIMEOUT)
+    }
+
     fn on_drain(&mut self, role: Role) {
         self.redirect(role.as_str());
     }
@@ -364,6 +370,12 @@ impl StreamSession for Session {
     }
 
     fn on_close(&mut self) {
+        // A BYE would tell the client that it has all of the interval.
+        if let Activity::Replaying(replay) = &self.activity
+            && replay.player.is_playing()
+        {
+            return info!(path = self.machine.path(), session = %self.record.id, "replay stopped before its end");
+        }
         if let Some(sender) = self.activity.sender() {
             return sender.send_byes(&mut self.connection.write_queue);
         }

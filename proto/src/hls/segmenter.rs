@@ -9,7 +9,7 @@ use super::mark_delay::{DelayedUnit, MarkDelay};
 use super::rendition::{Rendition, Variant};
 use super::track_change::{LastTimes, TrackChange};
 use super::webvtt::CaptionCues;
-use crate::bitstream::Captions;
+use crate::bitstream::{Captions, h265};
 use crate::id::Epoch;
 use crate::limits::HLS_PARTS_MAX;
 use crate::media::pause::PAUSE_MICROS_MIN;
@@ -249,9 +249,16 @@ impl Segmenter {
         if !self.is_in_open_epoch(piece) {
             return;
         }
-        if self.keeps_only_keyframes() && !piece.unit.random_access {
-            return;
-        }
+        let keyframe;
+        let unit = if self.keeps_only_keyframes() {
+            if !piece.unit.random_access {
+                return;
+            }
+            keyframe = h265::with_broken_link(piece.unit, piece.tracks);
+            &keyframe
+        } else {
+            piece.unit
+        };
         let Some(open) = self.open.as_mut().filter(|open| !open.broken) else { return };
         // Also drop a new publisher's audio until its first keyframe. In the previous publisher's last part, it would
         // stretch a sample over the gap between the two, and players would stall.
@@ -267,10 +274,10 @@ impl Segmenter {
             return self.abandon(out);
         }
         if piece.tracks.is_same_list(&open.tracks) {
-            open.add(piece.unit.clone());
+            open.add(unit.clone());
         } else {
             let mut change = open.change.take().unwrap_or_else(|| TrackChange::new(&open.tracks));
-            let units = change.adapt(piece.unit, piece.tracks, open.start_micros, &open.last_dts);
+            let units = change.adapt(unit, piece.tracks, open.start_micros, &open.last_dts);
             units.into_iter().for_each(|unit| open.add(unit));
             open.change = Some(change);
         }

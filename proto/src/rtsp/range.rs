@@ -28,6 +28,8 @@ impl ClockRange {
         let end = end.trim();
         match unit.trim() {
             "npt" if start == "now" || start.bytes().all(|byte| b"0.:".contains(&byte)) => Ok(None),
+            // GStreamer's ONVIF mode sends the zero of NTP time unless the application has given a position.
+            "clock" if start == "19000101T000000Z" && end.is_empty() => Ok(None),
             "clock" => {
                 let start = date(start).ok_or(RangeError)?;
                 let end = if end.is_empty() { None } else { Some(date(end).ok_or(RangeError)?) };
@@ -70,7 +72,7 @@ mod tests {
         let both = "clock=20260131T120000.000000Z-20260131T120030.250000Z";
         assert_eq!(shown("clock=20260131T120000Z-20260131T120030.25Z;time=x"), Ok(Some(both.to_owned())));
         assert_eq!(shown("clock = 20260131T120000Z-"), Ok(Some("clock=20260131T120000.000000Z-".to_owned())));
-        for header in ["npt=0-", "npt=0.000-", "npt=now-", "npt=0:00:00-"] {
+        for header in ["npt=0-", "npt=0.000-", "npt=now-", "npt=0:00:00-", "clock=19000101T000000Z-"] {
             assert_eq!(shown(header), Ok(None), "{header}");
         }
         for header in ["", "npt=5-", "smpte=0:10:00-", "clock=-", "clock=2026-01-31T12:00:00Z-", "clock=202é131T1200Z-"]

@@ -6,6 +6,7 @@ use tokio::task::AbortHandle;
 use weft_cluster::Clock;
 use weft_cluster::stream::{Derivation, Entry, Stream, Transform};
 use weft_cluster::task::spawn;
+use weft_proto::bitstream::h265::with_broken_link;
 use weft_proto::media::{Kind, Language, TrackId, TrackTags, Tracks, Unit, VideoSet};
 
 /// A running selection. Dropping it stops its task.
@@ -90,7 +91,11 @@ impl Transform for TrackSelector {
             && !is_dropped
             && let Some(position) = position
         {
-            out.push(Unit { track: TrackId(position as u8), ..entry.unit.clone() });
+            let unit = match self.filter {
+                TrackFilter::Keyframes => with_broken_link(&entry.unit, &entry.tracks),
+                _ => entry.unit.clone(),
+            };
+            out.push(Unit { track: TrackId(position as u8), ..unit });
         }
         selected.result.clone()
     }

@@ -132,6 +132,7 @@ impl Session {
     fn open_feed(&self, setup: &ReplaySetup, position: &ReplayPosition) -> Result<ReplayFeed, ReplayError> {
         let request = FootageRequest {
             path: setup.permit.path.clone(),
+            camera: setup.camera.clone(),
             dates: position.dates.clone(),
             tracks: setup.recorded.clone(),
             only_keyframes: setup.only_keyframes,
@@ -191,7 +192,7 @@ impl Session {
         let is_libavformat =
             ClientLibrary::from_user_agent(&self.record.status().user_agent) == ClientLibrary::Libavformat;
         let date_tolerance_micros = if is_libavformat { STEADY_ERROR_MICROS_MAX } else { 0 };
-        Some(ReplayPlayer::new(sender, setup.tracks.clone(), setup.klv(), date_tolerance_micros))
+        Some(ReplayPlayer::new(sender, setup, date_tolerance_micros))
     }
 
     fn refuse_replay(&self, path: &str, error: &ReplayError) -> Outcome {

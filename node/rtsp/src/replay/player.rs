@@ -11,6 +11,7 @@ use std::time::Duration;
 use futures_util::StreamExt as _;
 use tokio::time::{Instant, Sleep, sleep_until};
 use weft_cluster::stream::{Delivery, Entry};
+use weft_proto::bitstream::h265::with_broken_link;
 use weft_proto::id::{Epoch, Position};
 use weft_proto::media::message::names;
 use weft_proto::media::{DateState, Payload, TimedMessage, TrackId, Tracks, Unit, UnitDate};
@@ -20,6 +21,7 @@ use weft_serve::replay::{ReplayError, ReplayItem, ReplayTimeline};
 use weft_serve::session::registry::SessionCounters;
 use weft_serve::view::ReplayFeed;
 
+use super::ReplaySetup;
 use crate::send::PacketSender;
 
 /// The next batch is requested this long before it is due, which hides a slow disk or link.
@@ -43,6 +45,9 @@ pub(crate) struct ReplayPlayer {
     /// The change of the date from which sender reports follow it.
     date_tolerance_micros: u64,
     timeline: ReplayTimeline,
+    /// Whether the client lacks the frames before every keyframe, and whether it lacks those before the next frame.
+    only_keyframes: bool,
+    follows_gap: bool,
     /// The time of the last unit that was queued, and the date of time zero.
     latest: Option<(i64, WallClock)>,
     queue: VecDeque<Arc<Entry>>,
@@ -72,11 +77,13 @@ pub(super) enum ReplayStep {
 }
 
 impl ReplayPlayer {
-    pub(super) fn new(sender: PacketSender, tracks: Tracks, klv: Option<TrackId>, date_tolerance_micros: u64) -> Self {
+    pub(super) fn new(sender: PacketSender, setup: &ReplaySetup, date_tolerance_micros: u64) -> Self {
         Self {
             sender,
-            tracks,
-            klv,
+            tracks: setup.tracks.clone(),
+            klv: setup.klv(),
+            only_keyframes: setup.only_keyframes,
+            follows_gap: false,
             date_tolerance_micros,
             timeline: ReplayTimeline::default(),
             latest: None,
@@ -94,7 +101,7 @@ impl ReplayPlayer {
     pub(super) fn seek(&mut self, first: Vec<ReplayItem>) {
         self.pause();
         self.queue.clear();
-        self.timeline.note_gap();
+        self.push(ReplayItem::Gap);
         first.into_iter().for_each(|item| self.push(item));
     }
 
@@ -208,6 +215,10 @@ impl ReplayPlayer {
         match item {
             ReplayItem::Unit { mut unit, zero } => {
                 let Some(rate) = self.tracks.get(unit.track).map(|track| track.clock_rate) else { return };
+                let is_leading = self.tracks.leading() == Some(unit.track);
+                if self.only_keyframes || is_leading && std::mem::take(&mut self.follows_gap) {
+                    unit = with_broken_link(&unit, &self.tracks);
+                }
                 let exact = self.timeline.place(&mut unit, rate, zero);
                 let is_near =
                     |known: &WallClock| known.unix_micros().abs_diff(exact.unix_micros()) <= self.date_tolerance_micros;
@@ -216,7 +227,10 @@ impl ReplayPlayer {
                 self.push_unit(unit);
             }
             ReplayItem::Message(message) => self.push_message(&message),
-            ReplayItem::Gap => self.timeline.note_gap(),
+            ReplayItem::Gap => {
+                self.follows_gap = true;
+                self.timeline.note_gap();
+            }
             ReplayItem::Live => self.is_live = true,
         }
     }

@@ -4,6 +4,7 @@ use std::ops::Range;
 use std::rc::Rc;
 
 use futures_util::FutureExt as _;
+use weft_config::NamedFootage;
 use weft_proto::media::message::names;
 use weft_proto::media::{Kind, TrackId, Tracks};
 use weft_proto::rtsp::machine::{Outcome, PendingRequest};
@@ -28,6 +29,8 @@ pub(crate) struct ReplaySetup {
     /// The query as it was sent. That of the permit may be cut.
     sent_query: String,
     pub(super) query: ReplayQuery,
+    /// See [`FootageRequest::camera`](weft_serve::replay::FootageRequest::camera).
+    pub(super) camera: Vec<NamedFootage>,
     /// The recorded tracks that the client gets.
     pub(super) recorded: Tracks,
     /// The same, and then the track for KLV if the path carries that.
@@ -142,6 +145,7 @@ impl Session {
             Ok(Ok(ReplaySetup {
                 tracks: data_track::with_further(&recorded, klv),
                 only_keyframes: asks_for_keyframes(&permit.query)?,
+                camera: services.config.load().paths.footage_of(&permit.path),
                 has_data: asks_for_data(&permit.query),
                 permit,
                 sent_query,

@@ -13,6 +13,7 @@ use std::sync::OnceLock;
 
 use futures_util::future::BoxFuture;
 use futures_util::stream::BoxStream;
+use weft_config::NamedFootage;
 use weft_proto::id::PathName;
 use weft_proto::media::{TimedMessage, Tracks, Unit};
 use weft_proto::time::WallClock;
@@ -43,6 +44,8 @@ pub type FootageStream = BoxStream<'static, Result<Vec<ReplayItem>, ReplayError>
 pub struct FootageRequest {
     /// The path.
     pub path: PathName,
+    /// The footage that this name led to when the client asked. A rename changes that, and ends the replay.
+    pub camera: Vec<NamedFootage>,
     /// The replay begins with the keyframe at or before their start. Without an end, they reach to `i64::MAX`.
     pub dates: Range<i64>,
     /// The tracks that the client knows. Units have their ids.

@@ -109,7 +109,12 @@ impl Feed {
             if self.live.as_mut().is_some_and(|live| live.is_reached(&self.request.tracks, &self.progress.borrow())) {
                 return Ok(self.go_live(vec![ReplayItem::Live]));
             }
-            match footage.next().await {
+            let next = footage.next().await;
+            // Files are found by the name, which another camera may have by now.
+            if self.services.config.load().paths.footage_of(&self.request.path) != self.request.camera {
+                return Err(ReplayError::NotFound("the camera has been renamed".into()));
+            }
+            match next {
                 Some(Err(ReplayError::Unavailable(_))) if failures < RETRIES_MAX => {
                     failures += 1;
                     tokio::time::sleep(RETRY_PAUSE).await;
@@ -132,7 +137,7 @@ impl Feed {
         tokio::select! {
             biased;
             () = permit.revoked() => Err(ReplayError::Unavailable("the permission to read was revoked".into())),
-            batch = live.next(&self.request.tracks, &self.progress) => Ok(batch),
+            batch = live.next(&self.request.tracks, &self.progress) => batch,
         }
     }
 
@@ -203,8 +208,12 @@ impl LiveStream {
         }
     }
 
-    /// The next new items. `None` once the stream has ended, or its video is no longer that of the replay.
-    async fn next(&mut self, tracks: &Tracks, progress: &RefCell<ReplayProgress>) -> Option<Vec<ReplayItem>> {
+    /// The next new items. `None` once the stream has ended.
+    async fn next(
+        &mut self,
+        tracks: &Tracks,
+        progress: &RefCell<ReplayProgress>,
+    ) -> Result<Option<Vec<ReplayItem>>, ReplayError> {
         loop {
             let is_new = |item: &ReplayItem| match item {
                 ReplayItem::Unit { unit, zero } => {
@@ -215,12 +224,14 @@ impl LiveStream {
             };
             let batch: Vec<ReplayItem> = self.unsent.drain(..).filter(is_new).collect();
             if !batch.is_empty() {
-                return Some(batch);
+                return Ok(Some(batch));
             }
             let subscription = &self.reading.subscription;
-            let has_other_video = subscription.stream().tracks().is_some_and(|live| !keeps_video(tracks, &live));
-            if subscription.ended().is_some() || has_other_video {
-                return None;
+            if subscription.stream().tracks().is_some_and(|live| !keeps_video(tracks, &live)) {
+                return Err(ReplayError::Unsupported("the stream has another video codec now".into()));
+            }
+            if subscription.ended().is_some() {
+                return Ok(None);
             }
             let woken = poll_fn(|cx| if self.reading.poll_woken(cx) { Poll::Ready(()) } else { Poll::Pending });
             let _ = tokio::time::timeout(CHECK_INTERVAL, woken).await;

@@ -1,8 +1,10 @@
 //! ITU-T H.265: NAL units, sequence parameter sets, configuration record.
 
+mod broken_link;
 mod hvcc;
 mod sps;
 
+pub use broken_link::with_broken_link;
 pub use hvcc::{HvcC, build_hvcc, parse_hvcc};
 pub use sps::{ProfileTierLevel, Sps};
 

@@ -308,12 +308,14 @@ impl<S: StreamSession, R: AsyncRead + Unpin, W: AsyncWrite + Unpin> StreamLoop<S
     }
 
     fn check_timeouts(&mut self, now: Now) -> Result<(), SessionEnd> {
+        let own_timeout = self.session.write_timeout();
         let connection = self.session.connection();
+        let write_timeout = own_timeout.unwrap_or_else(|| connection.services.config.load().write_timeout);
         let is_over = |since: Option<Now>, limit| since.is_some_and(|since| now.since(since) > limit);
         if is_over(self.closed_at, HALF_CLOSE_GRACE) {
             return Err(SessionEnd::Closed);
         }
-        if is_over(connection.blocked_since, connection.services.config.load().write_timeout) {
+        if is_over(connection.blocked_since, write_timeout) {
             return Err(SessionEnd::TimedOut("the client is not reading"));
         }
         if self.admitted.is_overdue(now) {

@@ -17,6 +17,7 @@ mod driver;
 
 use std::io;
 use std::task::{Context, Poll};
+use std::time::Duration;
 
 use bytes::BytesMut;
 use weft_cluster::Publication;
@@ -65,6 +66,11 @@ pub trait StreamSession: Sized + 'static {
     /// Sends the next media that does not come from a log, such as a replay. Ready if there was progress.
     fn poll_send_own_media(&mut self, _cx: &mut Context<'_>) -> Poll<Result<(), SessionEnd>> {
         Poll::Pending
+    }
+
+    /// How long the client may stop reading, if that is not `writeTimeout`.
+    fn write_timeout(&self) -> Option<Duration> {
+        None
     }
 
     /// The node is being drained: asks the client to go elsewhere, if the protocol can.

@@ -81,6 +81,7 @@ fn only_playback_gives_the_past() {
     server.rewrite(&server.ports().configuration(&keys.replace("playback, path: cam", "playback, path: other")));
     let rest = archivist.frames(usize::MAX).len();
     assert!(rest < 1400, "{rest} frames after the permission was revoked");
+    assert!(!archivist.has_ended, "a BYE says that the interval is complete");
 }
 
 #[test]

@@ -4,17 +4,21 @@ mod access;
 mod client;
 mod live;
 
+use std::process::Command;
 use std::time::{Duration, Instant};
 
-use serde_json::Value;
+use serde_json::{Value, json};
 use weft_proto::recording::RecordingFormat;
 use weft_proto::rtsp::machine::ClientMachine;
 use weft_proto::rtsp::{Delivery, Transport};
-use weft_tests::assert_timing;
 use weft_tests::deadline::Deadline;
+use weft_tests::server::Server;
+use weft_tests::{assert_timing, tools};
 
 use self::client::{Frame, ReplayClient, connect, verdict};
-use super::footage::{Footage, date, serve};
+use super::footage::{Footage, RECORD_PATH, date, serve};
+use super::playback_address;
+use super::support::change;
 
 /// The date of the first frame of prepared footage, in microseconds.
 const ZERO: i64 = 1_767_225_600_000_000;
@@ -95,6 +99,50 @@ fn replay_pauses_and_seeks() {
     let rest = numbers(&client.frames(usize::MAX));
     let (before, after) = rest.split_at(rest.len() - 50);
     assert!(before.iter().copied().eq((53..).take(before.len())) && after.iter().copied().eq(1000..1050), "{rest:?}");
+}
+
+#[test]
+fn replay_waits_for_a_slow_client() {
+    let _limit = Deadline::seconds(90);
+    let server = Server::with(&format!(
+        "{}writeTimeout: 1s\npathDefaults: {{recordPath: '{RECORD_PATH}'}}",
+        playback_address().1
+    ));
+    // This is more than the sockets' buffers hold.
+    Footage::encoded(1, "-s 640x480 -qp 0").looped(20).record(server.folder());
+    let mut client = ReplayClient::open(server.rtsp_address(), "", &target(0, ""));
+    client.play(None, "no");
+    // The client's pause is the subject.
+    std::thread::sleep(Duration::from_secs(4));
+    assert_eq!((client.frames(usize::MAX).len(), client.has_ended), (500, true));
+}
+
+#[test]
+fn rename_ends_a_replay_without_a_bye() {
+    let _limit = Deadline::seconds(90);
+    let keys = format!("{}pathDefaults: {{recordPath: '{RECORD_PATH}'}}", playback_address().1);
+    let server = Server::with_paths(&keys, "  cam:\n");
+    Footage::new(1).looped(60).record(server.folder());
+    let mut client = ReplayClient::open(server.rtsp_address(), "", &target(0, ""));
+    client.play(None, "yes");
+    change(server.api_address(), "POST", "paths/rename/cam", &json!({"name": "door"}));
+    change(server.api_address(), "POST", "paths/add/cam", &json!({}));
+    assert!(client.frames(1_000).len() < 1_000 && !client.has_ended);
+}
+
+#[test]
+fn long_open_groups_decode_as_keyframes() {
+    let _limit = Deadline::seconds(90);
+    let (server, _) = serve("");
+    // The picture order count wraps between these keyframes.
+    let options = "-c:v libx265 -x265-params log-level=error:keyint=200:scenecut=0:open-gop=1 -s 64x64";
+    Footage::encoded(40, options).record(server.folder());
+    let mut ffprobe = Command::new(tools::ffprobe());
+    ffprobe.args("-v warning -threads 1 -show_entries frame=pts_time:side_data= -of csv=p=0".split(' '));
+    let shown = tools::run(ffprobe.arg(server.rtsp(&target(0, "&rateControl=no&frames=key"))));
+    // libavformat leaves the first frame without a timestamp.
+    let times = Vec::from_iter(shown.lines().filter_map(|line| line.trim_end_matches(',').parse::<f64>().ok()));
+    assert!(times.len() >= 4 && times.is_sorted(), "{shown}");
 }
 
 #[test]
