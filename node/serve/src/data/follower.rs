@@ -3,7 +3,7 @@
 //! The reader stays while the path has no stream, so a task subscribes whenever there is one. Its subscriptions are neither
 //! counted nor listed.
 
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
@@ -31,7 +31,7 @@ pub(crate) struct MessageFollower {
 }
 
 impl MessageFollower {
-    /// Sends a subscription whenever the last one has ended, until the receiver is dropped.
+    /// Sends a subscription for each log that the path has on this node, until the receiver is dropped.
     pub(crate) fn start(self) -> mpsc::Receiver<Subscription> {
         let (sender, receiver) = mpsc::channel(1);
         spawn_local(async move {
@@ -45,6 +45,7 @@ impl MessageFollower {
 
     async fn run(&self, sender: &mpsc::Sender<Subscription>) {
         let mut from = Start::NewestGroup;
+        let mut followed = Weak::new();
         let mut demand_at = Instant::now();
         loop {
             let has_names = !self.config.load().data_names(&self.path).is_empty();
@@ -53,7 +54,11 @@ impl MessageFollower {
                 demand_at = Instant::now() + DEMAND_INTERVAL;
                 if let Ok(subscription) = self.subscribe(from).await {
                     let handle = subscription.handle().clone();
-                    let _ = sender.send(subscription).await;
+                    // A cursor outlasts its registration, so a second one in the same log would repeat messages.
+                    if !followed.ptr_eq(&Arc::downgrade(handle.stream())) {
+                        followed = Arc::downgrade(handle.stream());
+                        let _ = sender.send(subscription).await;
+                    }
                     while handle.ended().is_none() {
                         sleep(POLL_INTERVAL).await;
                     }
