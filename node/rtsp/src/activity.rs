@@ -1,4 +1,4 @@
-//! What a session does with media.
+//! The media state of a session: idle, reading, replaying or publishing.
 
 use weft_serve::session::attending::Attending;
 

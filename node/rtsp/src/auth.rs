@@ -40,7 +40,7 @@ pub(super) struct AccessRequest {
     pub(super) authorization: Option<auth::Credentials>,
 }
 
-/// What a client needs a permit for.
+/// The kind of permit that a request needs.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum WantedAccess {
     Live(Role),

@@ -1,7 +1,7 @@
 //! Serves the present show to readers, on a path with `readerRewind`. The ports for viewers pass these requests on.
 //!
 //! They need the permission `read`, and have routes and tokens of their own, so nothing else of the playback server is
-//! within their reach. A token alone grants no footage: each request finds the [window](RewindWindow) anew.
+//! within their reach. A token alone grants no footage: each request finds the [window](RewindWindow) again.
 //!
 //! | Route | Response |
 //! |---|---|
@@ -154,7 +154,7 @@ impl RewindRequest<'_> {
         match self.rule.window(found, session_start, self.now_micros()) {
             Some(window) => Ok(window),
             None if missing.is_empty() => Err(PlaybackError::Auth(AuthError::SessionOver)),
-            // What looks like a break may be on a node that is restarting.
+            // The missing footage may be on a node that is restarting.
             None => Err(PlaybackError::ShowUnreachable),
         }
     }

@@ -39,7 +39,7 @@ pub(super) struct SpanWalk {
     pub(super) missing: BTreeSet<String>,
 }
 
-/// What follows the position.
+/// The result of looking for footage after the position.
 pub(super) enum WalkStep {
     /// [`SpanWalk::take`] finds a span in it.
     Footage(PathTimeline),

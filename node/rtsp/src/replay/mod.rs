@@ -52,7 +52,7 @@ struct ReplayPosition {
     progress: Rc<RefCell<ReplayProgress>>,
 }
 
-/// What a PLAY asks for.
+/// The range and the pace that a PLAY asks for.
 #[derive(Clone, Copy)]
 struct PlayOptions {
     range: Option<ClockRange>,

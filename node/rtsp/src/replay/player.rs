@@ -70,7 +70,7 @@ enum Phase {
     Ended,
 }
 
-/// What a poll has done.
+/// The result of a poll.
 pub(super) enum ReplayStep {
     Continued,
     Ended(Result<(), ReplayError>),

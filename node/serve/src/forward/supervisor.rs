@@ -68,7 +68,7 @@ struct ForwardSlot {
     status: Arc<ForwardStatus>,
     /// The expanded URL; `None` if the entry cannot be used.
     url: Option<String>,
-    /// A connection cannot change these, so it starts anew if they do.
+    /// A connection cannot change these, so it restarts if they do.
     message_streams: Option<MessageStreams>,
     task: Option<ForwardTaskHandle>,
 }

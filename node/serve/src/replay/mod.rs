@@ -39,7 +39,7 @@ pub trait FootageSource: Send + Sync {
 /// The batches of a replay.
 pub type FootageStream = BoxStream<'static, Result<Vec<ReplayItem>, ReplayError>>;
 
-/// What a replay reads.
+/// Selects the footage of a replay.
 #[derive(Clone, Debug)]
 pub struct FootageRequest {
     /// The path.

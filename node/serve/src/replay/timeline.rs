@@ -8,7 +8,7 @@ use super::Moment;
 /// A gap of up to this length keeps its time, as it does in a download.
 const KEPT_GAP_MICROS: i64 = 3_000_000;
 
-/// What remains of any other gap.
+/// Any other gap is shortened to this length.
 const CUT_GAP_MICROS: i64 = 40_000;
 
 /// Maps path time to the time of one replay.

@@ -47,7 +47,7 @@ const JOIN: Join = Join { from: Start::NewestGroup, times: Times::True, pace: No
 /// The batches of a replay, of which none is empty.
 pub type ReplayFeed = LocalBoxStream<'static, Result<Vec<ReplayItem>, ReplayError>>;
 
-/// What a replay needs to continue with the live stream.
+/// Lets a replay continue with the live stream.
 #[derive(Clone)]
 pub struct LiveAccess {
     /// Asks for the permit to read when it is first polled. `None` if the client has none.

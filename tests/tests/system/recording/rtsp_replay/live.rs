@@ -65,7 +65,7 @@ fn replay_continues_into_live() {
     });
     frames.extend(viewer.frames(30));
 
-    // What it misses during a pause comes from the recording.
+    // The frames that it misses during a pause come from the recording.
     viewer.connection.ask(ClientMachine::pause).unwrap();
     let resume_at = publisher.next() + 50;
     let mut followed = Vec::new();
