@@ -77,6 +77,8 @@ class Session:
         self.messages_from = None
         # The date of each frame by its source time, if the output has boxes with dates.
         self.frame_dates = {}
+        # The source times between which a replay was asked for, once that has ended.
+        self.replayed = None
         self.violations = []
         self.notice = ""
         self.end = None
@@ -115,12 +117,20 @@ class Session:
             return
         for frame in frames:
             if kind == "video":
-                self.add_picture(frame.pts / 1e6, timecode.frame_time(frame), frame.height)
+                self._add_frame(frame)
             else:
                 kind_of_sample, scale = (np.int16, 2**15) if frame.format.name == "s16" else (np.float32, 1)
                 samples = np.frombuffer(frame.planes[0], kind_of_sample, frame.samples) / scale
                 self.add_audio(pts, samples, frame.sample_rate)
                 pts += frame.samples / frame.sample_rate
+
+    def flush_video(self):
+        """Takes the frames that the decoder holds back for reordering."""
+        for frame in self._decoders["video"].decode(None):
+            self._add_frame(frame)
+
+    def _add_frame(self, frame):
+        self.add_picture(frame.pts / 1e6, timecode.frame_time(frame), frame.height)
 
     def add_picture(self, pts, source, height):
         if source is not None:

@@ -95,7 +95,7 @@ def schedule(feed):
     """Returns pairs of a time and the frames to send together at that time, in order."""
     chance = random.Random(0)
     events = []
-    for frame in _video(feed):
+    for frame in video(feed):
         error = chance.uniform(0, feed.jitter)
         events.append((frame.dts + 8 * error, [frame._replace(pts=frame.pts + error)]))
     if feed.has_data:
@@ -108,7 +108,8 @@ def schedule(feed):
     return sorted(events, key=lambda event: event[0])
 
 
-def _video(feed):
+def video(feed):
+    """Returns the video frames that the camera sends."""
     if feed.video_gap == NEVER and not feed.new_height:
         return clips.video(feed.encoding)
     before = [frame for frame in clips.video(feed.encoding) if frame.pts < DISTURBANCE]

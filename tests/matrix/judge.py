@@ -18,6 +18,7 @@ STALL_SECONDS = 3
 
 # These outputs fill no silence, so they have all audio, however late it came.
 AS_SENT_OUTPUTS = ("rtsp", "whep", "recorder")
+AUDIO_LOSS_SECONDS = 1
 
 # A player may lose this much video when it starts or switches variants.
 PLAYER_FREEZE_SECONDS = 5
@@ -38,7 +39,7 @@ def faults(cell, sessions):
         if cell.player:
             found += _audio_alone(session)
         else:
-            found += _sync(session)
+            found += sync(session)
             found += _as_sent(cell, feed, session)
             found += _pause_length(cell, feed, session)
             found += _size(cell, feed, session)
@@ -128,7 +129,7 @@ def _audio_alone(session):
             yield f"audio plays without video [{gap:.1f} s]"
 
 
-def _sync(session):
+def sync(session):
     live = [picture for picture in session.pictures if picture.source >= session.joined]
     errors = []
     for tone in session.tones:
@@ -152,7 +153,7 @@ def _dates(feed, session):
 def _as_sent(cell, feed, session):
     if cell.output in AS_SENT_OUTPUTS and feed.audio_gap == NEVER:
         times = [tone.source for tone in session.tones if tone.source >= session.joined + START_SECONDS]
-        if times and (gap := longest_gap(times, min(times), max(times))) > 1:
+        if times and (gap := longest_gap(times, min(times), max(times))) > AUDIO_LOSS_SECONDS:
             yield f"audio is lost [{gap:.1f} s]"
 
 

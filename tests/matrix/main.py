@@ -22,10 +22,10 @@ from pathlib import Path
 import feeds
 import nodes
 import plans
-import recordings
 import refusals
 import srt
 from kit.processes import Processes
+from readers import NEED_RECORDING
 from scene import Scene
 
 # Scenes start apart, so that their readers do not all connect at once.
@@ -94,7 +94,7 @@ def group(cells):
         if cell.output == "vlc-flv" or (cell.output == "recorder" and has_recorder):
             path = "_".join(cell)
         # Decoding whole recordings would stall the live readers in their process.
-        if cell.output in recordings.READERS:
+        if cell.output in NEED_RECORDING:
             path += "_recorded"
         paths.setdefault(path, []).append(cell)
     return paths

@@ -7,7 +7,7 @@ from typing import NamedTuple
 from feeds import FEEDS
 from nodes import PLACES
 from players import PLAYERS
-from readers import ASKS_FOR_DATA, CARRY_MESSAGES, DATA_READERS, READERS
+from readers import ASKS_FOR_DATA, CARRY_MESSAGES, DATA_READERS, KEYFRAME_READERS, READERS, REPLAY_READERS
 
 PATHS = ("plain", "on-demand", "sub-stream", "transcoded")
 JOINS = ("first", "late")
@@ -99,6 +99,26 @@ def data():
     ]
 
 
+def frames():
+    """Keyframes and replays of the feeds whose video differs. Each output has both places and both joins."""
+    feeds = ["steady", "jitter", "pause", "reconnect", "1fps", "long-gop", "resize", "b-frames", "h265", "from-rtmp"]
+    scenes = [*((feed, "plain") for feed in feeds), ("steady", "on-demand"), ("steady", "sub-stream")]
+    cells = []
+    for (i, (feed, path)), (j, output) in product(enumerate(scenes), enumerate(KEYFRAME_READERS | REPLAY_READERS)):
+        cells += [Cell(feed, path, output, PLACES[(i + j + k) % 2], join) for k, join in enumerate(JOINS)]
+    left_out = [
+        # These clients cannot take the video.
+        "h265/*/rtmp-key,whep-key",
+        "b-frames/*/whep-key",
+        # libavformat holds frames back, and here they are too far apart for a scene.
+        "long-gop/*/rtsp-key,srt-key,ts-key",
+        # In real time, the long interval would outlast the scene.
+        "*/*/rtsp-replay/*/first",
+        "*/on-demand,sub-stream/rtsp-replay*",
+    ]
+    return [cell for cell in cells if not any(map(cell.matches, left_out))]
+
+
 def mediamtx():
     """The outputs that both servers have."""
     cells = select(everything(), ["*/plain/rtsp,rtmp,srt,whep,hls,recorder/owner/first"])
@@ -106,14 +126,22 @@ def mediamtx():
 
 
 def everything():
-    return _product(FEEDS, READERS | PLAYERS) + _product(["data"], DATA_READERS)
+    return _product(FEEDS, READERS | PLAYERS) + _product(["data"], DATA_READERS) + frames()
 
 
 def select(cells, patterns):
     return [cell for cell in cells if any(map(cell.matches, patterns))]
 
 
-PLANS = {"gate": gate, "long": long, "players": players, "data": data, "mediamtx": mediamtx, "all": everything}
+PLANS = {
+    "gate": gate,
+    "long": long,
+    "players": players,
+    "data": data,
+    "frames": frames,
+    "mediamtx": mediamtx,
+    "all": everything,
+}
 
 
 def _product(feeds, outputs):

@@ -8,6 +8,7 @@ import av
 
 import flv
 import fmp4
+import frames
 import hls
 import recordings
 import srt
@@ -134,6 +135,17 @@ def recorded(read, target, session):
         time.sleep(POLL_SECONDS)
 
 
+def rtsp_replay(parameters, footage, session):
+    """libavformat returns at the BYE."""
+    began = time.monotonic()
+    _demux(session, footage.rtsp_url(parameters), "rtsp", rtsp_transport="tcp")
+    session.flush_video()
+    is_early = time.monotonic() - began < footage.end - footage.start - recordings.DATE_ERROR_SECONDS
+    if is_early and "rateControl" not in parameters:
+        session.violations.append("the replay is faster than real time")
+    session.replayed = (footage.start, footage.end)
+
+
 READERS = {
     "rtsp": rtsp,
     "rtmp": rtmp,
@@ -162,6 +174,20 @@ DATA_READERS = {
     "whep-data": partial(whep.read, takes_data=True),
     **{name: partial(recorded, read) for name, read in recordings.READERS.items()},
 }
+
+LIVE_PROTOCOLS = ("rtsp", "rtmp", "srt", "whep", "hls", "apple", "mp4", "flv", "ts", "websocket")
+KEYFRAME_READERS = {name + frames.ONLY_KEYFRAMES: READERS[name] for name in LIVE_PROTOCOLS}
+# libavformat's FLV demuxer waits for dozens of frames before it returns any.
+KEYFRAME_READERS["rtmp-key"] = rtmp_data
+
+REPLAY_READERS = {
+    "rtsp-replay": partial(recorded, partial(rtsp_replay, {})),
+    "rtsp-replay-fast": partial(recorded, partial(rtsp_replay, {"rateControl": "no"})),
+    "rtsp-replay-key": partial(recorded, partial(rtsp_replay, {"rateControl": "no", "frames": "key"})),
+}
+
+ALL_READERS = READERS | DATA_READERS | KEYFRAME_READERS | REPLAY_READERS
+NEED_RECORDING = (*recordings.READERS, *REPLAY_READERS)
 
 # An output with this suffix has `data=1` in its URL.
 ASKS_FOR_DATA = "-data"

@@ -3,7 +3,7 @@
 import json
 from datetime import UTC, datetime
 from typing import NamedTuple
-from urllib.parse import urljoin
+from urllib.parse import urlencode, urljoin
 
 import fmp4
 import web
@@ -35,6 +35,10 @@ class Footage(NamedTuple):
 
     def download_url(self, container: str) -> str:
         return self.url("get", f"duration={self.end - self.start:.3f}&format={container}")
+
+    def rtsp_url(self, parameters: dict[str, str]) -> str:
+        dates = {"from": date_text(self.epoch + self.start), "to": date_text(self.epoch + self.end)}
+        return self.node.url("rtsp", f"/{self.path}?{urlencode(dates | parameters)}")
 
 
 def message_list(footage: Footage, session: Session) -> None:

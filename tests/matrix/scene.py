@@ -8,16 +8,16 @@ from urllib.parse import urlencode
 
 import detector
 import feeds
+import frames
 import judge
 import messages
-import recordings
 import refusals
 from camera import Camera, Clock, spawn
 from capture import Finished, Session
 from kit.ports import free_ports
 from kit.waiting import wait
 from players import PLAYERS
-from readers import ASKS_FOR_DATA, CARRY_MESSAGES, DATA_READERS, READERS, WITHOUT_MEDIA
+from readers import ALL_READERS, ASKS_FOR_DATA, CARRY_MESSAGES, NEED_RECORDING, WITHOUT_MEDIA
 
 OUTPUT = f"{judge.TRANSCODED_HEIGHT}p"
 RECONNECT_SECONDS = 1
@@ -129,7 +129,9 @@ class Scene:
         elif self.kind == "transcoded":
             settings = {"transcode": [OUTPUT], "transcodeNodes": ["owner"]}
         if self.feed.has_data:
-            settings |= {"data": detector.NAMES, "record": self.cells[0].output in recordings.READERS}
+            settings["data"] = detector.NAMES
+        if self.cells[0].output in NEED_RECORDING:
+            settings["record"] = True
         self._add(self.path, settings)
         for path, camera in cameras.items():
             spawn(camera.publish, self.owner, path)
@@ -157,6 +159,8 @@ class Reader:
         parameters = {"rendition": self.rendition} if self.rendition else {}
         if cell.output.endswith(ASKS_FOR_DATA):
             parameters["data"] = 1
+        if cell.output.endswith(frames.ONLY_KEYFRAMES):
+            parameters["frames"] = "key"
         self.query = urlencode(parameters)
         self.has_media = cell.output not in WITHOUT_MEDIA
         self.has_messages = scene.feed.has_data and cell.output in CARRY_MESSAGES
@@ -176,7 +180,7 @@ class Reader:
             session = Session(scene.clock.now(), file)
             self.sessions.append(session)
             try:
-                (READERS | DATA_READERS | PLAYERS)[self.cell.output](self, session)
+                (ALL_READERS | PLAYERS)[self.cell.output](self, session)
                 session.end = "end of stream"
             except Finished:
                 return
@@ -187,6 +191,8 @@ class Reader:
             time.sleep(RECONNECT_SECONDS)
 
     def is_decided(self):
+        if frames.applies_to(self.cell.output):
+            return any(frames.is_complete(self.cell, session) for session in self.sessions)
         if not self.refusal:
             has_recovered = not (self.has_media and judge.recovery(self.cell.media, self.sessions))
             return has_recovered and not self._awaits_messages()
@@ -199,7 +205,9 @@ class Reader:
             session.save_timeline()
         if self.refusal:
             return self._refusal_faults()
-        if self.has_media:
+        if frames.applies_to(self.cell.output):
+            faults = frames.faults(self.cell, self.sessions)
+        elif self.has_media:
             faults = judge.faults(self.cell.media, self.sessions)
         else:
             faults = [f"disconnected: {session.end}" for session in self.sessions if session.end]

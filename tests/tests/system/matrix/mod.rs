@@ -71,6 +71,11 @@ fn long_timed_data() {
 }
 
 #[test]
+fn long_keyframes_and_replays() {
+    run_plan("frames", &[]);
+}
+
+#[test]
 fn long_vlc_and_mpv() {
     run_plan("players", &[]);
 }
