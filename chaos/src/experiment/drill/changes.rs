@@ -87,6 +87,7 @@ impl DrillSite<'_> {
                 self.cli(node, &format!("recordings export {path} ../clip.mp4 --start 24h --force"))?;
             }
             DrillStep::Label { path } => self.label(node, path)?,
+            DrillStep::Replay(replay) => self.replay(replay)?,
             DrillStep::Scope { paths } => _ = self.cli(node, &format!("cluster scope {EDGE} --paths {paths} --yes"))?,
             DrillStep::EditFile { .. } => self.write_file(next, CORES[0])?,
             DrillStep::Import { .. } => {

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
+use std::ops::Range;
 use std::path::Path;
 
 use super::cameras::FPS;
@@ -105,8 +106,15 @@ impl FootageLedger {
 
     /// Fails if a path lacks frames of its camera, under whichever name they were recorded.
     pub(super) fn check_same_camera(&mut self, path: &str, fetched: &Frames, now: u32) -> Result<()> {
+        self.check_interval(path, 0..u32::MAX, fetched, now)
+    }
+
+    /// The same for only the frames with these numbers.
+    pub(super) fn check_interval(&mut self, path: &str, numbers: Range<u32>, fetched: &Frames, now: u32) -> Result<()> {
         self.expire(now);
-        require_all(&self.owed_by(path), fetched).map_err(|why| format!("{path} lacks {why}"))
+        let mut owed = self.owed_by(path);
+        owed.retain(|(_, number)| numbers.contains(number));
+        require_all(&owed, fetched).map_err(|why| format!("{path} lacks {why}"))
     }
 
     /// Fails if frames are missing from those of all paths. Otherwise the fetched ones are owed from now on.

@@ -4,12 +4,12 @@ use std::collections::BTreeSet;
 
 use super::model::Model;
 use super::step::{
-    API_USERS, CORES, DrillFault, DrillStep, EDGE, FILE_USERS, PATHS, POOL, Right, SCOPES, STORAGES, Turn,
+    API_USERS, CORES, DrillFault, DrillStep, EDGE, FILE_USERS, PATHS, POOL, ReplayStep, Right, SCOPES, STORAGES, Turn,
 };
 use crate::experiment::schedule::Seeded;
 
 /// The arms of [`TurnGenerator::step`] and [`TurnGenerator::fault`].
-const STEP_CHOICES: usize = 47;
+const STEP_CHOICES: usize = 49;
 const FAULT_CHOICES: usize = 11;
 
 /// One turn in this many has a fault.
@@ -96,8 +96,17 @@ impl TurnGenerator {
             39 => DrillStep::RoundTrip,
             40 => DrillStep::Undo { path },
             46 => DrillStep::Rewind { path, allowed: flag },
+            47 | 48 => DrillStep::Replay(self.replay(user, path)),
             _ => DrillStep::Wait,
         }
+    }
+
+    fn replay(&mut self, user: String, path: String) -> ReplayStep {
+        let node = self.pick(&[&CORES[..], &POOL, &[EDGE]].concat());
+        let to = [0, 5][self.below(2)];
+        // The longest reaches back before the first footage.
+        let length = [10, 40, 3_600][self.below(3)];
+        ReplayStep { node, user, path, from: to + length, to }
     }
 
     fn fault(&mut self, choice: usize) -> DrillFault {

@@ -7,6 +7,7 @@
 //! | `site` | The state of one run |
 //! | `members`, `changes`, `faults` | Carry out the steps on nodes; those on the configuration; the faults |
 //! | `judge`, `footage`, `events` | Compare the cluster with the model; keep account of recorded frames, and of labelled ones |
+//! | `replay` | Replays footage over RTSP, and judges it |
 //! | `run`, `reduce`, `command` | Run the steps; find the few that fail; report them |
 //! | `full_disk`, `kind` | The drill of `--full-disk`; what the command needs of either drill |
 
@@ -26,6 +27,7 @@ mod machines;
 mod members;
 mod model;
 mod reduce;
+mod replay;
 mod run;
 mod site;
 mod step;

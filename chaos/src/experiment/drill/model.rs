@@ -3,7 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::step::{
-    API_USERS, CORES, DrillFault, DrillStep, EDGE, FILE_USERS, FOUNDERS, PATHS, POOL, Right, SCOPES, STORAGES, Turn,
+    API_USERS, CORES, DrillFault, DrillStep, EDGE, FILE_USERS, FOUNDERS, PATHS, POOL, ReplayStep, Right, SCOPES,
+    STORAGES, Turn,
 };
 
 #[derive(Clone, Debug, Default)]
@@ -181,6 +182,10 @@ impl Model {
             }
             DrillStep::Protect { path } | DrillStep::Export { path } | DrillStep::Label { path } => {
                 self.live(path).is_some()
+            }
+            DrillStep::Replay(ReplayStep { node, user, path, from, to }) => {
+                let serves_path = self.nodes().any(|it| it == node) && (node != EDGE || self.edge_has(path));
+                serves_path && users.contains_key(user) && is_path(path) && from > to
             }
             DrillStep::AddUser { user, path } => {
                 API_USERS.contains(&&**user) && !users.contains_key(user) && is_path(path)

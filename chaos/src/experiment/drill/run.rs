@@ -100,6 +100,7 @@ impl DrillSite<'_> {
             (DrillStep::Export { path }, Ok(())) if !may_be_refused => {
                 DrillRule::TrueExitCodes.unless(self.check_export(path))?;
             }
+            (DrillStep::Replay(replay), Ok(())) => self.check_replay(replay, may_be_refused)?,
             (_, Ok(())) => self.advance(next, revision),
             (_, Err(_)) if may_be_refused => {}
             (_, Err(why)) => return Err((DrillRule::Works, why)),
@@ -123,6 +124,7 @@ impl DrillSite<'_> {
         match fault {
             DrillFault::SlowDisks | DrillFault::StallingNode { .. } => false,
             _ if matches!(step, DrillStep::Protect { .. } | DrillStep::Export { .. } | DrillStep::Label { .. }) => true,
+            _ if matches!(step, DrillStep::Replay(_)) => true,
             DrillFault::NodeDown { .. } => self.model.cores.len() < 3,
             DrillFault::FullDisk { .. } | DrillFault::PausingDisk { .. } => true,
             _ => false,

@@ -11,6 +11,7 @@ use super::cameras::Cameras;
 use super::footage::{FootageLedger, LabelledFrame, SHORT_SECONDS};
 use super::machines::{Listener, Machines};
 use super::model::{CameraEntry, Model, Settings, User};
+use super::replay::Replayed;
 use super::step::{CORES, EDGE, FOUNDERS, POOL, Right};
 use crate::experiment::Result;
 
@@ -41,6 +42,8 @@ pub(super) struct DrillSite<'a> {
     pub(super) model: Model,
     pub(super) ledger: FootageLedger,
     pub(super) events: Vec<LabelledFrame>,
+    /// The last replay, until it is judged.
+    pub(super) replayed: Replayed,
     pub(super) next_audit: Instant,
     /// The number of turns so far. It varies the node that is asked.
     pub(super) turns: usize,
@@ -63,6 +66,7 @@ impl<'a> DrillSite<'a> {
             model: Model::new(options.old_weft.is_some()),
             ledger: FootageLedger::default(),
             events: Vec::new(),
+            replayed: Replayed::default(),
             next_audit: Instant::now(),
             turns: 0,
             revisions: Vec::new(),

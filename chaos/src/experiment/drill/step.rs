@@ -103,6 +103,7 @@ pub(super) enum DrillStep {
     Export {
         path: String,
     },
+    Replay(ReplayStep),
     /// Posts an event with a label.
     Label {
         path: String,
@@ -165,6 +166,17 @@ pub(super) enum DrillStep {
         path: String,
     },
     Wait,
+}
+
+/// A user replays an interval of a path over RTSP. The path may be a former name.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct ReplayStep {
+    pub(super) node: String,
+    pub(super) user: String,
+    pub(super) path: String,
+    /// The start and the end, in seconds before the step.
+    pub(super) from: u16,
+    pub(super) to: u16,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

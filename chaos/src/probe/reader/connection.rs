@@ -3,6 +3,8 @@
 use std::io;
 use std::net::UdpSocket;
 
+use weft_proto::rtp::rtcp::{self, RtcpItem};
+
 use super::interleaved::{HEAD, InterleavedParser};
 use super::stats::{EndpointMeter, ReaderStats};
 use crate::probe::clock::now_ns;
@@ -193,6 +195,8 @@ impl Connection {
                 stats.video_packet(packet, now, meter);
             } else if Some(channel) == audio {
                 stats.audio_packet(packet, now, meter);
+            } else if channel.checked_sub(1).is_some_and(|media| Some(media) == video) {
+                stats.has_bye |= rtcp::parse(packet).any(|item| matches!(item, RtcpItem::Bye { .. }));
             }
         });
         parsed.is_ok()

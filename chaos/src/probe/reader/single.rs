@@ -42,6 +42,11 @@ impl SingleReader {
         self.connection.stats.frames.replace(Vec::new())
     }
 
+    /// Whether the server has announced the end of the stream, as it does for a replay that is complete.
+    pub(crate) const fn has_bye(&self) -> bool {
+        self.connection.stats.has_bye
+    }
+
     /// Returns how far a player would be behind live two seconds after its first frame.
     pub(crate) const fn behind_ns(&self) -> Option<u64> {
         self.connection.stats.behind_ns

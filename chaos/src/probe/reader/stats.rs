@@ -86,6 +86,8 @@ pub struct ReaderStats {
     pub repaired: u64,
     /// True once the connection has ended.
     pub ended: bool,
+    /// True once an RTCP BYE for the video has come over an RTSP connection.
+    pub(super) has_bye: bool,
     /// If set, collects every complete unit for the caller.
     pub(super) frames: Option<Vec<ReceivedFrame>>,
     first_timestamp: u32,

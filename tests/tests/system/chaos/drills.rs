@@ -142,6 +142,27 @@ fn long_events_outlive_their_name_and_node() {
 }
 
 #[test]
+fn long_replays_follow_renames_and_retention() {
+    replay(
+        r#"{"step": "grow", "node": "b", "used": false}
+           {"step": "protect", "path": "lobby"}
+           {"step": "retention", "path": "lobby", "short": true}
+           {"step": "scale-pool", "nodes": 1, "kill": false}
+           {"step": "rename-camera", "path": "lobby", "to": "yard"}
+           {"step": "replay", "node": "b", "user": "guard", "path": "lobby", "from": 3600, "to": 0}
+           {"step": "add-camera", "path": "lobby", "camera": 2, "storage": null}
+           {"step": "replay", "node": "a", "user": "guard", "path": "lobby", "from": 3600, "to": 0}
+           {"step": "add-edge"}
+           {"step": "replay", "node": "shop", "user": "owner", "path": "shop/door", "from": 3600, "to": 0}
+           {"step": "drain", "node": "a"}
+           {"step": "replay", "node": "pool1", "user": "guard", "path": "yard", "from": 3600, "to": 0}
+           {"step": "replay", "node": "b", "user": "guard", "path": "shop/door", "from": 15, "to": 5}
+           {"step": "delete-camera", "path": "shop/door"}
+           {"step": "replay", "node": "a", "user": "owner", "path": "shop/door", "from": 3600, "to": 0}"#,
+    );
+}
+
+#[test]
 fn ca_key_outlives_the_only_voter() {
     replay(
         r#"{"step": "grow", "node": "b", "used": false}
