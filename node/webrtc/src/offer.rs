@@ -240,17 +240,21 @@ pub(super) async fn read(
     let reader = reader(local_server, &subscription, &tracks, &agreed.negotiated);
     name_sources(&mut agreed.sections, &agreed.negotiated, &reader);
     let subscription = subscription.relying_on(reader.tracks().map(|(id, _)| id));
-    let reading = Reading::for_rtp(subscription, &local_server.worker);
-    let mut player = Box::new(Player::new(reading, reader, (&agreed.negotiated, &agreed.data), reordered.clone()));
     let label = |id: &TrackId| Some((*id, tracks.get(*id)?.codec.label().to_lowercase()));
     let mut data: Vec<_> = agreed.data.iter().filter_map(label).collect();
+    let mut messages = None;
     if let Some(dates) = FrameDates::of_query(&head.query)
         && negotiate::accept_data_section(offer, &mut agreed)
     {
-        let subscriptions = request.viewer.follow_messages(local_server.worker.gate());
-        player.timed_data = Some(Box::new(TimedData::new(subscriptions, local_server.worker.clone(), dates)));
+        // A reader that switches between renditions needs one source that outlasts them.
+        let source = if current.is_some() { path.clone() } else { request.viewer.message_path(&subscription) };
+        let subscriptions = request.viewer.follow_messages(source, &subscription, local_server.worker.gate());
+        messages = Some(Box::new(TimedData::new(subscriptions, local_server.worker.clone(), dates)));
         data.push((TrackId::MESSAGES, timed_data::LABEL.to_owned()));
     }
+    let reading = Reading::for_rtp(subscription, &local_server.worker);
+    let mut player = Box::new(Player::new(reading, reader, (&agreed.negotiated, &agreed.data), reordered.clone()));
+    player.timed_data = messages;
     let begin = |record: &Arc<SessionRecord<Details>>| {
         if let Some((current, video)) = current.zip(video) {
             let (local_server, joined) = (local_server.clone(), tracks);

@@ -1,6 +1,6 @@
 //! The channel `data` of a reader with `data=1`: the path's messages, and the dates of the frames, as JSON.
 //!
-//! The messages come from the requested path, so a change of the rendition neither loses nor repeats one.
+//! The messages have a cursor of their own, so a change of the rendition neither loses nor repeats one.
 
 use std::collections::VecDeque;
 use std::rc::Rc;
@@ -46,7 +46,7 @@ impl TimedData {
 
     /// Notes a frame of video that is sent with this timestamp.
     pub(super) fn note_frame(&mut self, delivery: &Delivery, rtp_timestamp: u32) {
-        // A cursor starts with the group that is newest at its first read, and a keyframe may pass before the channel opens.
+        // The log may drop the first messages before the channel opens.
         if self.first_batch.is_none()
             && let Ok(subscription) = self.subscriptions.try_recv()
         {

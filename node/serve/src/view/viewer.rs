@@ -68,28 +68,42 @@ impl Viewer<'_> {
         Ok(self.services.fabric.subscribe_to(handle, VideoSet::NONE, join, waker)?.with_messages())
     }
 
-    /// The same for a viewer that is counted already. It gets a subscription each time that the path has a new stream.
-    pub fn follow_messages(&self, waker: &Arc<WorkerWaker>) -> mpsc::Receiver<Subscription> {
+    /// The path in which a reader finds its messages, if it stays with `media`. A transcoded output has a copy of them,
+    /// which begins with its frames on every node. A relay of the original may begin later.
+    pub fn message_path(&self, media: &Subscription) -> PathName {
+        let read = media.stream().path();
+        let is_copy = read.split_transcoded().is_some_and(|(original, _)| original == self.permit.path);
+        if is_copy { read.clone() } else { self.permit.path.clone() }
+    }
+
+    /// Subscribes to the messages in `path` for a viewer that is counted already, and is about to read `media`. It gets a
+    /// subscription each time that the path has a new stream.
+    pub fn follow_messages(
+        &self,
+        path: PathName,
+        media: &Subscription,
+        waker: &Arc<WorkerWaker>,
+    ) -> mpsc::Receiver<Subscription> {
         let follower = MessageFollower {
             fabric: self.services.fabric.clone(),
             config: self.services.config.clone(),
-            path: self.permit.path.clone(),
+            path,
             waker: waker.clone(),
         };
-        follower.start()
+        follower.start(media.stream())
     }
 
     /// Gives a subscription to any rendition the messages of the requested path.
     pub fn with_messages(&self, subscription: Subscription, waker: &Arc<WorkerWaker>) -> Subscription {
-        let read = subscription.stream().path();
-        let is_copy = read.split_transcoded().is_some_and(|(original, _)| original == self.permit.path);
-        if *read == self.permit.path || is_copy {
+        let path = self.message_path(&subscription);
+        if path == *subscription.stream().path() {
             return subscription.with_messages();
         }
         if self.services.config.load().data_names(&self.permit.path).is_empty() {
             return subscription;
         }
-        subscription.with_messages_of(self.follow_messages(waker))
+        let others = self.follow_messages(path, &subscription, waker);
+        subscription.with_messages_of(others)
     }
 
     /// The forms in which it gets them, if its protocol is not made for them.
