@@ -27,6 +27,16 @@ pub(super) struct LabelledFrame {
     pub(super) frame: (u16, u32),
 }
 
+/// The result of a replay over RTSP.
+#[derive(Default)]
+pub(super) struct Replayed {
+    /// The numbers of the frames in its interval.
+    pub(super) numbers: Range<u32>,
+    pub(super) is_user_admitted: bool,
+    /// The cameras and numbers of the frames, in the order of their arrival.
+    pub(super) frames: Vec<(u16, u32)>,
+}
+
 #[derive(Default)]
 pub(super) struct FootageLedger {
     owed: Frames,

@@ -5,7 +5,7 @@ use std::ops::Range;
 use std::time::{Duration, Instant};
 
 use super::cameras::FPS;
-use super::footage::{Frames, SEAM_FRAMES};
+use super::footage::{Frames, Replayed, SEAM_FRAMES};
 use super::judge::{DrillRule, Judgement};
 use super::machines::{CLIENT_TIMEOUT, Listener};
 use super::site::{DrillSite, login, require};
@@ -20,16 +20,6 @@ const MARGIN_FRAMES: u32 = 3 * FPS;
 
 /// A replay that reaches past the last footage ends only when the node no longer expects more.
 const END_TIMEOUT: Duration = CLIENT_TIMEOUT.saturating_mul(2);
-
-/// The result of a [`ReplayStep`].
-#[derive(Default)]
-pub(super) struct Replayed {
-    /// The numbers of the frames in its interval.
-    numbers: Range<u32>,
-    is_user_admitted: bool,
-    /// The cameras and numbers of the frames, in the order of their arrival.
-    frames: Vec<(u16, u32)>,
-}
 
 impl DrillSite<'_> {
     /// If the user is refused, the administrator replays the interval, so that each step judges footage.

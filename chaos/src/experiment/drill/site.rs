@@ -8,10 +8,9 @@ use std::time::{Duration, Instant};
 use serde_json::{Map, Value, json};
 
 use super::cameras::Cameras;
-use super::footage::{FootageLedger, LabelledFrame, SHORT_SECONDS};
+use super::footage::{FootageLedger, LabelledFrame, Replayed, SHORT_SECONDS};
 use super::machines::{Listener, Machines};
 use super::model::{CameraEntry, Model, Settings, User};
-use super::replay::Replayed;
 use super::step::{CORES, EDGE, FOUNDERS, POOL, Right};
 use crate::experiment::Result;
 
