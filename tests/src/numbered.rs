@@ -52,6 +52,15 @@ impl NumberedPublisher {
         Ok(Self { state, publisher })
     }
 
+    /// Sends this much video at once and leaves, like ffmpeg with a file and without `-re`.
+    pub fn upload(server: SocketAddr, path: &str, who: u8, length: Duration) -> Result<(), Refused> {
+        let (mut connection, _) = claim_with(server, path, SDP)?;
+        for number in 0..length.div_duration_f32(FRAME_INTERVAL) as u32 {
+            connection.send_bytes(&packet(who, 0, number))?;
+        }
+        Ok(())
+    }
+
     /// Stops sending but stays connected.
     pub fn stop_sending(&self) {
         self.state.silent.store(true, Ordering::Release);
@@ -96,22 +105,25 @@ fn send(mut connection: Connection, state: &State, stop: &AtomicBool, who: u8) {
         if state.silent.load(Ordering::Acquire) {
             continue;
         }
-        // First macroblock 0, slice type I or P, parameter set 0.
-        let head: &[u8] =
-            if (number - first).is_multiple_of(GROUP) { &[0x65, 0x88, 0x84] } else { &[0x41, 0x9a, 0x84] };
-        let header = RtpHeader {
-            marker: true,
-            payload_type: 96,
-            sequence: (number - first) as u16,
-            timestamp: number.wrapping_mul(3600),
-            ssrc: 9,
-        };
-        let packet = header.interleaved(&[head, &stamp(who, number), &[0x55; PADDING]].concat());
-        if connection.send_bytes(&packet).is_err() {
+        if connection.send_bytes(&packet(who, first, number)).is_err() {
             return;
         }
         state.next.store(number + 1, Ordering::Release);
     }
+}
+
+/// The interleaved RTP packet of a frame. The publisher began with frame `first`.
+fn packet(who: u8, first: u32, number: u32) -> Vec<u8> {
+    // First macroblock 0, slice type I or P, parameter set 0.
+    let head: &[u8] = if (number - first).is_multiple_of(GROUP) { &[0x65, 0x88, 0x84] } else { &[0x41, 0x9a, 0x84] };
+    let header = RtpHeader {
+        marker: true,
+        payload_type: 96,
+        sequence: (number - first) as u16,
+        timestamp: number.wrapping_mul(3600),
+        ssrc: 9,
+    };
+    header.interleaved(&[head, &stamp(who, number), &[0x55; PADDING]].concat())
 }
 
 /// When a frame was due to be sent.

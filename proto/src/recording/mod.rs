@@ -42,7 +42,7 @@ pub use clip::{Clip, ClipSample, FileRange, file_ranges};
 pub use copies::{Coverage, PublisherId, copy_name, drop_redundant_copies, is_copy, stream_id};
 pub use late_audio::LateAudioQueue;
 pub use playlist::RecordedPlaylist;
-pub use rewind::{RewindRule, RewindWindow, filler_id};
+pub use rewind::{RewindRule, RewindWindow, filler_id, is_dated_live, with_show_mark};
 pub use run::{Run, SegmentSummary, runs};
 pub use segment::RecordingFormat;
 pub use segmenter::{RecordingEvent, RecordingOptions, RecordingSegmenter};

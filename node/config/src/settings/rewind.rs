@@ -10,11 +10,7 @@ use super::rules::report;
 use crate::keys::layers::Layers;
 use crate::keys::section::Violation;
 
-/// Footage lacks more than the time without a publisher: besides the last part, the wait for a keyframe and its date.
-const RECORDING_DELAY: Duration = Duration::from_secs(4);
-
-/// The rule also applies to past footage, so higher settings must not join shows that were far apart.
-const HOLD_MAX: Duration = Duration::from_secs(10);
+/// Longer parts would look like breaks in the show.
 const PART_MAX: Duration = Duration::from_secs(5);
 
 impl Config {
@@ -24,12 +20,7 @@ impl Config {
         if path.reader_rewind.is_zero() || path.is_disabled || missing_setting(path).is_some() {
             return None;
         }
-        // Live readers wait about as long again for a silent publisher to time out.
-        let longest_break = 2 * path.reader_hold.min(HOLD_MAX) + path.record.options.part_duration + RECORDING_DELAY;
-        Some(RewindRule {
-            length_micros: path.reader_rewind.as_micros() as i64,
-            break_micros: longest_break.as_micros() as i64,
-        })
+        Some(RewindRule { length_micros: path.reader_rewind.as_micros() as i64 })
     }
 
     /// Whether a path has the key, which nodes of 0.5.0 do not know.
@@ -59,20 +50,5 @@ fn missing_setting(path: &PathConfig) -> Option<&'static str> {
         Some("recordPartDuration: 5s")
     } else {
         None
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::testing::config;
-
-    #[test]
-    fn higher_settings_do_not_join_shows() {
-        let break_seconds = |keys: &str| {
-            let config = config(&format!("paths: {{cam: {{record: yes, readerRewind: 1h, {keys}}}}}"));
-            config.rewind_rule(&PathName::new("cam").unwrap()).unwrap().break_micros / 1_000_000
-        };
-        assert_eq!(["", "readerHold: 1s", "readerHold: 1m"].map(break_seconds), [25, 7, 25]);
     }
 }

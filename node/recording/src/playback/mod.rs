@@ -55,6 +55,7 @@ mod session;
 mod snapshot;
 mod span_walk;
 mod state;
+mod thread;
 mod timeline;
 mod tracks;
 

@@ -20,8 +20,7 @@ use futures_util::future::BoxFuture;
 use hyper::header::{ACCESS_CONTROL_EXPOSE_HEADERS, CACHE_CONTROL, HeaderValue};
 use hyper::{Method, StatusCode};
 use serde_json::json;
-use tokio::sync::{oneshot, watch};
-use weft_cluster::task::spawn_local;
+use tokio::sync::watch;
 use weft_proto::id::PathName;
 use weft_proto::query::{parameter, query_value};
 use weft_serve::auth::web::LoginPrompt;
@@ -33,6 +32,7 @@ use super::query::{self, DownloadFormat};
 use super::request::PlaybackRequest;
 use super::rewind::RewindRequest;
 use super::session::PlaylistSession;
+use super::thread::run_on;
 use super::{PlaybackHandler, PlaybackServer};
 
 /// Runs the requests of pages on the playback server's thread, where they delay neither media nor the API.
@@ -68,7 +68,7 @@ impl PagePlayback for PageServer {
             let outcome = if is_list { Ok(StatusCode::NO_CONTENT.into_response()) } else { Err(PlaybackError::Off) };
             return Box::pin(std::future::ready(request.finish(outcome)));
         };
-        run_on(thread, async move || {
+        respond_on(thread, async move || {
             let mut response = request.finish(answer(&handler, &request).await);
             LoginPrompt::Form.apply(&mut response);
             response
@@ -93,7 +93,7 @@ impl PagePlayback for PageServer {
         };
         // Without `playback: yes`, the first reader who rewinds starts the thread.
         let thread = self.thread.get_or_init(|| Arbiter::new().handle());
-        run_on(thread, async move || {
+        respond_on(thread, async move || {
             let rewind = RewindRequest { handler: &handler, request: &request, rule };
             let mut response = request.response_of(rewind.answer(route(&request)).await);
             response.headers_mut().insert(ACCESS_CONTROL_EXPOSE_HEADERS, HeaderValue::from_static("Weft-Languages"));
@@ -102,22 +102,11 @@ impl PagePlayback for PageServer {
     }
 }
 
-/// Makes a response on the playback server's thread. Dropping the future cancels that.
-fn run_on(
+fn respond_on(
     thread: &ArbiterHandle,
     respond: impl AsyncFnOnce() -> Response + Send + 'static,
 ) -> BoxFuture<'static, Response> {
-    let (mut sender, response) = oneshot::channel();
-    thread.spawn_fn(move || {
-        spawn_local(async move {
-            let response = tokio::select! {
-                biased;
-                () = sender.closed() => return,
-                response = respond() => response,
-            };
-            let _ = sender.send(response);
-        });
-    });
+    let response = run_on(thread, respond);
     Box::pin(async { response.await.unwrap_or_else(|_| StatusCode::SERVICE_UNAVAILABLE.into_response()) })
 }
 

@@ -7,9 +7,8 @@ use std::sync::{Arc, OnceLock};
 use actix_rt::ArbiterHandle;
 use futures_util::future::BoxFuture;
 use futures_util::{FutureExt as _, StreamExt as _, stream};
-use tokio::sync::{oneshot, watch};
+use tokio::sync::watch;
 use tracing::warn;
-use weft_cluster::task::spawn_local;
 use weft_proto::id::PathName;
 use weft_proto::media::Tracks;
 use weft_serve::http::{Arrival, Exposure};
@@ -20,6 +19,7 @@ use super::body::DownloadSlot;
 use super::error::PlaybackError;
 use super::replay_reader::{ReplayReader, first_tracks};
 use super::state::PlaybackState;
+use super::thread::run_on;
 
 /// The entry to a playback server for replays.
 #[derive(Clone)]
@@ -40,17 +40,7 @@ impl ReplaySource {
         &self,
         work: impl AsyncFnOnce() -> Result<T, PlaybackError> + Send + 'static,
     ) -> Result<T, ReplayError> {
-        let (mut sender, outcome) = oneshot::channel();
-        self.thread.get().ok_or_else(ReplayError::off)?.spawn_fn(move || {
-            spawn_local(async move {
-                let outcome = tokio::select! {
-                    biased;
-                    () = sender.closed() => return,
-                    outcome = work() => outcome,
-                };
-                let _ = sender.send(outcome);
-            });
-        });
+        let outcome = run_on(self.thread.get().ok_or_else(ReplayError::off)?, work);
         Ok(outcome.await.map_err(|_| ReplayError::Unavailable("the playback server has stopped".into()))??)
     }
 }

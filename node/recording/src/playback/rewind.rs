@@ -79,11 +79,6 @@ impl RewindRequest<'_> {
 
     /// Returns `None` if no show is on.
     async fn open(&self, permit: Permit) -> Result<Option<PlaylistSession<'_>>, PlaybackError> {
-        // The footage of a publisher that was faster than real time looks current long after that has left.
-        let fabric = &self.handler.services.fabric;
-        if !fabric.is_published_here(&permit.path) && !fabric.is_owned_elsewhere(&permit.path) {
-            return Ok(None);
-        }
         let footage = self.footage(&permit.path, self.now_micros() - self.rule.length_micros).await?;
         let Some(start) = self.rule.session_start(&footage.found, self.now_micros()) else { return Ok(None) };
         Ok(Some(PlaylistSession::open(&self.handler.services, Action::Read, permit, start..i64::MAX).await))

@@ -26,6 +26,7 @@ mod recorder_test;
 mod recorders;
 mod recovery;
 mod report;
+mod run;
 mod saved_events;
 mod space;
 mod space_requests;
@@ -76,6 +77,10 @@ impl WriteContext {
             faults: OnceLock::new(),
             hooks,
         }
+    }
+
+    fn has_rewind(&self, path: &PathName) -> bool {
+        self.files.config.load().rewind_rule(path).is_some()
     }
 
     /// The names of the timed data that a path's recording has. Only MP4 keeps messages.

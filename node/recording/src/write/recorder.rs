@@ -14,17 +14,16 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 use tracing::{debug, error, info};
-use uuid::Uuid;
 use weft_cluster::stream::{DateQueue, Entry, Start, WorkerWaker};
 use weft_cluster::task::spawn_blocking;
-use weft_cluster::{Fabric, Subscription};
+use weft_cluster::{Clock, Fabric, Subscription};
 use weft_config::audio::AudioChoice;
 use weft_config::record::RecordConfig;
 use weft_media::convert::{Conversions, choose_target};
 use weft_media::rendition::Renditions;
 use weft_proto::id::PathName;
 use weft_proto::media::{DateState, Kind, Track};
-use weft_proto::recording::{RecordingEvent, RecordingFormat, RecordingSegmenter, stream_id};
+use weft_proto::recording::{RecordingEvent, RecordingFormat, RecordingSegmenter};
 use weft_proto::time::{Now, WallClock};
 
 use super::WriteContext;
@@ -33,8 +32,8 @@ use super::gap_watch::GapWatch;
 use super::protected::ProtectedSegments;
 use super::publisher::RecordedPublisher;
 use super::report::RecorderReport;
+use super::run::{RunMarks, is_show_footage, segmenter};
 use super::writer::{SegmentWriter, WriteError};
-use crate::files::with_message_mark;
 use crate::local::GapCause;
 
 /// The pause after a failure, as in MediaMTX.
@@ -79,8 +78,8 @@ pub(super) struct Recorder {
     config: Arc<RecordConfig>,
     dates: DateQueue,
     segmenter: RecordingSegmenter,
-    /// Whether the segmenter's run is marked as one with messages. Playback looks for them in no other.
-    stores_messages: bool,
+    marks: RunMarks,
+    clock: Clock,
     /// The messages for the next run, because the path has got the key `data` during this one.
     early_messages: Vec<DatedEntry>,
     /// The path time of the first filled silence after the last real audio.
@@ -118,10 +117,14 @@ impl Recorder {
         publisher: RecordedPublisher,
         mut updates: watch::Receiver<Arc<RecordConfig>>,
         writer: SegmentWriter,
+        clock: Clock,
         (event, pre_roll): (SharedEvent, PreRoll<DatedEntry>),
     ) -> Self {
         let config = updates.borrow_and_update().clone();
-        let stores_messages = !writer.context.stored_data_names(&path, config.options.format).is_empty();
+        let marks = RunMarks {
+            has_messages: !writer.context.stored_data_names(&path, config.options.format).is_empty(),
+            is_of_show: writer.context.has_rewind(&path),
+        };
         Self {
             context: writer.context.clone(),
             report: RecorderReport::new(writer.context.clone(), path.clone(), publisher.is_copy()),
@@ -132,8 +135,9 @@ impl Recorder {
             awaits_group: publisher.is_copy(),
             updates,
             dates: DateQueue::default(),
-            segmenter: segmenter(&config, &publisher, stores_messages),
-            stores_messages,
+            segmenter: segmenter(&config, &publisher, marks),
+            marks,
+            clock,
             early_messages: Vec::new(),
             audio_absent_since: None,
             publisher,
@@ -202,7 +206,7 @@ impl Recorder {
                     self.push_dated(&subscription).await;
                     let event = *self.event.lock();
                     self.open_clip(event);
-                    if self.stores_messages {
+                    if self.marks.has_messages {
                         self.segmenter.flush_before_messages(&mut self.events);
                     } else {
                         self.segmenter.flush(&mut self.events);
@@ -323,11 +327,17 @@ impl Recorder {
         // Requests name a segment by its start, so a copy must not have exactly that of its original.
         let zero = WallClock::from_unix_micros(zero.unix_micros().saturating_add(self.publisher.is_copy().into()));
         let event = *self.event.lock();
+        let is_of_show = if entries.iter().any(|entry| entry.group_start) {
+            self.context.has_rewind(&self.path) && is_show_footage(&entries, zero, &self.clock)
+        } else {
+            self.marks.is_of_show
+        };
         for entry in entries {
             self.observe_audio(&entry);
             // New settings wait for a keyframe, so that no frame is lost.
             let has_new_settings = || self.updates.has_changed().unwrap_or(false) || !self.early_messages.is_empty();
-            if entry.group_start && has_new_settings() {
+            if entry.group_start && (has_new_settings() || is_of_show != self.marks.is_of_show) {
+                self.marks.is_of_show = is_of_show;
                 self.reconfigure().await;
             }
             if self.config.enabled {
@@ -429,7 +439,7 @@ impl Recorder {
             if !is_writing || self.config.options.format != RecordingFormat::Fmp4 {
                 return;
             }
-            if self.stores_messages {
+            if self.marks.has_messages {
                 self.segmenter.push(&entry.unit, &entry.tracks, zero, &mut self.events);
             } else if self.early_messages.len() < EARLY_MESSAGES_MAX {
                 self.early_messages.push((entry.clone(), zero));
@@ -468,8 +478,8 @@ impl Recorder {
     /// Starts a new segmenter, and returns the previous one.
     fn begin_run(&mut self) -> RecordingSegmenter {
         let has_names = !self.context.stored_data_names(&self.path, self.config.options.format).is_empty();
-        self.stores_messages = has_names || !self.early_messages.is_empty();
-        let mut next = segmenter(&self.config, &self.publisher, self.stores_messages);
+        self.marks.has_messages = has_names || !self.early_messages.is_empty();
+        let mut next = segmenter(&self.config, &self.publisher, self.marks);
         for (entry, zero) in self.early_messages.drain(..) {
             next.push(&entry.unit, &entry.tracks, zero, &mut self.events);
         }
@@ -543,13 +553,4 @@ impl Recorder {
             error!(path = %self.path, "cannot record: {error}; the stream goes on, and recording is retried");
         }
     }
-}
-
-fn segmenter(config: &RecordConfig, publisher: &RecordedPublisher, stores_messages: bool) -> RecordingSegmenter {
-    let stream = stream_id(publisher.id, Uuid::new_v4().into_bytes());
-    let stream = if stores_messages { with_message_mark(stream) } else { stream };
-    let segmenter = RecordingSegmenter::new(config.options, stream).omitting_audio(config.omits_audio);
-    // A publisher's own clock jitters with each of its reports.
-    let segmenter = if config.uses_capture_time { segmenter } else { segmenter.with_exact_dates() };
-    if config.has_copy { segmenter.aligned() } else { segmenter }
 }

@@ -374,7 +374,8 @@ impl Recorders {
                     pre_roll.reserve = FALLBACK_LOOKBACK;
                 }
                 let clips = (publisher.event.clone(), pre_roll);
-                let mut recorder = Recorder::new(path.clone(), publisher.recorded.clone(), settings, writer, clips);
+                let recorded = publisher.recorded.clone();
+                let mut recorder = Recorder::new(path.clone(), recorded, settings, writer, self.fabric.clock(), clips);
                 let (fabric, running) = (self.fabric.clone(), self.running.subscribe());
                 let (conversions, renditions) = (self.conversions.clone(), self.renditions.clone());
                 let video_track = self.config.load().path(path).and_then(|(_, config)| config.recorded_track);

@@ -26,6 +26,8 @@ pub(super) const USERS: &str = "authInternalUsers:
 
 pub(super) const RECORD: &str = "record: yes, recordPartDuration: 200ms";
 
+const SLATE: &str = "alwaysAvailable: yes, alwaysAvailableRecorded: yes, alwaysAvailableTracks: [{codec: H264}]";
+
 const READER: &str = "user=reader&pass=secret";
 
 /// A session that `index.m3u8?rewind=1` has opened on `cam`. Its requests have no credentials.
@@ -113,9 +115,8 @@ fn contains(bytes: &[u8], word: &str) -> bool {
 fn reader_gets_nothing_of_an_earlier_show() {
     let _limit = Deadline::seconds(150);
     let (playback, playback_keys) = playback_address();
-    let slate = "alwaysAvailable: yes, alwaysAvailableRecorded: yes, alwaysAvailableTracks: [{codec: H264}]";
     let path = format!(
-        "  cam: {{{RECORD}, readerRewind: 1h, readerHold: 1s, {slate}}}\n  other: {{{RECORD}, readerRewind: 1h}}\n"
+        "  cam: {{{RECORD}, readerRewind: 1h, readerHold: 1s, {SLATE}}}\n  other: {{{RECORD}, readerRewind: 1h}}\n"
     );
     let server = Server::with_paths(&format!("{USERS}{playback_keys}"), &path);
     let hls = server.hls_address();
@@ -129,7 +130,7 @@ fn reader_gets_nothing_of_an_earlier_show() {
     let second = start(&server, 2);
     assert_eq!(earlier.publishers_up_to(2), [1, 2]);
     drop(second);
-    wait::until("the end of the show", 40, || earlier.playlist().contains("#EXT-X-ENDLIST").then_some(()));
+    wait::until("the end of the show", 70, || earlier.playlist().contains("#EXT-X-ENDLIST").then_some(()));
     assert_eq!(get(hls, &entry).status, 404);
     let kept = earlier.chunks();
     let kept_init = earlier.init_uri();
@@ -138,6 +139,8 @@ fn reader_gets_nothing_of_an_earlier_show() {
     let _third = start(&server, 3);
     let present = RewindSession::open(hls, READER, 1);
     assert_eq!(present.publishers_up_to(3), [3]);
+    patch(&server, &json!({"readerHold": "10s"}));
+    assert_eq!(RewindSession::open(hls, READER, 1).publishers_up_to(3), [3], "a longer hold has joined two shows");
     for uri in [&kept[0], &kept_init, earlier.media_uri()] {
         assert_eq!(earlier.get(uri).status, 401, "{uri}");
     }
@@ -175,6 +178,40 @@ fn reader_gets_nothing_of_an_earlier_show() {
     }
     let archive = get(playback, &format!("/get?path=cam&user=viewer&pass=secret&{all_time}&format=hls")).text();
     assert_eq!(present.get(archive.lines().last().unwrap()).status, 401, "a token of playback has its own routes");
+}
+
+/// The footage of an upload is dated into the future, where it must not pass for a show.
+fn check_upload_is_no_show(keys: &str) {
+    let _limit = Deadline::seconds(180);
+    let length = Duration::from_secs(70);
+    let (playback, playback_keys) = playback_address();
+    let path = format!("  cam: {{{RECORD}, readerRewind: 1h, {keys}}}\n");
+    let server = Server::with_paths(&format!("{USERS}{playback_keys}"), &path);
+    let hls = server.hls_address();
+    let uploaded = Instant::now();
+    NumberedPublisher::upload(server.rtsp_address(), "cam", 1, length).unwrap();
+
+    wait::until("the clock to near the end of the upload", 90, || {
+        let answer = get(hls, &format!("/cam/index.m3u8?rewind=1&{READER}"));
+        assert_eq!(answer.status, 404, "after {:?}", uploaded.elapsed());
+        (uploaded.elapsed() > length - Duration::from_secs(15)).then_some(())
+    });
+    let _live = start(&server, 2);
+    assert_eq!(RewindSession::open(hls, READER, 1).publishers_up_to(2), [2]);
+
+    let listed = get(playback, "/list?path=cam&user=viewer&pass=secret");
+    let spans: Vec<Value> = serde_json::from_slice(&listed.body).unwrap();
+    assert!(spans.iter().any(|span| span["duration"].as_f64() > Some(65.0)), "the upload is not recorded: {spans:?}");
+}
+
+#[test]
+fn upload_is_no_show() {
+    check_upload_is_no_show("");
+}
+
+#[test]
+fn upload_before_a_slate_is_no_show() {
+    check_upload_is_no_show(SLATE);
 }
 
 #[test]
