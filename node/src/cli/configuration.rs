@@ -5,7 +5,7 @@ use std::path::Path;
 use axum::http::Method;
 use serde_json::{Value, json};
 use weft_base::exit::Exit;
-use weft_config::{LoadSource, encoding};
+use weft_config::LoadSource;
 
 use super::args::{API_DEFAULT, ApiArgs, ChangeArgs};
 use super::change_summary::ChangeSummary;
@@ -16,8 +16,8 @@ use super::table::{some, table, text, time};
 use super::{complain, say};
 
 /// Imports a file's shared keys into the cluster.
-pub(super) fn import(client: &ApiClient, file: &Path, merge: bool, args: ChangeArgs) -> Exit {
-    let contents = match encoding::read(file) {
+pub(super) fn import(client: &ApiClient, source: &LoadSource, file: &Path, merge: bool, args: ChangeArgs) -> Exit {
+    let contents = match source.read_file(file) {
         Ok(saved) => saved.text,
         Err(error) => {
             complain(&format!("cannot read {}: {error}", file.display()));

@@ -74,7 +74,7 @@ where
     match cli.command {
         Some(CliCommand::Config(ConfigCommand::Check { file })) => config::check(file, source),
         Some(CliCommand::Config(ConfigCommand::Import { file, merge, change, ask })) => {
-            configuration::import(&api(ask), &file, merge, change)
+            configuration::import(&api(ask), &source, &file, merge, change)
         }
         Some(CliCommand::Config(ConfigCommand::Diff { from, to, ask })) => configuration::diff(&api(ask), from, to),
         Some(CliCommand::Config(ConfigCommand::Export { secrets, ask })) => configuration::export(&api(ask), secrets),

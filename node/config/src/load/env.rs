@@ -19,8 +19,6 @@ pub(crate) enum EnvMapping {
     Piece(ListOverride),
     /// A path without keys of its own.
     Path(String),
-    /// `MTX_CONFKEY`, which says that the file is encrypted.
-    EncryptionKey,
     /// Looks like a configuration variable but has no effect. Holds the warning.
     Ignored(String),
 }
@@ -35,14 +33,11 @@ pub(crate) fn meaning(variable: &str, value: &str, paths: &[&str]) -> EnvMapping
     // These stand for flags: of a node, of the admin commands, and of `weft-chaos`.
     let is_of_a_node = matches!(variable, "WEFT_JOIN" | "WEFT_EPHEMERAL");
     let is_of_a_client = variable.starts_with("WEFT_API_") || variable.starts_with("WEFT_CHAOS_");
-    if is_of_a_node || is_of_a_client || is_kubernetes(name) {
+    if is_of_a_node || is_of_a_client || name == KEY_VARIABLE || is_kubernetes(name) {
         return EnvMapping::None;
     }
     if let Some(key) = dotted(name, paths) {
         return EnvMapping::Key(key);
-    }
-    if name == "CONFKEY" {
-        return EnvMapping::EncryptionKey;
     }
     // With a value and an underscore, it is more likely to be a misspelt key.
     let is_bare = |upper: &&str| value.is_empty() || !upper.contains('_');
@@ -80,7 +75,8 @@ fn dotted(name: &str, paths: &[&str]) -> Option<String> {
     }
 }
 
-pub(crate) const CONFKEY_HINT: &str = "encrypted configuration files are not supported: give Weft the decrypted file";
+/// The variable that holds the key of an encrypted file, without its prefix.
+pub(crate) const KEY_VARIABLE: &str = "CONFKEY";
 
 const API_HINT: &str = "WEFT_API is the URL of a node, for the admin commands; for the key `api` use MTX_API";
 

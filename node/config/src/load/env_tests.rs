@@ -39,8 +39,29 @@ fn variable_without_a_key_adds_a_path() {
     assert_eq!(Vec::from_iter(loaded.config.paths.iter().map(|(name, _)| name)), ["1", "cam"]);
 }
 
+/// From libsodium's `crypto_secretbox_easy`, with the key [`KEY`].
+const ENCRYPTED: &str =
+    "BwgJCgsMDQ4PEBESExQVFhcYGRobHB0ek1Q989LSfnvRvw7NlcZCLS5BRfjcO+DiCKreLI5pqUQrnerbZOykicVv2W6tdJY=";
+const KEY: &str = "testing123testin";
+
 #[test]
-fn encrypted_file_is_explained() {
-    assert!(load("c2VjcmV0Ym94", &[("MTX_CONFKEY", "key")]).unwrap_err().contains("decrypted file"));
-    assert!(load("api: yes", &[("MTX_CONFKEY", "key")]).unwrap().warnings[0].message.contains("not supported"));
+fn encrypted_file_is_read() {
+    let wrapped = format!("{}\r\n{}\n", &ENCRYPTED[..76], &ENCRYPTED[76..]);
+    for (file, variable) in [(ENCRYPTED, "MTX_CONFKEY"), (&wrapped, "RTSP_CONFKEY")] {
+        let loaded = load(file, &[(variable, KEY)]).unwrap();
+        assert_eq!((loaded.config.log.level, loaded.warnings.len()), (LogLevel::Warn, 0));
+    }
+    let with_long_key = "BwgJCgsMDQ4PEBESExQVFhcYGRobHB0eXrya3IBE9dCTZIcXc57QF3CU0MCYythebQ/mkmqPRJU=";
+    let variables = [("MTX_CONFKEY", "a key that has more than thirty-two bytes"), ("RTSP_CONFKEY", KEY)];
+    assert_eq!(load(with_long_key, &variables).unwrap().config.log.level, LogLevel::Error);
+    assert_eq!(load("logLevel: warn", &variables).unwrap().config.log.level, LogLevel::Warn);
+}
+
+#[test]
+fn failed_decryption_is_explained() {
+    let error = |file: &str, key| load(file, &[("MTX_CONFKEY", key)]).unwrap_err();
+    assert!(load(ENCRYPTED, &[]).unwrap_err().contains("put its key into MTX_CONFKEY"));
+    assert!(error(ENCRYPTED, "other").contains("MTX_CONFKEY is not its key"));
+    assert!(error(&ENCRYPTED[..80], KEY).contains("the file is damaged"));
+    assert!(error(&ENCRYPTED[..81], KEY).contains("cut short"));
 }

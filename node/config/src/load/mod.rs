@@ -1,5 +1,6 @@
 //! Finds the file, applies the environment and command line, and returns the configuration or all its errors.
 
+mod encrypted;
 mod env;
 mod env_lists;
 #[cfg(test)]
@@ -11,7 +12,7 @@ mod switching_tests;
 mod tests;
 
 use std::collections::BTreeMap;
-use std::io::ErrorKind;
+use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -114,6 +115,16 @@ impl LoadSource {
     pub fn file(path: impl Into<PathBuf>) -> Self {
         Self { file: Some(path.into()), ..Self::default() }
     }
+
+    /// A source with only this file, and the key to decrypt it.
+    pub fn other_file(&self, path: impl Into<PathBuf>) -> Self {
+        Self { environment: Vec::from_iter(encrypted::key_variable(&self.environment).cloned()), ..Self::file(path) }
+    }
+
+    /// Reads a configuration file, which may be encrypted with the key in the environment.
+    pub fn read_file(&self, path: &Path) -> io::Result<DecodedText> {
+        encrypted::decrypted(encoding::read(path)?, &self.environment).map_err(io::Error::other)
+    }
 }
 
 impl Config {
@@ -125,7 +136,7 @@ impl Config {
         let mut layers = Layers::default();
         let file = source.file.clone().or_else(|| source.search.iter().find(|path| !is_absent(path)).cloned());
         if let Some(path) = &file {
-            apply_file(&mut layers, path, source.file.is_none());
+            apply_file(&mut layers, path, source);
         }
         apply_environment(&mut layers, &source.environment);
         for Override { flag, change } in &source.overrides {
@@ -242,15 +253,15 @@ fn sort(problems: &mut Vec<Problem>) {
     problems.dedup();
 }
 
-fn apply_file(layers: &mut Layers, path: &Path, was_searched: bool) {
-    match encoding::read(path) {
+fn apply_file(layers: &mut Layers, path: &Path, source: &LoadSource) {
+    match source.read_file(path) {
         Ok(saved) => apply_text(layers, path, saved),
         Err(error) => {
             let mut message = match error.kind() {
                 ErrorKind::PermissionDenied => unreadable::explain("read configuration file", path, &error),
                 _ => format!("cannot read configuration file {}: {error}", path.display()),
             };
-            if was_searched {
+            if source.file.is_none() {
                 message += "; to do without it, name another file with --config";
             }
             layers.problem(&Origin::Default, message);
@@ -276,14 +287,11 @@ fn apply_environment(layers: &mut Layers, variables: &[(String, String)]) {
     // Sorted, so that the result does not depend on the order of the environment.
     let mut variables: Vec<_> = variables.iter().collect();
     variables.sort_by_key(|(name, _)| env::split_prefix(name));
-    let file_is_invalid = !layers.problems.is_empty();
     let mut pieces = BTreeMap::new();
     for (name, value) in variables {
         let origin = Origin::Environment(name.clone());
         match env::meaning(name, value, &configured) {
             env::EnvMapping::None => {}
-            env::EnvMapping::EncryptionKey if file_is_invalid => layers.problem(&origin, env::CONFKEY_HINT),
-            env::EnvMapping::EncryptionKey => layers.warnings.push(Problem::new(&origin, env::CONFKEY_HINT)),
             env::EnvMapping::Ignored(why) => layers.warnings.push(Problem::new(&origin, why)),
             _ if value.contains(char::REPLACEMENT_CHARACTER) => layers.problem(&origin, "the value is not valid UTF-8"),
             env::EnvMapping::Path(path) => layers.add_path(&path, &origin),

@@ -29,7 +29,7 @@ pub fn read(path: &Path) -> io::Result<DecodedText> {
 
 /// Decodes UTF-8, or UTF-16 with a byte order mark (which Windows calls Unicode). Anything else is read as
 /// Windows-1252, which older editors use.
-fn decode(bytes: Vec<u8>) -> DecodedText {
+pub(crate) fn decode(bytes: Vec<u8>) -> DecodedText {
     if let Some((encoding, _)) = Encoding::for_bom(&bytes) {
         return DecodedText { text: encoding.decode(&bytes).0.into_owned(), guessed_at: None };
     }

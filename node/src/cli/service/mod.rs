@@ -89,7 +89,7 @@ fn install(source: &LoadSource) -> io::Result<Exit> {
     };
     // Check the file that this version will get, before a running service is touched.
     let file = new_file.as_ref().or(Some(&layout.config).filter(|file| file.exists()));
-    if let Some(Err(errors)) = file.map(|file| Config::load(&LoadSource::file(file))) {
+    if let Some(Err(errors)) = file.map(|file| Config::load(&source.other_file(file))) {
         return Ok(refuse(&errors));
     }
     let was_running = matches!(service::state()?, ServiceState::Starting | ServiceState::Running(_));

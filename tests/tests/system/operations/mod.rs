@@ -5,6 +5,7 @@ mod config_import;
 mod config_in_git;
 mod config_reload;
 mod diagnostics;
+mod encrypted_file;
 mod error_messages;
 mod haproxy;
 mod large_config;
