@@ -1,4 +1,5 @@
-//! Forwards a stream to another server over RTSP or RTSPS. Media is interleaved on the connection, so TLS protects it.
+//! Forwards a stream to another server over RTSP or RTSPS, directly or through a tunnel. Media is interleaved on the
+//! connection, so TLS protects it.
 
 use std::convert::Infallible;
 use std::net::Ipv4Addr;
@@ -8,7 +9,6 @@ use std::time::Duration;
 use futures_util::FutureExt as _;
 use futures_util::future::LocalBoxFuture;
 use tokio::time::{Instant, sleep_until};
-use url::Url;
 use weft_cluster::Subscription;
 use weft_media::egress::rtp_reader::RtpReader;
 use weft_proto::media::{Codec, Track, TrackId, Tracks};
@@ -23,7 +23,6 @@ use super::play::Player;
 use super::send::{MediaTransport, PacketSender};
 use super::server::RtspServer;
 use super::source::client::Client;
-use super::source::link::ServerLink;
 
 /// The interval of sender reports, from which the server aligns the tracks.
 const REPORT_INTERVAL: Duration = Duration::from_secs(2);
@@ -55,9 +54,8 @@ async fn run(
     forward: &ForwardContext,
     subscription: Subscription,
 ) -> Result<Infallible, ForwardEnd> {
-    let url = Url::parse(&forward.url).map_err(|error| ForwardEnd::Server(format!("invalid URL: {error}")))?;
-    let link = forward.dialer().step("no connection", ServerLink::connect(forward.dialer(), &url)).await?;
-    let (mut client, tracks) = (Client::new(&url, link), subscription.tracks().clone());
+    let mut client = Client::connect_to_destination(forward.dialer(), &forward.url).await?;
+    let tracks = subscription.tracks().clone();
     let channels = record(forward, &mut client, &tracks).await?;
 
     let stream = subscription.stream();

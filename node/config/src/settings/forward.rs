@@ -16,7 +16,7 @@ use crate::keys::layers::Layers;
 use crate::keys::protocols::sections;
 use crate::keys::section::Violation;
 use crate::limits::FORWARDS_PER_PATH_MAX;
-use crate::syntax::forward_url::{parse_template, redacted};
+use crate::syntax::forward_url::{parse_template, redacted, without_tunnel};
 use crate::syntax::source_url;
 use crate::syntax::url_secrets::REDACTED;
 
@@ -64,6 +64,14 @@ pub enum AudioSelector {
     Description,
 }
 
+impl Config {
+    /// Whether a path is forwarded through a tunnel, which nodes of 0.5.0 cannot do.
+    pub fn uses_forward_tunnel(&self) -> bool {
+        let mut destinations = self.paths.iter().flat_map(|(_, path)| &path.forward.destinations);
+        destinations.any(|destination| destination.protocol() != destination.scheme())
+    }
+}
+
 impl ForwardConfig {
     pub(crate) fn of(keys: &KeySet) -> Self {
         let mut destinations: Vec<Destination> = Vec::new();
@@ -87,6 +95,11 @@ impl Destination {
     pub fn scheme(&self) -> Option<&'static str> {
         let (scheme, _) = self.template.split_once("://")?;
         schemes().find(|known| *known == scheme)
+    }
+
+    /// Like [`Self::scheme`], without the name of a tunnel.
+    pub fn protocol(&self) -> Option<&'static str> {
+        self.scheme().map(without_tunnel)
     }
 
     /// Expands `$MTX_PATH` and `$G1`, `$G2`, …; `None` if the name would lead to an unintended host or folder.

@@ -39,7 +39,7 @@ pub(crate) fn redacted(url: &str) -> RedactedUrl {
     out.shown = format!("{scheme}://");
     out.add_authority(authority);
     // Without a fragment, a stream key follows the application's name. That includes a misspelled scheme.
-    let has_key = !matches!(scheme, "rtsp" | "rtsps" | "whip" | "whips") && fragment.is_none();
+    let has_key = !matches!(without_tunnel(scheme), "rtsp" | "rtsps" | "whip" | "whips") && fragment.is_none();
     for (index, segment) in path.into_iter().flat_map(|path| path.split('/')).enumerate() {
         out.shown.push('/');
         out.add(segment, has_key && index > 0 || segment.len() >= KEY_CHARS_MIN);
@@ -57,6 +57,11 @@ pub(crate) fn redacted(url: &str) -> RedactedUrl {
         out.hide(key);
     }
     out
+}
+
+/// The scheme of the protocol inside a tunnel. Other schemes are returned as they are.
+pub(crate) fn without_tunnel(scheme: &str) -> &str {
+    scheme.strip_suffix("+http").or_else(|| scheme.strip_suffix("+ws")).unwrap_or(scheme)
 }
 
 /// Parses a URL with dummy values for its variables. The error quotes no part of it.

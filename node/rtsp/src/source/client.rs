@@ -14,11 +14,11 @@ use weft_proto::rtsp::{Channels, MessageReader, Method, Request, Response, RtspM
 use weft_proto::sdp::{MediaDescription, SessionDescription};
 use weft_serve::logins::LoginUse;
 use weft_serve::pull::http::AGENT;
-use weft_serve::pull::{PullContext, SourceEnd, login};
+use weft_serve::pull::{Dialer, PullContext, SourceEnd, login};
 
 use super::super::srtp::SrtpTracks;
 use super::ingest::{self, InboundPacket, SessionTracks};
-use super::link::ServerLink;
+use super::link::{ServerLink, TunnelKind};
 use super::login::ConnectionLogin;
 use super::play::PlaySession;
 use super::udp::UdpReceiver;
@@ -118,8 +118,18 @@ impl Client {
     /// Connects to the server of a source, whose logins have a budget.
     pub(super) async fn connect(pull: &PullContext, url: &Url, purpose: LoginUse) -> Result<Self, SourceEnd> {
         let mut login = ConnectionLogin::new(pull, url, purpose)?;
-        let link = pull.step(NO_CONNECTION, ServerLink::open(pull, url, &mut login)).await?;
+        let link =
+            pull.step(NO_CONNECTION, ServerLink::open(pull.dialer(), TunnelKind::of(pull), url, &mut login)).await?;
         Ok(Self { login, ..Self::new(url, link) })
+    }
+
+    /// Connects to the destination of a forward.
+    pub(crate) async fn connect_to_destination(dialer: Dialer<'_>, url: &str) -> Result<Self, SourceEnd> {
+        let (tunnel, url) = TunnelKind::split(url);
+        let url = Url::parse(&url).map_err(|error| SourceEnd::Server(format!("invalid URL: {error}")))?;
+        let mut login = ConnectionLogin::default();
+        let link = dialer.step(NO_CONNECTION, ServerLink::open(dialer, tunnel, &url, &mut login)).await?;
+        Ok(Self::new(&url, link))
     }
 
     /// Describes an error response, and counts it if it refuses the login.

@@ -22,7 +22,7 @@ use weft_serve::pull::{Dialer, PullContext, SourceEnd, login};
 use super::super::session::random_u32;
 use super::login::ConnectionLogin;
 
-/// The tunnel that a source's scheme names.
+/// The tunnel that a URL's scheme names.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum TunnelKind {
     Http,
@@ -41,7 +41,7 @@ pub(crate) struct ServerLink {
 }
 
 impl TunnelKind {
-    /// Splits a source URL into its tunnel and the URL that requests use.
+    /// Splits a URL into its tunnel and the URL that requests use.
     pub(super) fn split(url: &str) -> (Option<Self>, String) {
         let (scheme, rest) = url.split_once(':').unwrap_or((url, ""));
         match scheme.split_once('+') {
@@ -57,13 +57,18 @@ impl TunnelKind {
 }
 
 impl ServerLink {
-    /// Connects, and opens the source's tunnel if it has one.
-    pub(super) async fn open(pull: &PullContext, url: &Url, budget: &mut ConnectionLogin) -> Result<Self, SourceEnd> {
-        match TunnelKind::of(pull) {
-            None => Self::connect(pull.dialer(), url).await,
+    /// Connects, and opens a tunnel if there is one.
+    pub(super) async fn open(
+        dialer: Dialer<'_>,
+        tunnel: Option<TunnelKind>,
+        url: &Url,
+        budget: &mut ConnectionLogin,
+    ) -> Result<Self, SourceEnd> {
+        match tunnel {
+            None => Self::connect(dialer, url).await,
             Some(TunnelKind::WebSocket) => {
                 let (mut link, _) =
-                    Self::tunnel(pull, url, budget, &TunnelRequest::websocket(Uuid::new_v4().into_bytes())).await?;
+                    Self::tunnel(dialer, url, budget, &TunnelRequest::websocket(Uuid::new_v4().into_bytes())).await?;
                 link.websocket = Some(WebSocketDecoder::default());
                 link.write_queue
                     .set_framing(|message, queue| queue.push_back(client_frame(FrameKind::Binary, &message)));
@@ -72,8 +77,8 @@ impl ServerLink {
             Some(TunnelKind::Http) => {
                 let cookie = Uuid::new_v4().simple().to_string();
                 let (mut link, challenge) =
-                    Self::tunnel(pull, url, budget, &TunnelRequest::Get(cookie.clone())).await?;
-                link.post = Some(Self::connect(pull.dialer(), url).await?.socket);
+                    Self::tunnel(dialer, url, budget, &TunnelRequest::Get(cookie.clone())).await?;
+                link.post = Some(Self::connect(dialer, url).await?.socket);
                 link.send(http_request(url, &TunnelRequest::Post(cookie), challenge.as_ref().map(|it| (it, 2))));
                 link.write_queue.set_framing(|message, queue| queue.push_back(encode_post(&message).into()));
                 Ok(link)
@@ -120,7 +125,7 @@ impl ServerLink {
     }
 
     /// Connects without a tunnel.
-    pub(crate) async fn connect(dialer: Dialer<'_>, url: &Url) -> Result<Self, SourceEnd> {
+    async fn connect(dialer: Dialer<'_>, url: &Url) -> Result<Self, SourceEnd> {
         let encrypted = url.scheme() == "rtsps";
         let socket = dialer.connect(url, if encrypted { 322 } else { 554 }, encrypted).await?;
         Ok(Self { socket, post: None, websocket: None, input: BytesMut::new(), write_queue: WriteQueue::default() })
@@ -128,14 +133,14 @@ impl ServerLink {
 
     /// Sends the request that opens a tunnel. Some cameras want credentials there too; their challenge is returned.
     async fn tunnel(
-        pull: &PullContext,
+        dialer: Dialer<'_>,
         url: &Url,
         budget: &mut ConnectionLogin,
         request: &TunnelRequest,
     ) -> Result<(Self, Option<Challenge>), SourceEnd> {
         let mut challenge = None;
         loop {
-            let (mut link, mut scanned) = (Self::connect(pull.dialer(), url).await?, 0);
+            let (mut link, mut scanned) = (Self::connect(dialer, url).await?, 0);
             link.send(http_request(url, request, challenge.as_ref().map(|it| (it, 1))));
             let head = loop {
                 link.read(None).await?;

@@ -51,7 +51,7 @@ pub struct ForwardView {
     kind: &'static str,
     /// The connection, while the state is `forwarding`.
     type_specific: Option<ForwardConnectionView>,
-    /// The URL's scheme; empty if it is not supported.
+    /// The URL's scheme, without the name of a tunnel; empty if it is not supported.
     protocol: &'static str,
     /// `idle`, `forwarding` or `error`.
     state: &'static str,
@@ -292,12 +292,12 @@ fn views(statuses: &[Arc<ForwardStatus>], node: &str) -> Vec<ForwardView> {
                 rendition: status.destination.rendition.clone(),
                 disabled: status.destination.is_disabled,
             },
-            kind: kind(status.destination.scheme().unwrap_or_default()),
+            kind: kind(status.destination.protocol().unwrap_or_default()),
             type_specific: (state == "forwarding").then(|| ForwardConnectionView {
                 remote_addr: host_and_port(&status.label),
                 outbound_bytes: health.bytes,
             }),
-            protocol: status.destination.scheme().unwrap_or_default(),
+            protocol: status.destination.protocol().unwrap_or_default(),
             state,
             last_error,
             outbound_bytes: health.bytes,

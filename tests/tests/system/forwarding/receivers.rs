@@ -93,3 +93,48 @@ fn another_weft() {
         weft_tests::wait::until(format!("{path} to end"), 5, is_offline);
     }
 }
+
+#[test]
+fn rtsp_tunnels() {
+    let _limit = Deadline::seconds(120);
+    let users =
+        "[{user: ann, pass: s3cret, permissions: [{action: publish}]}, {user: any, permissions: [{action: read}]}]";
+    let receiver = Server::with(&format!("authInternalUsers: {users}"));
+    let tunnels = [
+        ("+http", receiver.rtsp("a/http")),
+        ("+http", receiver.rtsps("a/https")),
+        ("+ws", receiver.rtsp("a/ws")),
+        ("+ws", receiver.rtsps("a/wss")),
+        ("+ws", format!("rtsp://{}/a/web", receiver.hls_address())),
+    ];
+    let entries = tunnels.map(|(tunnel, url)| {
+        let dest = url.replace("://", &format!("{tunnel}://ann:s3cret@"));
+        format!("{{dest: '{dest}', destFingerprint: '{}'}}", receiver.fingerprint())
+    });
+    let server = Server::with_paths("", &format!("  cam: {{forward: [{}]}}\n", entries.join(", ")));
+    let _publisher = Client::Ffmpeg.publish(&server, Transport::Tcp, "cam", H264_AAC);
+
+    let paths = ["a/http", "a/https", "a/ws", "a/wss"];
+    let readers = paths.map(|path| {
+        receiver.wait_ready(path);
+        (path, Client::Ffmpeg.capture(&receiver, Transport::Tcp, path, H264_AAC))
+    });
+    for (path, reader) in readers {
+        assert_intact(H264_AAC, path, &reader.finish(RECORDED_SECONDS));
+    }
+    let connections = receiver.api("/v3/rtspconns/list").body;
+    assert!(
+        connections.contains(r#""tunnel":"http""#) && connections.contains(r#""tunnel":"websocket""#),
+        "{connections}"
+    );
+    let shown = wait_state(&server, "cam", 3, "forwarding").to_string();
+    assert!(shown.contains(r#""protocol":"rtsps""#) && !shown.contains("s3cret"), "{shown}");
+    let refused = wait_state(&server, "cam", 4, "error").to_string();
+    assert!(refused.contains("the server refused the tunnel"), "{refused}");
+
+    server.rewrite(&server.ports().configuration(""));
+    for path in paths {
+        let is_offline = || receiver.path(path).is_none_or(|path| path["online"] == false).then_some(());
+        weft_tests::wait::until(format!("{path} to end"), 5, is_offline);
+    }
+}

@@ -17,7 +17,7 @@ pub static SECTION: ProtocolSection = ProtocolSection {
     declare,
     check,
     source: Some(rtsp_source::KIND),
-    forward_schemes: &["rtsp", "rtsps"],
+    forward_schemes: &["rtsp", "rtsps", "rtsp+http", "rtsps+http", "rtsp+ws", "rtsps+ws"],
     destination_mistake: |_| None,
     viewer_urls: &[
         ViewerUrl { name: "rtsp", key: "rtspAddress", scheme: "rtsp", target: "/{path}" },
