@@ -14,6 +14,7 @@ pub mod bits;
 pub mod bitstream;
 pub mod challenge;
 pub mod credentials;
+pub mod flv;
 pub mod forwarded;
 mod hex;
 pub mod hls;

@@ -292,7 +292,7 @@ fn proto_modules_use_only_lower_layers() {
         "ts",
         "mp4",
         "rtsp rtmp hls srt webrtc",
-        "recording",
+        "flv recording",
         "challenge wire",
     ];
     assert_layers("proto/src", &layers);

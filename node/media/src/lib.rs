@@ -1,6 +1,6 @@
 //! Conversion between packets and media units, done once per stream. The audio and video codecs are linked here.
 //!
-//! Start with [`ingress`], which turns RTP and MPEG-TS into units, and [`egress`], which turns them back. [`convert`]
+//! Start with [`ingress`], which turns RTP, FLV and MPEG-TS into units, and [`egress`], which turns them back. [`convert`]
 //! makes audio for readers that cannot take the original, [`filler`] plays while nobody publishes, [`inspect`] measures
 //! a stream, [`rendition`] picks one of its video tracks, [`snapshot`] makes still images, [`transcode`]
 //! runs ffmpeg, and [`srtp`] has the ciphers.

@@ -1,7 +1,7 @@
 //! RTMP and RTMPS: publish and read.
 //!
-//! Start with `server`, the shared state. `session` drives one connection and `request` handles its commands; `publish`
-//! receives media and `play` sends it. `api` lists the connections. `client` connects to other servers: `source` pulls
+//! Start with `server`, the shared state. `session` drives one connection and `request` handles its commands; the
+//! shared `FlvIngress` receives media and `play` sends it. `api` lists the connections. `client` connects to other servers: `source` pulls
 //! from them, and `forward` publishes to them, with `silence` if the stream has no audio.
 
 mod api;
@@ -9,14 +9,11 @@ mod chunks;
 #[cfg(test)]
 mod chunks_test;
 mod client;
-mod colors;
 mod forward;
 mod forward_writer;
 mod interleave;
 mod login;
-mod parse_errors;
 mod play;
-mod publish;
 mod request;
 mod server;
 mod session;

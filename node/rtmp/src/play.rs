@@ -6,6 +6,7 @@ use std::sync::Arc;
 use bytes::BytesMut;
 use weft_cluster::stream::Delivery;
 use weft_cluster::{Subscription, TrackTolerance};
+use weft_media::ingress::flv::ColorRegistry;
 use weft_proto::media::{Codec, Kind, Track, TrackId, Tracks};
 use weft_proto::rtmp::message::kind;
 use weft_proto::rtmp::tag::{TagFormat, codec_support, on_metadata, write_config, write_metadata};
@@ -17,7 +18,6 @@ use weft_serve::io::worker::tcp::WriteQueue;
 use weft_serve::session::reading::Reading;
 
 use super::chunks::{CHUNK_BYTES, ChunkEgress, chunked};
-use super::colors::ColorRegistry;
 
 /// The state of a reading connection.
 pub(super) struct Player {

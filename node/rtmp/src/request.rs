@@ -3,6 +3,7 @@
 use tracing::info;
 use weft_cluster::{PublishError, SubscribeError, Subscription};
 use weft_media::egress::reader_start::ClientLibrary;
+use weft_media::ingress::flv::FlvIngress;
 use weft_proto::challenge::ChallengeProof;
 use weft_proto::media::Track;
 use weft_proto::rtmp::tag::codec_support;
@@ -15,7 +16,6 @@ use weft_serve::view::{hint_if_without_video, with_transcode_hint};
 
 use super::api::PLAIN;
 use super::play::{Player, choose};
-use super::publish::Publisher;
 use super::session::{Activity, Session};
 
 impl Session {
@@ -29,7 +29,7 @@ impl Session {
             session.reader.allow_media();
             session.accept(pending, Role::Publisher);
             let publishing =
-                Publisher::new(permit.path, info, standby, &session.server.colors, session.connection.now());
+                FlvIngress::new(permit.path, info, standby, &session.server.colors, session.connection.now());
             session.activity = Activity::Publishing(Box::new(publishing));
             Ok(())
         });

@@ -10,6 +10,7 @@ use uuid::Uuid;
 use weft_config::Config;
 use weft_config::protocols::rtmp::SECTION;
 use weft_config::section::ProtocolSection;
+use weft_media::ingress::flv::ColorRegistry;
 use weft_proto::time::Now;
 use weft_serve::auth::RecentMap;
 use weft_serve::forward::ForwardClient;
@@ -21,7 +22,6 @@ use weft_serve::session::registry::{Collection, SessionTable};
 
 use super::api;
 use super::chunks::ChunkEgresses;
-use super::colors::ColorRegistry;
 use super::session::Session;
 
 /// The RTMP server.

@@ -9,6 +9,7 @@ use rml_rtmp::handshake::{Handshake, HandshakeProcessResult, PeerType};
 use tracing::{info, warn};
 use weft_cluster::path::EndReason;
 use weft_cluster::{Publication, PublishError};
+use weft_media::ingress::flv::{FlvIngress, FlvIngressError};
 use weft_proto::media::Tracks;
 use weft_proto::rtmp::message::kind::SET_CHUNK_SIZE;
 use weft_proto::rtmp::{Action, ChunkReader, OutboundMessage, RejectReason, ServerMachine};
@@ -24,7 +25,6 @@ use weft_serve::session::stream_loop::{Accepted, Connection, StreamSession};
 use super::api::{ENCRYPTED, PLAIN};
 use super::chunks::{CHUNK_BYTES, chunked};
 use super::play::Player;
-use super::publish::{PublishFailure, Publisher};
 use super::request::status_of;
 use super::server::RtmpServer;
 
@@ -57,7 +57,7 @@ pub(super) enum Activity {
     /// Reading a stream.
     Playing(Box<Player>),
     /// Publishing a stream.
-    Publishing(Box<Publisher>),
+    Publishing(Box<FlvIngress>),
 }
 
 impl Session {
@@ -156,8 +156,8 @@ impl Session {
                 Ok(())
             }
             Ok(None) => Ok(()),
-            Err(PublishFailure::Replaced) => Err(SessionEnd::Fabric(EndReason::Replaced)),
-            Err(PublishFailure::TooManyTrackChanges) => {
+            Err(FlvIngressError::Replaced) => Err(SessionEnd::Fabric(EndReason::Replaced)),
+            Err(FlvIngressError::TooManyTrackChanges) => {
                 Err(SessionEnd::Protocol("the tracks change too often".to_owned()))
             }
         }

@@ -5,17 +5,15 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use serde_json::json;
-use tracing::{info, warn};
 use url::Url;
 use weft_cluster::path::PublisherEvent;
+use weft_media::ingress::flv::{ColorRegistry, FlvIngress};
 use weft_proto::rtmp::ClientEvent;
 use weft_proto::time::Now;
-use weft_serve::pull::{PullContext, SourceEnd, labels};
+use weft_serve::pull::{PullContext, SourceEnd, flv};
 use weft_serve::session::registry::SessionCounters;
 
 use super::client::{Client, StreamRequest};
-use super::colors::ColorRegistry;
-use super::publish::{PublishFailure, Publisher};
 use super::url_parts::UrlParts;
 
 /// How often the read timeout is checked.
@@ -37,7 +35,7 @@ pub(super) async fn pull(pull: &PullContext, colors: &Arc<ColorRegistry>) -> Sou
 impl Client {
     async fn receive(&mut self, pull: &PullContext, colors: &Arc<ColorRegistry>) -> SourceEnd {
         let clock = pull.fabric.clock();
-        let mut publishing = Publisher::pulled(pull.path.clone(), pull.info(), colors, clock.now());
+        let mut publishing = FlvIngress::new(pull.path.clone(), pull.info(), None, colors, clock.now());
         let mut heard_at = clock.now();
         let counters = self.describe(pull);
         loop {
@@ -91,31 +89,14 @@ impl Client {
     }
 
     /// Publishes the media received so far, even if the end of the stream or an error follows it.
-    async fn feed(&mut self, pull: &PullContext, publishing: &mut Publisher, now: Now) -> Result<(), SourceEnd> {
+    async fn feed(&mut self, pull: &PullContext, publishing: &mut FlvIngress, now: Now) -> Result<(), SourceEnd> {
         let taken = self.take();
         let handled = std::mem::take(&mut self.events).into_iter().try_for_each(|event| {
             let ClientEvent::Media(media) = event else { return self.act(event) };
             publishing.media(media, now);
             Ok(())
         });
-        while let Some(codec) = publishing.take_foreign() {
-            warn!(path = %pull.path, source = "rtmpSource", codec, "skipping a track: its codec is not supported");
-        }
-        if let Some(parse_errors) = publishing.take_parse_errors() {
-            warn!(path = %pull.path, source = "rtmpSource", "{parse_errors}");
-        }
-        while let Some(tracks) = publishing.advance(now).map_err(ended)? {
-            let claimed = publishing.claim(pull.fabric.clone(), tracks.clone()).await;
-            publishing.begin(claimed.map_err(SourceEnd::Refused)?);
-            info!(path = %pull.path, source = "rtmpSource", tracks = labels(&tracks), "source ready");
-        }
+        flv::advance(pull, publishing, now).await?;
         handled.and(taken)
-    }
-}
-
-fn ended(failure: PublishFailure) -> SourceEnd {
-    match failure {
-        PublishFailure::Replaced => SourceEnd::Fabric(weft_cluster::path::EndReason::Replaced),
-        PublishFailure::TooManyTrackChanges => SourceEnd::Server("the server's tracks change too often".into()),
     }
 }

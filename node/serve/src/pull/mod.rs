@@ -5,6 +5,7 @@
 
 mod activity;
 mod connection;
+pub mod flv;
 pub mod http;
 mod registry;
 mod retry;

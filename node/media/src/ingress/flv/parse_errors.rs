@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 use weft_cluster::LogThrottle;
-use weft_proto::rtmp::ReceiverError;
+use weft_proto::flv::ReceiverError;
 
 /// Minimum interval between log lines for one publisher.
 const LOG_INTERVAL: Duration = Duration::from_secs(60);
@@ -21,7 +21,7 @@ pub(super) struct ParseErrorThrottle {
 
 /// The errors covered by one log line.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct ParseErrorSummary {
+pub struct ParseErrorSummary {
     /// The most recent error.
     why: ReceiverError,
     times: u32,

@@ -11,11 +11,11 @@ use weft_cluster::stream::StreamKey;
 use weft_proto::media::TrackId;
 
 /// The values of each track's metadata packet.
-pub(super) type ColorMetadata = Arc<Vec<(TrackId, Bytes)>>;
+pub type ColorMetadata = Arc<Vec<(TrackId, Bytes)>>;
 
 /// The color metadata of all streams.
 #[derive(Debug, Default)]
-pub(super) struct ColorRegistry {
+pub struct ColorRegistry {
     streams: Mutex<HashMap<StreamKey, ColorMetadata>>,
     version: AtomicU64,
 }
@@ -38,12 +38,12 @@ impl ColorRegistry {
     }
 
     /// A counter that increases with every insert, so that readers can tell whether their copy is current.
-    pub(super) fn version(&self) -> u64 {
+    pub fn version(&self) -> u64 {
         self.version.load(Ordering::Acquire)
     }
 
     /// Returns a stream's metadata.
-    pub(super) fn of(&self, key: StreamKey) -> Option<ColorMetadata> {
+    pub fn of(&self, key: StreamKey) -> Option<ColorMetadata> {
         self.streams.lock().get(&key).cloned()
     }
 }

@@ -1,4 +1,7 @@
-//! Publishing: converts RTMP media messages into units for the fabric.
+//! Converts the FLV tags of a publisher or source into units for the fabric, regardless of transport. Performs no I/O.
+
+mod colors;
+mod parse_errors;
 
 use std::num::NonZeroU8;
 use std::sync::Arc;
@@ -8,24 +11,24 @@ use weft_base::rate::note_input;
 use weft_cluster::path::SessionInfo;
 use weft_cluster::stream::Replaced;
 use weft_cluster::{Fabric, Publication, PublishError};
-use weft_media::egress::script_data::message_of_cue;
-use weft_media::ingress::change_limit::ChangeLimit;
+use weft_proto::flv::{MediaMessage, Receiver};
 use weft_proto::id::PathName;
 use weft_proto::media::Tracks;
-use weft_proto::rtmp::{MediaMessage, Receiver};
 use weft_proto::time::Now;
 
-use super::colors::{ColorRegistration, ColorRegistry};
-use super::parse_errors::{ParseErrorSummary, ParseErrorThrottle};
+use self::colors::ColorRegistration;
+pub use self::colors::{ColorMetadata, ColorRegistry};
+pub use self::parse_errors::ParseErrorSummary;
+use self::parse_errors::ParseErrorThrottle;
+use super::change_limit::ChangeLimit;
+use crate::egress::script_data::message_of_cue;
 
 /// The state of a publishing connection.
-pub(super) struct Publisher {
+pub struct FlvIngress {
     path: PathName,
     info: SessionInfo,
     /// The standby rank, if this publisher waits while another one is active.
     standby: Option<NonZeroU8>,
-    /// Whether this is a source that the node pulls.
-    is_pulled: bool,
     receiver: Receiver,
     parse_errors: ParseErrorThrottle,
     /// Set once the tracks are known.
@@ -37,112 +40,101 @@ pub(super) struct Publisher {
 }
 
 /// The reason publishing ended.
-#[derive(Clone, Copy)]
-pub(super) enum PublishFailure {
+#[derive(Clone, Copy, Debug)]
+pub enum FlvIngressError {
     /// Another publisher took over the path.
     Replaced,
     /// The tracks changed too often.
     TooManyTrackChanges,
 }
 
-impl From<Replaced> for PublishFailure {
+impl From<Replaced> for FlvIngressError {
     fn from(_: Replaced) -> Self {
         Self::Replaced
     }
 }
 
-impl Publisher {
-    pub(super) fn new(
+impl FlvIngress {
+    /// Creates an ingress without tracks.
+    pub fn new(
         path: PathName,
         info: SessionInfo,
         standby: Option<NonZeroU8>,
         colors: &Arc<ColorRegistry>,
         now: Now,
     ) -> Self {
-        let (receiver, colors) = (Receiver::new(), colors.clone());
-        let is_pulled = false;
         Self {
             path,
             info,
             standby,
-            is_pulled,
-            receiver,
+            receiver: Receiver::new(),
             parse_errors: ParseErrorThrottle::default(),
             publication: None,
-            colors,
+            colors: colors.clone(),
             kept: None,
             begun_at: now,
             changes: ChangeLimit::default(),
         }
     }
 
-    /// Creates a publisher for a source that this node pulls.
-    pub(super) fn pulled(path: PathName, info: SessionInfo, colors: &Arc<ColorRegistry>, now: Now) -> Self {
-        Self { is_pulled: true, ..Self::new(path, info, None, colors, now) }
-    }
-
     /// The publication, once the path is claimed.
-    pub(super) const fn publication(&mut self) -> Option<&mut Publication> {
+    pub const fn publication(&mut self) -> Option<&mut Publication> {
         self.publication.as_mut()
     }
 
     /// Returns when publishing began, if there is still no usable track.
-    pub(super) fn waits_since(&self) -> Option<Now> {
+    pub fn waits_since(&self) -> Option<Now> {
         self.publication.is_none().then_some(self.begun_at)
     }
 
     /// The path.
-    pub(super) const fn path(&self) -> &PathName {
+    pub const fn path(&self) -> &PathName {
         &self.path
     }
 
     /// When [`Self::advance`] must be called even if no data arrives.
-    pub(super) fn next_timeout(&self) -> Option<Now> {
+    pub fn next_timeout(&self) -> Option<Now> {
         self.receiver.deadline()
     }
 
     /// Buffers a media message until [`Self::advance`]. Malformed messages are skipped rather than fatal, because
     /// encoders send proprietary data (ffmpeg forwards the timecode track of camera footage).
-    pub(super) fn media(&mut self, media: MediaMessage, now: Now) {
+    pub fn media(&mut self, media: MediaMessage, now: Now) {
         if let Err(why) = self.receiver.media(media, now) {
             self.parse_errors.add(why);
         }
     }
 
     /// Returns a summary of malformed messages when one is due to be logged.
-    pub(super) fn take_parse_errors(&mut self) -> Option<ParseErrorSummary> {
+    pub fn take_parse_errors(&mut self) -> Option<ParseErrorSummary> {
         self.parse_errors.take(Instant::now())
     }
 
     /// Returns the next unsupported codec. Each is reported once.
-    pub(super) fn take_foreign(&mut self) -> Option<String> {
+    pub fn take_foreign(&mut self) -> Option<String> {
         self.receiver.take_foreign().map(|codec| format!("{codec:?}"))
     }
 
-    /// Claims the path with the tracks that [`Self::advance`] returned.
-    pub(super) fn claim(
+    /// Claims the path for a client, with the tracks that [`Self::advance`] returned.
+    pub fn claim(
         &self,
         fabric: Fabric,
         tracks: Tracks,
     ) -> impl Future<Output = Result<Publication, PublishError>> + use<> {
-        let (path, info, standby, is_pulled) = (self.path.clone(), self.info.clone(), self.standby, self.is_pulled);
-        async move {
-            if is_pulled {
-                fabric.publish_source(path, info, tracks).await
-            } else {
-                fabric.publish_as(path, info, tracks, standby).await
-            }
-        }
+        let path = self.path.clone();
+        let info = self.info.clone();
+        let standby = self.standby;
+        async move { fabric.publish_as(path, info, tracks, standby).await }
     }
 
     /// Starts publishing after a successful claim.
-    pub(super) fn begin(&mut self, publication: Publication) {
+    pub fn begin(&mut self, publication: Publication) {
         self.publication = Some(publication);
     }
 
-    /// Publishes the units that are ready. Returns the tracks once they are known; the caller must then call
-    /// [`Self::claim`] and [`Self::begin`] before calling this again.
-    pub(super) fn advance(&mut self, now: Now) -> Result<Option<Tracks>, PublishFailure> {
+    /// Publishes the units that are ready. Returns the tracks once they are known; the caller must then claim
+    /// the path and call [`Self::begin`] before calling this again.
+    pub fn advance(&mut self, now: Now) -> Result<Option<Tracks>, FlvIngressError> {
         while let Some(publication) = &mut self.publication {
             // A standby's color metadata only applies once it becomes active.
             if publication.is_active()
@@ -169,7 +161,7 @@ impl Publisher {
                 return Ok(None);
             }
             if !self.changes.admit(now) {
-                return Err(PublishFailure::TooManyTrackChanges);
+                return Err(FlvIngressError::TooManyTrackChanges);
             }
             self.kept = None;
             match self.receiver.begin() {
