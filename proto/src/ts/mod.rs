@@ -27,7 +27,7 @@ pub use renumber::TsRenumberer;
 #[cfg(test)]
 pub(crate) use splice::insert_section;
 pub use splice::{Splice, SpliceRole};
-pub use start::{PesStart, leading_tables, seek_points, tables_checksum};
+pub use start::{DETECTION_BYTES, PesStart, is_transport_stream, leading_tables, seek_points, tables_checksum};
 pub use writer::{TsContinuity, TsMuxer, carries, segment};
 
 #[cfg(test)]

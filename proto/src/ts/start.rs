@@ -2,6 +2,15 @@
 
 use super::PACKET_BYTES;
 
+/// The bytes that [`is_transport_stream`] needs.
+pub const DETECTION_BYTES: usize = 5 * PACKET_BYTES;
+
+/// Whether a stream starts with transport packets. The first one may be cut.
+pub fn is_transport_stream(first: &[u8]) -> bool {
+    let Some(first) = first.get(..DETECTION_BYTES) else { return false };
+    (0..PACKET_BYTES).any(|offset| first[offset..].iter().step_by(PACKET_BYTES).all(|byte| *byte == 0x47))
+}
+
 /// The first transport packet of a PES packet with a timestamp.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PesStart {

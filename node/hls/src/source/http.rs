@@ -6,16 +6,20 @@ use std::rc::Rc;
 use bytes::{Bytes, BytesMut};
 use http_body::Body as _;
 use hyper::body::Incoming;
-use hyper::header::{AUTHORIZATION, CONTENT_TYPE, COOKIE, HeaderMap, HeaderValue, RANGE, SET_COOKIE};
+use hyper::header::{AUTHORIZATION, CONTENT_TYPE, COOKIE, HeaderMap, HeaderValue, LAST_MODIFIED, RANGE, SET_COOKIE};
 use hyper::http::request::Builder;
 use hyper::{Method, StatusCode};
 use url::Url;
 use weft_proto::challenge::HttpChallenge;
+use weft_serve::pull::byte_stream::ByteStream;
 use weft_serve::pull::http::{self, REDIRECTS_MAX, SourceHttpClient};
 use weft_serve::pull::{PullContext, SourceEnd, login};
 
 use super::byte_range::{ByteRange, RangeCutter};
 use super::cookies::CookieJar;
+
+/// Some servers state a length for a live stream, usually the largest that 31 or 32 bits hold.
+const LIVE_LENGTH_MIN: u64 = 1 << 30;
 
 /// State shared by all requests of a source.
 pub(super) struct HttpContext {
@@ -68,6 +72,7 @@ pub(super) struct StreamingResponse {
     pub(super) url: Url,
     /// In lower case.
     pub(super) content_type: String,
+    has_modification_date: bool,
 }
 
 impl Client {
@@ -119,11 +124,12 @@ impl Client {
                 StatusCode::OK | StatusCode::PARTIAL_CONTENT => {
                     let content_type = response.headers().get(CONTENT_TYPE).and_then(|value| value.to_str().ok());
                     let content_type = content_type.unwrap_or_default().to_ascii_lowercase();
+                    let has_modification_date = response.headers().contains_key(LAST_MODIFIED);
                     let body = response.into_body();
                     let ignored = range.filter(|_| status == StatusCode::OK);
                     let cutter = ignored.and_then(|range| RangeCutter::new(range, body.size_hint().exact()));
                     let whole_file = cutter.map(|cutter| (cutter, std::mem::take(&mut self.http)));
-                    return Ok(StreamingResponse { body, whole_file, url, content_type });
+                    return Ok(StreamingResponse { body, whole_file, url, content_type, has_modification_date });
                 }
                 StatusCode::UNAUTHORIZED if !is_challenged && self.session.take_challenge(&url, response.headers()) => {
                     is_challenged = true;
@@ -162,6 +168,11 @@ impl StreamingResponse {
         self.body.size_hint().exact().is_some()
     }
 
+    /// Whether the body is a stored file, and not a live stream.
+    pub(super) fn is_file(&self) -> bool {
+        self.body.size_hint().exact().is_some_and(|length| length < LIVE_LENGTH_MIN || self.has_modification_date)
+    }
+
     /// Returns the whole body, of which `first` has been read.
     pub(super) async fn rest(
         &mut self,
@@ -179,9 +190,11 @@ impl StreamingResponse {
         }
         Ok(all.freeze())
     }
+}
 
+impl ByteStream for StreamingResponse {
     /// Returns the next chunk of the requested bytes.
-    pub(super) async fn next(&mut self, pull: &PullContext) -> Result<Option<Bytes>, SourceEnd> {
+    async fn next(&mut self, pull: &PullContext) -> Result<Option<Bytes>, SourceEnd> {
         while !self.whole_file.as_ref().is_some_and(|(cutter, _)| cutter.is_complete()) {
             let chunk =
                 pull.step("the server stopped in the middle of a response", http::next_chunk(&mut self.body)).await?;

@@ -3,7 +3,7 @@
 //! [`http`] downloads resources, and [`preload`] requests hinted parts. [`rendition`] follows one playlist and demuxes
 //! its segments into [`buffer`]. Because segments arrive in bursts, [`playout`] paces the units by timestamp. Playlist
 //! parsing and segment selection are in `proto::hls`. Everything runs in one task. A URL that turns out to be
-//! M-JPEG is left to [`mjpeg`].
+//! M-JPEG, FLV or MPEG-TS is left to [`endless`].
 
 mod buffer;
 mod byte_range;
@@ -11,9 +11,9 @@ mod clock;
 mod cookies;
 mod decrypt;
 mod demux;
+mod endless;
 mod http;
 mod messages;
-mod mjpeg;
 mod playout;
 mod preload;
 mod rendition;
@@ -61,9 +61,9 @@ async fn run(pull: &PullContext) -> Result<(), SourceEnd> {
     let asked = pull.fabric.clock().now();
     debug!(path = %pull.path, "downloading the primary playlist");
     let mut response = client.get(pull, "the stream", &url, None).await?;
-    let first = response.next(pull).await?.unwrap_or_default();
-    if mjpeg::is_mjpeg(&response, &first) {
-        return Err(mjpeg::publish(pull, response, &first).await?);
+    let (format, first) = endless::detect(pull, &mut response).await?;
+    if let Some(format) = format {
+        return Err(endless::publish(pull, format, response, &first).await);
     }
     if is_mp4(&first) {
         return Err(SourceEnd::Server(MP4_ADVICE.into()));

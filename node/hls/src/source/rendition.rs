@@ -15,6 +15,7 @@ use weft_proto::bitstream::ElementaryUnit;
 use weft_proto::hls::{EncryptionKey, MediaSegment, PlaylistTracker, RemoteMedia, Resource, TrackerAction};
 use weft_proto::media::MessageQueue;
 use weft_proto::time::{ClockRate, Now, WallClock};
+use weft_serve::pull::byte_stream::ByteStream as _;
 use weft_serve::pull::{PullContext, SourceEnd};
 
 use super::buffer::{BufferedUnit, PlayoutBuffer};

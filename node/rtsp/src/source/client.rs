@@ -98,7 +98,7 @@ pub(crate) struct Client {
 }
 
 impl Client {
-    pub(crate) fn new(url: &Url, link: ServerLink) -> Self {
+    fn new(url: &Url, link: ServerLink) -> Self {
         let nonce = uuid::Uuid::new_v4().simple().to_string();
         Self {
             machine: ClientMachine::new(url.as_str(), nonce).with_agent(AGENT),

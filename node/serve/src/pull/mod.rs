@@ -4,9 +4,11 @@
 //! it. The cluster decides which sources to pull, and `app` starts and stops the tasks.
 
 mod activity;
+pub mod byte_stream;
 mod connection;
 pub mod flv;
 pub mod http;
+pub mod images;
 mod registry;
 mod retry;
 mod video_watch;

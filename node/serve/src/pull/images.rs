@@ -1,4 +1,6 @@
-//! M-JPEG sources, which share `http://` with HLS. Their images have no timestamps, so each gets its time of arrival.
+//! Publishes M-JPEG from an endless response or a pipe. Its images have no timestamps, so each gets its time of arrival.
+
+use std::convert::Infallible;
 
 use bytes::Bytes;
 use tracing::warn;
@@ -7,51 +9,46 @@ use weft_cluster::path::EndReason;
 use weft_proto::media::{Payload, TrackId, Tracks, Unit};
 use weft_proto::opaque::{JpegPackets, JpegSplitter, jpeg_track};
 use weft_proto::time::ClockRate;
-use weft_serve::pull::{PullContext, SourceEnd, publication_end};
 
-use super::http::StreamingResponse;
+use super::byte_stream::ByteStream;
+use super::{PullContext, SourceEnd, publication_end};
 
-/// Whether a response is M-JPEG. Some servers state no useful type, so the first bytes count too.
-pub(super) fn is_mjpeg(response: &StreamingResponse, first: &[u8]) -> bool {
-    response.content_type.starts_with("multipart/")
-        || [&b"--"[..], &[0xff, 0xd8]].iter().any(|start| first.trim_ascii_start().starts_with(start))
-}
-
-/// Publishes the images of a response that has begun with `first`.
-pub(super) async fn publish(
-    pull: &PullContext,
-    mut response: StreamingResponse,
-    first: &[u8],
-) -> Result<SourceEnd, SourceEnd> {
-    let single = || SourceEnd::Server("the URL gives a single image: use that of the camera's M-JPEG stream".into());
-    let is_image = response.content_type.starts_with("image/");
-    if is_image && response.has_length() {
-        return Ok(single());
-    }
-    let mut count = 0_u64;
-    let mut images = ImagePublisher { pull, publication: None, last_pts: i64::MIN, has_warned: false };
-    let mut splitter = JpegSplitter::default();
-    splitter.push(first);
-    loop {
-        while let Some(image) = splitter.next_image().map_err(|error| SourceEnd::Server(error.to_string()))? {
-            images.publish(&image).await?;
-            count += 1;
-        }
-        tokio::select! {
-            end = publication_end(images.publication.as_mut()) => return Ok(end),
-            chunk = response.next(pull) => splitter.push(&chunk?.ok_or_else(|| if is_image && count <= 1 { single() } else { SourceEnd::Closed })?),
-        }
-    }
-}
-
-struct ImagePublisher<'a> {
+/// Publishes the images of one attempt.
+pub struct ImagePublisher<'a> {
     pull: &'a PullContext,
     publication: Option<Publication>,
     last_pts: i64,
     has_warned: bool,
+    count: u64,
 }
 
-impl ImagePublisher<'_> {
+impl<'a> ImagePublisher<'a> {
+    /// Creates a publisher, which claims the path at the first image.
+    pub const fn new(pull: &'a PullContext) -> Self {
+        Self { pull, publication: None, last_pts: i64::MIN, has_warned: false, count: 0 }
+    }
+
+    /// The images that have arrived.
+    pub const fn count(&self) -> u64 {
+        self.count
+    }
+
+    /// Publishes a stream that has begun with `first`.
+    pub async fn run(&mut self, input: &mut impl ByteStream, first: &[u8]) -> Result<Infallible, SourceEnd> {
+        let mut splitter = JpegSplitter::default();
+        splitter.push(first);
+        loop {
+            while let Some(image) = splitter.next_image().map_err(|error| SourceEnd::Server(error.to_string()))? {
+                self.publish(&image).await?;
+                self.count += 1;
+            }
+            tokio::select! {
+                end = publication_end(self.publication.as_mut()) => return Err(end),
+                chunk = input.next(self.pull) => splitter.push(&chunk?.ok_or(SourceEnd::Closed)?),
+            }
+        }
+    }
+
     async fn publish(&mut self, image: &Bytes) -> Result<(), SourceEnd> {
         let Some(JpegPackets { payloads, is_standard }) = JpegPackets::of(image) else { return Ok(()) };
         if !is_standard && !std::mem::replace(&mut self.has_warned, true) {
