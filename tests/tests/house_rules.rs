@@ -200,7 +200,7 @@ fn node_modules_use_only_lower_layers() {
     assert_layers("node/config/src", &["limits", "syntax", "keys", "settings", "records", "load", "change", "testing"]);
     assert_layers(
         "node/media/src",
-        &["limits", "convert transcode", "egress filler ingress inspect rendition snapshot srtp"],
+        &["limits process", "convert transcode", "egress filler ingress inspect rendition snapshot srtp"],
     );
     let serve = [
         "limits logins retry uplink",

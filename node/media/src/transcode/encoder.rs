@@ -7,7 +7,7 @@ use weft_config::transcode::{TranscodeProfile, TranscoderConfig};
 use weft_proto::ts::TsDemuxer;
 
 use super::arguments::{InputFormat, TranscodeJob};
-use super::process::Ffmpeg;
+use super::process;
 use super::schedule::KEYFRAME_SECONDS;
 
 /// The trial's video. Some hardware cannot encode anything smaller.
@@ -126,7 +126,7 @@ impl Encoder {
             profiles: &[profile],
         };
         let mut demuxer = TsDemuxer::new();
-        demuxer.push(&Ffmpeg::complete(&config.program, &job.arguments(), &input, self.start_timeout()).await?);
+        demuxer.push(&process::complete(&config.program, &job.arguments(), &input, self.start_timeout()).await?);
         demuxer.flush();
         let keyframes: Vec<bool> =
             std::iter::from_fn(|| demuxer.take()).map(|it| it.taken.unit.random_access).collect();

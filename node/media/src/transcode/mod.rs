@@ -36,7 +36,6 @@ use weft_proto::wire::load::TranscodeReport;
 
 pub use self::encoder::{Encoder, EncoderChoice, choose_encoder};
 use self::original::OriginalPlan;
-use self::process::Ffmpeg;
 pub use self::rates::OriginalRates;
 use self::status::StatusBoard;
 pub use self::status::{EncoderStatus, TranscoderStatus};
@@ -226,7 +225,7 @@ impl Transcoders {
         let (init, fragment) =
             mp4::init([track]).zip(mp4::fragment(1, &[run])).ok_or("its parameters are missing or invalid")?;
         let (config, input) = (self.config.load_full(), [init, fragment].concat());
-        Ffmpeg::complete(
+        process::complete(
             &config.transcoder.program,
             &arguments::still(&track.codec, width, height),
             &input,

@@ -19,7 +19,7 @@ use weft_proto::ts::TsDemuxer;
 use super::arguments::{InputFormat, TranscodeJob};
 use super::encoder::Encoder;
 use super::input::{FrameReader, InputFrame};
-use super::process::Ffmpeg;
+use super::process;
 use super::rates::{OriginalRates, until_outdated};
 use super::schedule::{Backlog, FINE_CLOCK, FrameSchedule, Treatment};
 
@@ -130,7 +130,7 @@ pub(super) async fn run(
         profiles: &plan.profiles,
         bitrates: &bitrates,
     };
-    let (process, stdin, stdout) = Ffmpeg::start(&plan.settings.program, &job.arguments())?;
+    let (process, stdin, stdout) = process::start(&plan.settings.program, &job.arguments())?;
 
     // A whole second is exact in every clock rate.
     let origin_micros = (first.track.clock_rate.to_micros(first.unit.dts).div_euclid(1_000_000) - 1) * 1_000_000;
