@@ -12,6 +12,7 @@ pub(super) static PROTOCOLS: &[Protocol] = &[
     Protocol::of::<weft_srt::SrtServer>(),
     Protocol::of::<weft_socket_source::MpegtsSource>(),
     Protocol::of::<weft_socket_source::RtpSource>(),
+    Protocol::of::<weft_rpi_camera::CameraSource>(),
 ];
 
 #[cfg(test)]

@@ -9,6 +9,7 @@ use serde_json::Value as Json;
 
 pub use crate::keys::PRIVILEGED_IPS;
 use crate::keys::key_set::default_value;
+use crate::keys::protocols::LOCAL_CAMERA;
 use crate::keys::shared::{KeyValues, SharedConfig};
 use crate::keys::stored_keys::StoredKeys;
 use crate::keys::{GLOBAL, KeyTable, PATH, USERS, json};
@@ -77,9 +78,10 @@ fn api_logins(shared: &SharedConfig) -> BTreeSet<([String; 3], bool)> {
 }
 
 fn changes(table: &KeyTable, prefix: &str, sides: [&KeyValues; 2], inherited: Option<&KeyValues>) -> Vec<String> {
-    let names_socket =
-        |key: &str, value: &Json| key == "source" && value.as_str().is_some_and(|url| url.starts_with("unix"));
-    let protected = sides.into_iter().flatten().filter(|(key, value)| is_protected(key) || names_socket(key, value));
+    // Such a source creates a file, or switches a camera of the node's machine on.
+    let is_local = |source: &str| source.starts_with("unix") || source == LOCAL_CAMERA;
+    let is_local_source = |key: &str, value: &Json| key == "source" && value.as_str().is_some_and(is_local);
+    let protected = sides.into_iter().flatten().filter(|(key, value)| is_protected(key) || is_local_source(key, value));
     let keys: BTreeSet<&String> = protected.map(|(key, _)| key).collect();
     let in_effect = |side: &KeyValues, key: &str| {
         let set = side.get(key).or_else(|| inherited?.get(key)).cloned();
@@ -150,5 +152,6 @@ mod tests {
         assert_eq!(changed("{a: {forward: []}}"), "");
         assert_eq!(changed("{a: {forward: [{dest: 'rtmp://h/live#key'}]}}"), "paths.a.forward");
         assert_eq!(changed("{a: {source: 'unix+mpegts://a.sock'}}"), "paths.a.source");
+        assert_eq!(changed("{a: {source: rpiCamera}}"), "paths.a.source");
     }
 }

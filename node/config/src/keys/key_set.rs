@@ -85,6 +85,15 @@ impl KeySet {
         list: List => Vec<Value>;
     }
 
+    /// A number or a string, as text.
+    pub fn scalar(&self, name: &str) -> String {
+        match self.get(name) {
+            Some(Value::Int(number)) => number.to_string(),
+            Some(Value::Float(number)) => number.to_string(),
+            _ => self.text(name),
+        }
+    }
+
     /// A file path.
     pub fn path(&self, name: &str) -> PathBuf {
         self.text(name).into()

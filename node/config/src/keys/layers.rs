@@ -11,6 +11,7 @@ use weft_proto::id::PathName;
 
 use super::check::{check, parse_raw};
 use super::key_set::default_value;
+use super::protocols::LOCAL_CAMERA;
 use super::{DeprecatedKey, Key, KeyTable, Kind, Replacement, later_keys, misplaced};
 use crate::keys;
 use crate::limits::PROBLEMS_LISTED;
@@ -357,6 +358,8 @@ fn needs_advice(level: KeyLevel<'_>, old: &DeprecatedKey, node: &YamlNode) -> bo
     let table = level.table();
     match old.now {
         _ if node.is_null() => false,
+        // The camera's old keys had other defaults, which every sample file of those releases lists.
+        Replacement::Is(new) if new.starts_with(LOCAL_CAMERA) => false,
         Replacement::Is(new) => differs(table, new, &read),
         Replacement::PathDefault(new) => differs(&keys::PATH, new, &read),
         Replacement::OneOf(new) => differs(table, new, &|_| Some(Value::List(vec![read(&Kind::Text)?]))),

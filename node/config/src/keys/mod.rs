@@ -31,8 +31,8 @@ mod tables;
 use std::collections::HashMap;
 use std::sync::{LazyLock, OnceLock};
 
-use self::protocols::sections;
-use self::tables::{acme, auth, balance, camera, deprecated, global, path, servers, webhooks};
+use self::protocols::{LOCAL_CAMERA, sections};
+use self::tables::{acme, auth, balance, deprecated, global, path, servers, webhooks};
 use crate::syntax::value::Value;
 
 pub use self::tables::deprecated::{DeprecatedKey, Replacement};
@@ -205,12 +205,7 @@ pub static GLOBAL: LazyLock<KeyTable> = LazyLock::new(|| {
 pub static PATH: LazyLock<KeyTable> = LazyLock::new(|| {
     let first = [group("Source", path::SOURCE), group("Weft", path::WEFT), group("Recording", path::RECORD)];
     let protocols = sections().map(|section| group(section.title, section.path_keys));
-    let last = [
-        group("MPEG-TS", INGEST),
-        group("Particular sources", path::PARTICULAR),
-        group("Raspberry Pi camera", camera::CAMERA),
-        group("Hooks", path::HOOKS),
-    ];
+    let last = [group("MPEG-TS", INGEST), group("Particular sources", path::PARTICULAR), group("Hooks", path::HOOKS)];
     let groups = first.into_iter().chain(protocols).chain(last).filter(|group| !group.keys.is_empty());
     KeyTable::new(groups, deprecated::PATH)
 });
@@ -270,8 +265,8 @@ pub(crate) const fn key(name: &'static str, kind: Kind, default: &'static str, d
 impl Key {
     /// The condition for this key to have any effect; `None` if it always applies.
     pub(crate) fn concerns(&'static self) -> Option<Precondition> {
-        if self.name.starts_with(camera::SOURCE) {
-            return Some(Precondition::Source(camera::SOURCE));
+        if self.name.starts_with(LOCAL_CAMERA) {
+            return Some(Precondition::Source(LOCAL_CAMERA));
         }
         match self.name {
             "moqTransport" => return Some(Precondition::Source("moq")),

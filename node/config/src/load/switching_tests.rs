@@ -41,8 +41,9 @@ paths:
 
 #[test]
 fn camera_keys_warn_beside_a_camera() {
-    let found = warnings("weft.yml", "pathDefaults: {rpiCameraBitrate: 1000}\npaths: {a: {source: rpiCamera}}");
-    assert!(found.len() == 2 && found[0].starts_with("`rpiCameraBitrate` is accepted"), "{found:?}");
+    let defaults = "pathDefaults: {rpiCameraBitrate: 1000, rpiCameraTextOverlayEnable: yes}";
+    let found = warnings("weft.yml", &format!("{defaults}\npaths: {{a: {{source: rpiCamera}}}}"));
+    assert!(found.len() == 1 && found[0].starts_with("`rpiCameraTextOverlayEnable` is accepted"), "{found:?}");
 }
 
 #[test]

@@ -450,9 +450,9 @@ fn transports(keys: &KeySet) -> Vec<&'static str> {
 #[test]
 fn unusable_sources_only_warn() {
     let warnings =
-        case("paths: {a: {source: rpiCamera}, b: {source: 'udp+rtp://:5004'}, c: {source: 'udp://'}}\n").warnings();
+        case("paths: {a: {rpiCameraSecondary: yes, source: rpiCamera}, b: {source: 'udp+rtp://:5004'}, c: {source: 'udp://'}}\n").warnings();
     assert!(
-        warnings[0].contains("`rpicam-vid`") && warnings[1].contains("needs its description in `rtpSDP`"),
+        warnings[1].contains("no secondary stream") && warnings[2].contains("needs its description in `rtpSDP`"),
         "{warnings:?}"
     );
 }

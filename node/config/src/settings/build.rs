@@ -27,6 +27,7 @@ use super::webhooks::WebhookConfig;
 use crate::keys::compatibility::Compatibility;
 use crate::keys::key_set::KeySet;
 use crate::keys::layers::{Layers, Values};
+use crate::keys::protocols::LOCAL_CAMERA;
 use crate::keys::protocols::sections;
 use crate::keys::section::SourceKind;
 use crate::keys::shared::KeyValues;
@@ -197,6 +198,8 @@ fn path(defaults: &Values, own: &Values, default_record: &Arc<RecordConfig>) -> 
     let source = match view.text("source") {
         source if source == "publisher" => PathSource::Publisher,
         source if source == "redirect" => PathSource::Redirect,
+        // A second process would compete with the primary stream for the camera.
+        source if source == LOCAL_CAMERA && view.bool("rpiCameraSecondary") => PathSource::NotServed(source),
         url => match sources::pulled_by(&url) {
             Some((kind, own)) => {
                 PathSource::Pulled(Box::new(source(&view, url, kind, view.only(own.iter().chain(keys::INGEST)))))

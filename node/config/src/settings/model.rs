@@ -308,6 +308,13 @@ pub struct PathConfig {
     pub protocol_keys: KeySet,
 }
 
+impl Config {
+    /// Whether a path has `source: rpiCamera`, which nodes of 0.5.0 do not run.
+    pub fn uses_local_camera(&self) -> bool {
+        self.paths.iter().any(|(_, path)| path.pulled().is_some_and(SourceConfig::is_local_camera))
+    }
+}
+
 impl PathConfig {
     /// The timeouts of `sourceOnDemand` or `runOnDemand`, if the path uses either.
     pub fn on_demand(&self) -> Option<OnDemandConfig> {

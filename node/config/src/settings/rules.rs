@@ -187,8 +187,8 @@ fn sources(layers: &mut Layers, config: &Config) {
             None if is_pulled => {}
             None if kind == "rpiCamera" => {
                 let message = format!(
-                    "path `{name}`: Weft has no built-in camera driver, so the path stays empty; run `rpicam-vid` with \
-                     `runOnInit` instead, as in docs/publish/sources.md, section \"Raspberry Pi cameras\""
+                    "path `{name}` stays empty, because `rpicam-vid` has no secondary stream: give the camera's first \
+                     path `transcode` instead"
                 );
                 layers.warnings.push(Problem::new(&setting, message));
             }

@@ -6,7 +6,7 @@ use url::Url;
 
 use crate::keys::Key;
 use crate::keys::key_set::KeySet;
-use crate::keys::protocols::{is_listening_source, sections};
+use crate::keys::protocols::{LOCAL_CAMERA, is_listening_source, sections};
 use crate::keys::section::SourceKind;
 use crate::syntax::source_url;
 
@@ -45,7 +45,7 @@ pub(crate) fn is_onvif(url: &str) -> bool {
 
 /// The source kind and protocol path keys for a URL; `None` if no protocol can pull it.
 pub(crate) fn pulled_by(url: &str) -> Option<(&'static SourceKind, &'static [Key])> {
-    let (scheme, _) = url.split_once("://")?;
+    let scheme = if url == LOCAL_CAMERA { url } else { url.split_once("://")?.0 };
     let mut kinds = sections().filter_map(|section| Some((section.source.as_ref()?, section.path_keys)));
     kinds.find(|(kind, _)| kind.schemes.contains(&scheme))
 }
@@ -62,6 +62,11 @@ impl SourceConfig {
         is_onvif(&self.url)
     }
 
+    /// Whether it is a camera on the node's own machine, which has no URL.
+    pub(crate) fn is_local_camera(&self) -> bool {
+        self.url == LOCAL_CAMERA
+    }
+
     /// Whether its server may take audio from a client.
     pub fn may_take_talk(&self) -> bool {
         self.kind.schemes.contains(&"onvif")
@@ -73,6 +78,7 @@ impl SourceConfig {
             Self { has_standby: false, .. } => None,
             Self { exclusive: true, .. } => Some("`sourceExclusive` allows only one connection"),
             Self { on_demand: Some(_), .. } => Some("it would keep a source with `sourceOnDemand` running"),
+            _ if self.is_local_camera() => Some("only one node has the camera"),
             _ => is_listening_source(&self.url).then_some("a source that listens has only one sender"),
         }
     }

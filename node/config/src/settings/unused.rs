@@ -41,8 +41,11 @@ fn unmet(key: &'static Key, path: Option<&str>, layers: &Layers, config: &Config
             (!is_on).then(|| format!("`{switch}` is off"))
         }
         Precondition::Source(source) => {
-            let uses =
-                |path: &PathConfig| matches!(&path.source, PathSource::NotServed(url) if url.starts_with(source));
+            let uses = |path: &PathConfig| match &path.source {
+                PathSource::NotServed(url) => url.starts_with(source),
+                PathSource::Pulled(pulled) => pulled.url.starts_with(source),
+                PathSource::Publisher | PathSource::Redirect => false,
+            };
             (!has_path(&uses)).then(|| format!("only `source: {source}` would use it"))
         }
         Precondition::OnDemand => {

@@ -74,6 +74,8 @@ impl PlanBasis {
             "the key and the action `data` need".to_owned()
         } else if begins(Config::uses_rewind) {
             "the key `readerRewind` needs".to_owned()
+        } else if begins(Config::uses_local_camera) {
+            "`source: rpiCamera` needs".to_owned()
         } else if begins(Config::uses_forward_tunnel) {
             "a `forward` through a tunnel needs".to_owned()
         } else if begins(|config| config.webhooks.iter().any(|webhook| webhook.wants(LABELLED_EVENT))) {

@@ -75,6 +75,21 @@ fn refused_changes_are_left_out() {
 }
 
 #[test]
+fn older_node_keeps_cameras_and_tunnels_out() {
+    let replica = Replica::new();
+    let plan = |keys| {
+        let change = add_with("a", keys, WriteRequest { is_privileged: true, ..WriteRequest::default() });
+        let basis = PlanBasis::new(replica.config.clone(), true, &replica.state, std::iter::empty());
+        let basis = PlanBasis { older_node: Some("old".into()), ..basis };
+        basis.plan(&[change], ("id", RevisionInfo::default()), |_| Ok(())).map(|plan| plan.entry.is_some())
+    };
+    let refusal = |subject| Err(invalid(format!("{subject} needs Weft 0.6.0 on all nodes: upgrade old")));
+    assert_eq!(plan(json!({"source": "rpiCamera"})), refusal("`source: rpiCamera`"));
+    assert_eq!(plan(json!({"forward": [{"dest": "rtsp+ws://host/a"}]})), refusal("a `forward` through a tunnel"));
+    assert_eq!(plan(json!({"forward": [{"dest": "udp+mpegts://host:1"}]})), Ok(true));
+}
+
+#[test]
 fn entry_carries_only_the_changed_path() {
     let mut replica = Replica::new();
     replica.commit(&[add("a"), add("b")]);

@@ -10,6 +10,7 @@ use super::exposure::KeyExposure;
 use super::{EdgeProjection, inherited, text};
 use crate::keys::PATH;
 use crate::keys::catch_all::{ALL_OTHERS, is_catch_all};
+use crate::keys::protocols::LOCAL_CAMERA;
 use crate::keys::shared::KeyValues;
 use crate::keys::stored_keys::{PathMap, StoredKeys};
 use crate::settings::paths::may_concern;
@@ -62,7 +63,8 @@ impl EdgeProjection<'_> {
         let rule = SourceRule { zone: text(get("sourceZone")).to_owned(), nodes, ..SourceRule::default() };
         let is_named = rule.names(&self.site.name, &self.site.zone);
         let (is_limited, is_pattern) = (!self.site.scope.is_all(), name.starts_with('~') || is_catch_all(name));
-        let awaits_publisher = is_limited && !is_pattern && !text(get("source")).contains("://");
+        let is_pulled = text(get("source")).contains("://") || get("source") == LOCAL_CAMERA;
+        let awaits_publisher = is_limited && !is_pattern && !is_pulled;
         let derive = |(key, value): (&String, &Json)| {
             let value = match KeyExposure::of(&PATH, key)? {
                 KeyExposure::Public => value.clone(),

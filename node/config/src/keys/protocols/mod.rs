@@ -4,6 +4,7 @@
 //! server derives its own settings from them.
 
 pub mod hls;
+pub mod rpi_camera;
 pub mod rtmp;
 pub mod rtsp;
 pub mod rtsp_source;
@@ -13,10 +14,11 @@ pub mod webrtc;
 
 use weft_proto::srt::SrtUrlOptions;
 
+pub(crate) use self::rpi_camera::SOURCE as LOCAL_CAMERA;
 use super::section::ProtocolSection;
 
 /// All sections, in the order in which the documentation lists their keys.
-static SECTIONS: [&ProtocolSection; 7] = [
+static SECTIONS: [&ProtocolSection; 8] = [
     &rtsp::SECTION,
     &rtmp::SECTION,
     &hls::SECTION,
@@ -24,6 +26,7 @@ static SECTIONS: [&ProtocolSection; 7] = [
     &srt::SECTION,
     &socket_source::MPEGTS,
     &socket_source::RTP,
+    &rpi_camera::SECTION,
 ];
 
 /// The sections of all protocols.

@@ -3,7 +3,6 @@
 pub(super) mod acme;
 pub(super) mod auth;
 pub(super) mod balance;
-pub(super) mod camera;
 pub(super) mod deprecated;
 pub(super) mod global;
 pub(super) mod path;
