@@ -106,7 +106,7 @@ impl ApiServer {
     /// Switches to new settings and sockets.
     pub(super) fn change(&mut self, config: &Config, mut sockets: Sockets) {
         let generation = serve(config, &self.answers, &self.console, &mut sockets);
-        if sockets.local_addr("apiAddress") != self.sockets.local_addr("apiAddress") {
+        if address_line(&sockets) != address_line(&self.sockets) {
             record_address(&self.address_file, &sockets);
         }
         (self.sockets, self._generation) = (sockets, generation);
@@ -135,6 +135,7 @@ fn hosts(config: &Config) -> Vec<String> {
 }
 
 fn serve(config: &Config, answers: &ApiBackends, console: &Arc<Console>, sockets: &mut Sockets) -> Generation {
+    let socket_key = sockets.local_socket().map(|_| "apiAddress");
     let access = RouterOptions {
         authenticator: answers.auth.clone(),
         auth: Some(answers.auth.clone()),
@@ -153,7 +154,7 @@ fn serve(config: &Config, answers: &ApiBackends, console: &Arc<Console>, sockets
         hosts: hosts(config),
         privileged_networks: config.privileged_networks.clone().unwrap_or_default(),
         trusted_proxies: sockets.trusted_proxies().to_vec(),
-        listeners: config.listeners().iter().map(|listener| listener.key).collect(),
+        listeners: config.listeners().iter().map(|listener| listener.key).chain(socket_key).collect(),
     };
     let router = router(answers.node.clone(), access);
     accept(router, answers.node.services.admission.clone(), config, sockets)
@@ -164,12 +165,21 @@ fn accept(router: Router, admission: Arc<Admission>, config: &Config, sockets: &
     let mut listeners = sockets.take_listeners(&generation);
     let handler = ApiHandler { router };
     let options = HttpOptions { admission, tls: listeners.tls().cloned(), write_timeout: config.write_timeout };
-    listeners.accept("apiAddress", |listener| http::accept(Rc::new(handler), options, listener));
+    match sockets.local_socket() {
+        Some((_, listener)) => listeners.spawn(http::accept_local(Rc::new(handler), options, listener.clone())),
+        None => listeners.accept("apiAddress", |listener| http::accept(Rc::new(handler), options, listener)),
+    }
     generation
 }
 
 /// Admin commands send the data folder's token only to this address.
 fn record_address(file: &StateFile<[u8]>, sockets: &Sockets) {
-    let address = sockets.local_addr("apiAddress").map(|address| format!("{address}\n")).unwrap_or_default();
-    file.save(address.as_bytes());
+    file.save(address_line(sockets).as_bytes());
+}
+
+fn address_line(sockets: &Sockets) -> String {
+    match sockets.local_socket() {
+        Some((file, _)) => format!("unix://{}\n", file.display()),
+        None => sockets.local_addr("apiAddress").map(|address| format!("{address}\n")).unwrap_or_default(),
+    }
 }

@@ -50,6 +50,10 @@ pub(crate) fn missing(loaded: &LoadedConfig) -> Vec<Problem> {
         };
         missing.push(problem(listener.key, format!("`{}`: {message}", listener.key)));
     }
+    let socket_file = config.api.declaration().socket_file;
+    if let Some(folder) = socket_file.as_deref().and_then(Path::parent).filter(|folder| !is_folder(folder)) {
+        missing.push(problem("apiAddress", format!("`apiAddress`: there is no folder {}", folder.display())));
+    }
     if config.data_dir.exists() && !config.data_dir.is_dir() {
         missing.push(problem("dataDir", format!("`dataDir`: {} is not a folder", config.data_dir.display())));
     }

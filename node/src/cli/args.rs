@@ -285,7 +285,7 @@ pub(super) struct TokenArgs {
 /// Options for connecting to a node's API.
 #[derive(Debug, Args)]
 pub(super) struct ApiArgs {
-    /// The API of any node
+    /// The API of any node, or unix://FILE for its socket
     #[arg(long, value_name = "URL", env = "WEFT_API", default_value = API_DEFAULT)]
     pub(super) api: String,
     /// Print JSON

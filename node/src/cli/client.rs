@@ -1,6 +1,7 @@
 //! The API client of the admin commands, over HTTP or HTTPS.
 
 use std::cell::OnceCell;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use axum::body::{Body, to_bytes};
@@ -13,6 +14,7 @@ use tokio::time::timeout;
 use url::{Position, Url};
 use weft_admin::api::WARNING_HEADER;
 use weft_config::LoadSource;
+use weft_config::value::socket_file;
 use weft_serve::http::ErrorCode;
 use weft_serve::io::client::{HttpClient, HttpClientError, Trust};
 
@@ -23,7 +25,7 @@ use super::local_node;
 #[derive(Debug, thiserror::Error)]
 pub(super) enum ApiClientError {
     /// The address is invalid.
-    #[error("{0:?} is not the address of an API: write http://host:port or https://host:port")]
+    #[error("{0:?} is not the address of an API: write http://host:port, https://host:port or unix://file")]
     Address(String),
     /// The node cannot be reached.
     #[error("cannot reach a node at {0}: {1}; specify another one with --api or WEFT_API")]
@@ -149,7 +151,7 @@ impl ApiClient {
         if given.is_some() || !url.username().is_empty() {
             return body_of(&send(given)?, "check the credentials, and that they have the `api` permission");
         }
-        for token in local_node::tokens(&url, &self.source) {
+        for token in local_node::tokens(&self.args.api, &self.source) {
             let response = send(Some(token))?;
             // A 401 means that the folder is left over from another node that used this port.
             if response.status() != StatusCode::UNAUTHORIZED {
@@ -211,8 +213,15 @@ impl ApiClient {
         runtime.map_err(|error| failed(&error))?.block_on(download)
     }
 
+    /// The Unix socket that `--api` names.
+    pub(super) fn socket(&self) -> Option<&Path> {
+        socket_file(&self.args.api)
+    }
+
+    /// The URL that requests are made from. For a Unix socket, it only names this machine.
     pub(super) fn url(&self) -> Result<Url, ApiClientError> {
-        let url = Url::parse(&self.args.api).ok().filter(|url| matches!(url.scheme(), "http" | "https"));
+        let text = if self.socket().is_some() { "http://localhost" } else { &self.args.api };
+        let url = Url::parse(text).ok().filter(|url| matches!(url.scheme(), "http" | "https"));
         // Anything before an `@` may be a password.
         url.ok_or_else(|| ApiClientError::Address(self.args.api.rsplit('@').next().unwrap_or_default().to_owned()))
     }
@@ -240,23 +249,56 @@ impl ApiClient {
     ) -> Result<Response<Bytes>, ApiClientError> {
         let trust = &self.given()?.trust;
         let exchange = async {
-            let response = exchange(url, path, request, trust).await?;
+            let response = self.exchange(url, path, request, trust).await?;
             let Some(encrypted) = upgraded(url, &response) else { return Ok(response) };
             let Some(address) = local_node::address(url) else {
                 let origin = encrypted.origin().ascii_serialization();
                 return Err(ApiClientError::Refused(format!("this API speaks HTTPS: use --api {origin}")));
             };
             if !trust.is_empty() {
-                return exchange(&encrypted, path, request, trust).await;
+                return self.exchange(&encrypted, path, request, trust).await;
             }
             // The user asked for plain HTTP on this machine, and unverified TLS is no less secure than that.
-            let presented = Trust::presented_at(address).await.map_err(|error| unreachable(url, &error))?;
-            exchange(&encrypted, path, request, &[presented]).await
+            let presented = Trust::presented_at(address).await.map_err(|error| self.unreachable(url, &error))?;
+            self.exchange(&encrypted, path, request, &[presented]).await
         };
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-        let runtime = runtime.map_err(|error| unreachable(url, &error))?;
+        let runtime = runtime.map_err(|error| self.unreachable(url, &error))?;
         let answered = runtime.block_on(async { timeout(within, exchange).await });
-        answered.unwrap_or_else(|_| Err(unreachable(url, &"it does not answer")))
+        answered.unwrap_or_else(|_| Err(self.unreachable(url, &"it does not answer")))
+    }
+
+    async fn exchange(
+        &self,
+        url: &Url,
+        path: &str,
+        request: &Request<Bytes>,
+        trust: &[Trust],
+    ) -> Result<Response<Bytes>, ApiClientError> {
+        let mut request = request.clone();
+        let uri = format!("{}{path}", &url[..Position::BeforePath]).parse();
+        *request.uri_mut() = uri.map_err(|_| ApiClientError::Wrong(format!("{path:?} contains invalid characters")))?;
+        let mut refusal = None;
+        for trust in if trust.is_empty() { &[Trust::System] } else { trust } {
+            let client = HttpClient::new(trust.clone()).with_socket(self.socket().map(PathBuf::from));
+            match client.send(request.clone(), RESPONSE_BYTES_MAX).await {
+                Ok(response) => return Ok(response),
+                Err(HttpClientError::Tls(error)) => refusal = refusal.or(Some(error.to_string())),
+                Err(HttpClientError::Connect { error, .. }) => return Err(self.unreachable(url, &error)),
+                Err(error @ HttpClientError::Body(_)) => return Err(ApiClientError::BadAnswer(error.to_string())),
+                Err(error) => return Err(self.unreachable(url, &error)),
+            }
+        }
+        Err(ApiClientError::Refused(format!(
+            "{}: {}; specify its certificate with --ca or --fingerprint, or use http:// if `apiEncryption` is off",
+            url.origin().ascii_serialization(),
+            refusal.unwrap_or_default()
+        )))
+    }
+
+    fn unreachable(&self, url: &Url, cause: &dyn ToString) -> ApiClientError {
+        let address = if self.socket().is_some() { self.args.api.clone() } else { url.origin().ascii_serialization() };
+        ApiClientError::Unreachable(address, cause.to_string())
     }
 }
 
@@ -269,32 +311,6 @@ fn json_request(method: Method, body: Option<Value>) -> Request<Bytes> {
 
 const HOW_TO_LOG_IN: &str = "log in with --user or --token; or, on the node's machine, run this as a user who may read \
      its data folder, and specify that folder with --data";
-
-async fn exchange(
-    url: &Url,
-    path: &str,
-    request: &Request<Bytes>,
-    trust: &[Trust],
-) -> Result<Response<Bytes>, ApiClientError> {
-    let mut request = request.clone();
-    let uri = format!("{}{path}", &url[..Position::BeforePath]).parse();
-    *request.uri_mut() = uri.map_err(|_| ApiClientError::Wrong(format!("{path:?} contains invalid characters")))?;
-    let mut refusal = None;
-    for trust in if trust.is_empty() { &[Trust::System] } else { trust } {
-        match HttpClient::new(trust.clone()).send(request.clone(), RESPONSE_BYTES_MAX).await {
-            Ok(response) => return Ok(response),
-            Err(HttpClientError::Tls(error)) => refusal = refusal.or(Some(error.to_string())),
-            Err(HttpClientError::Connect { error, .. }) => return Err(unreachable(url, &error)),
-            Err(error @ HttpClientError::Body(_)) => return Err(ApiClientError::BadAnswer(error.to_string())),
-            Err(error) => return Err(unreachable(url, &error)),
-        }
-    }
-    Err(ApiClientError::Refused(format!(
-        "{}: {}; specify its certificate with --ca or --fingerprint, or use http:// if `apiEncryption` is off",
-        url.origin().ascii_serialization(),
-        refusal.unwrap_or_default()
-    )))
-}
 
 /// Sends a request with each trust setting in turn, until the handshake succeeds.
 async fn open(request: &Request<Bytes>, trust: &[Trust]) -> Result<Response<Body>, HttpClientError> {
@@ -314,10 +330,6 @@ fn upgraded(url: &Url, response: &Response<Bytes>) -> Option<Url> {
     let mut encrypted = url.clone();
     encrypted.set_scheme("https").and_then(|()| encrypted.set_port(url.port_or_known_default())).ok()?;
     (url.scheme() == "http" && location.origin() == encrypted.origin()).then_some(encrypted)
-}
-
-fn unreachable(url: &Url, cause: &dyn ToString) -> ApiClientError {
-    ApiClientError::Unreachable(url.origin().ascii_serialization(), cause.to_string())
 }
 
 /// Returns the body of a successful response, or the error. `advice` is appended to a 401.

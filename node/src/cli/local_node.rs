@@ -7,6 +7,7 @@ use axum::http::HeaderValue;
 use url::{Host, Url};
 use weft_base::state::files::{API_ADDRESS, API_TOKEN};
 use weft_base::sys::fs::data_search;
+use weft_config::value::socket_file;
 use weft_config::{Config, LoadSource};
 
 use super::credentials::{bearer, only_line};
@@ -23,18 +24,37 @@ pub(super) fn address(url: &Url) -> Option<SocketAddr> {
     (ip.is_loopback() || is_own()).then_some(SocketAddr::new(ip, url.port_or_known_default()?))
 }
 
+/// Whether the value of `--api` is certainly on this machine.
+pub(super) fn is_local(api: &str) -> bool {
+    socket_file(api).is_some() || api.parse().is_ok_and(|url| address(&url).is_some())
+}
+
 /// Returns the tokens of the data folders whose node listens at this URL. Any other local port could be a tunnel or
 /// belong to another user.
-pub(super) fn tokens(url: &Url, source: &LoadSource) -> Vec<HeaderValue> {
-    let Some(asked) = address(url) else { return Vec::new() };
+pub(super) fn tokens(api: &str, source: &LoadSource) -> Vec<HeaderValue> {
+    if !is_local(api) {
+        return Vec::new();
+    }
     let token = |folder: PathBuf| {
-        let listens: SocketAddr = only_line(&folder.join(API_ADDRESS)).ok()?.parse().ok()?;
-        let is_asked = listens == asked || listens.ip().is_unspecified() && listens.port() == asked.port();
-        bearer(&only_line(&folder.join(API_TOKEN)).ok()?).ok().filter(|_| is_asked)
+        if !is_same_listener(api, &only_line(&folder.join(API_ADDRESS)).ok()?) {
+            return None;
+        }
+        bearer(&only_line(&folder.join(API_TOKEN)).ok()?).ok()
     };
     let mut tokens: Vec<HeaderValue> = folders(source).into_iter().filter_map(token).collect();
     tokens.dedup();
     tokens
+}
+
+/// Whether the value of `--api` leads to the address that a node has recorded.
+fn is_same_listener(api: &str, recorded: &str) -> bool {
+    let resolved_file = |address| socket_file(address)?.canonicalize().ok();
+    if let Some(file) = resolved_file(api) {
+        return resolved_file(recorded) == Some(file);
+    }
+    let asked = api.parse().ok().and_then(|url| address(&url));
+    let (Some(asked), Ok(listens)) = (asked, recorded.parse::<SocketAddr>()) else { return false };
+    listens == asked || listens.ip().is_unspecified() && listens.port() == asked.port()
 }
 
 /// Returns the candidate data folders: the configured one, then the defaults of the service and the container image.
@@ -61,7 +81,7 @@ mod tests {
         for (name, text) in [("weft.yml", "dataDir: ."), (API_ADDRESS.name, "[::]:7\n"), ("api.token", "x\n")] {
             std::fs::write(folder.path().join(name), text).unwrap();
         }
-        let sent = |url: &str| tokens(&url.parse().unwrap(), &LoadSource::file(folder.path().join("weft.yml")));
+        let sent = |url: &str| tokens(url, &LoadSource::file(folder.path().join("weft.yml")));
         for own in ["http://127.0.0.1:7", "https://localhost:7", "http://[::1]:7"] {
             assert_eq!(sent(own), ["Bearer x"], "{own}");
         }

@@ -12,7 +12,9 @@ use super::table::text;
 pub(super) fn run(client: &ApiClient, reset: Option<String>) -> Exit {
     let route = if reset.is_some() { "/v3/setup/reset" } else { "/v3/setup/link" };
     change(client, Method::POST, route, reset.map(|user| json!({"user": user})), |answer| {
-        let base = client.url().map(String::from).unwrap_or_default();
+        // A browser reaches a Unix socket only through a proxy, whose address is not known here.
+        let base =
+            if client.socket().is_some() { String::new() } else { client.url().map(String::from).unwrap_or_default() };
         format!("{}/{}", base.trim_end_matches('/'), text(&answer["link"]))
     })
 }

@@ -18,6 +18,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 use utoipa::ToSchema;
 use weft_config::protected::{PRIVILEGED_IPS, identifies_callers, is_protected};
+use weft_config::value::socket_file;
 use weft_config::{
     ChangeEffect, Difference, Document, Edit, EditError, EditFields, EffectiveConfig, Formation, KeyValues,
     RevisionNote, Secrets, SuppliedSetting, check_own, keys, split,
@@ -345,7 +346,10 @@ async fn patch_global(State(source): ConfigState, caller: RequestUser, head: Cha
     let (set, unset) = check_own(&own, &before)?;
     // Unsetting an edit exposes the file's value, which may be anything.
     let mut touched = set.keys().chain(unset.iter().filter(|key| before.contains_key(*key)));
-    if let Some(key) = touched.find(|key| is_protected(key) && !write_request.is_privileged) {
+    // Listening on a Unix socket creates a file, or replaces one.
+    let names_socket =
+        |key: &str| key == "apiAddress" && set.get(key).and_then(|value| socket_file(value.as_str()?)).is_some();
+    if let Some(key) = touched.find(|key| (is_protected(key) || names_socket(key)) && !write_request.is_privileged) {
         return Err(ConfigError::Protected(key.clone()));
     }
     if head.is_dry_run {

@@ -10,7 +10,7 @@ use crate::limits::PROBLEMS_LISTED;
 use crate::syntax::error::{Origin, Problem, SourceFile, may_hold_a_secret, suggestion};
 use crate::syntax::tree::{self, Quoting, YamlEntry, YamlNode, YamlValue};
 use crate::syntax::url_secrets;
-use crate::syntax::value::{Address, Budget, Ipv4Range, Value, parse_bool, parse_duration, parse_size};
+use crate::syntax::value::{Address, Budget, Ipv4Range, Value, parse_bool, parse_duration, parse_size, socket_file};
 
 /// Validates a value. Returns `None` if it is invalid, which adds to `problems`, or null, which keeps the default.
 pub(crate) fn check(node: &YamlNode, name: &str, kind: &Kind, problems: &mut Vec<Problem>) -> Option<Value> {
@@ -94,7 +94,8 @@ fn scalar(text: &str, style: Quoting, kind: &Kind) -> Option<Value> {
                 .map(Value::Duration)
         }
         Kind::Size => parse_size(text).map(Value::Size),
-        Kind::Address => Address::parse(text).map(Value::Address),
+        Kind::AddressOrSocket if socket_file(text).is_some() => Some(Value::Text(text.to_owned())),
+        Kind::Address | Kind::AddressOrSocket => Address::parse(text).map(Value::Address),
         Kind::OptionalAddress if text.is_empty() => Some(Value::Text(String::new())),
         Kind::OptionalAddress => Address::parse(text).map(Value::Address),
         Kind::Choice(words) => {

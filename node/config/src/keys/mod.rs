@@ -82,6 +82,8 @@ pub enum Kind {
     Address,
     /// `host:port`, or empty to disable.
     OptionalAddress,
+    /// `host:port`, or `unix://` and the file of a socket.
+    AddressOrSocket,
     /// A UDP or TCP port.
     Port,
     /// One of these words.
@@ -328,6 +330,7 @@ impl Kind {
             Self::Size => "a size like `50M`".into(),
             Self::Address => "an address like `:8554` or `127.0.0.1:8554`".into(),
             Self::OptionalAddress => "an address like `:8189`, or nothing".into(),
+            Self::AddressOrSocket => "an address like `:9997`, or a socket like `unix:///run/weft/api.sock`".into(),
             Self::Port => "a port from 0 to 65535".into(),
             Self::Choice(words) => format!("one of {}", words.join(", ")),
             Self::Encryption => "one of no, optional, strict".into(),

@@ -55,6 +55,8 @@ pub struct ViewerUrl {
 pub struct Declaration {
     /// The sockets to bind.
     pub listeners: Vec<Listener>,
+    /// A Unix socket to listen on.
+    pub socket_file: Option<PathBuf>,
     /// The certificate of its encrypted listeners.
     pub certificate: Option<CertificateFiles>,
     /// The proxies trusted to report the client's address.

@@ -438,7 +438,8 @@ fn every_served_address_is_a_declared_listener() {
         case(&format!("{optional}metrics: yes\nplayback: yes\nacme: yes\nacmeDomains: [a.test]\n")).load().config;
     let declared: Vec<_> = config.listeners().iter().map(|listener| listener.key).collect();
     for key in keys::GLOBAL.keys().filter(|key| key.is_served) {
-        let is_address = matches!(key.kind, keys::Kind::Address | keys::Kind::OptionalAddress);
+        let is_address =
+            matches!(key.kind, keys::Kind::Address | keys::Kind::OptionalAddress | keys::Kind::AddressOrSocket);
         assert_eq!(declared.contains(&key.name), is_address, "{}", key.name);
     }
 }

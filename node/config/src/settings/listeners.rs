@@ -39,8 +39,12 @@ impl Config {
     }
 }
 
-/// Reports servers that use the same port.
+/// Reports servers that use the same port, and TLS on a Unix socket.
 pub(crate) fn check(layers: &mut Layers, config: &Config) {
+    if config.api.declaration().socket_file.is_some() && config.api.listener.is_encrypted {
+        let message = "the API has no TLS on a Unix socket: write `apiEncryption: no`, or give `apiAddress` a port";
+        layers.problem(&origin(layers, "apiEncryption"), message);
+    }
     let used: Vec<Listener> = config
         .listeners()
         .into_iter()

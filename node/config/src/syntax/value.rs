@@ -4,6 +4,7 @@
 
 use std::fmt;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs};
+use std::path::Path;
 use std::time::Duration;
 
 /// A checked value, in the form its kind prescribes.
@@ -34,7 +35,7 @@ pub enum Value {
 }
 
 /// A listen address: `:8554`, `127.0.0.1:8554`, `[::1]:8554`, `localhost:8554`.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Address {
     /// Host without brackets; empty for every interface.
     pub host: String,
@@ -78,6 +79,11 @@ impl fmt::Display for Address {
             write!(f, "{}:{}", self.host, self.port)
         }
     }
+}
+
+/// The file of an address like `unix:///run/weft/api.sock`.
+pub fn socket_file(address: &str) -> Option<&Path> {
+    address.strip_prefix("unix://").filter(|file| !file.is_empty() && !file.contains(char::is_control)).map(Path::new)
 }
 
 /// A memory limit: a number of bytes, or a share of the machine's or container's memory.

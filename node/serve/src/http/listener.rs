@@ -21,6 +21,7 @@ use tokio::time::{Instant, timeout, timeout_at};
 use tokio_rustls::TlsAcceptor;
 use tokio_util::sync::{CancellationToken, DropGuard};
 use tracing::debug;
+use weft_base::sys::local_socket::LocalListener;
 use weft_cluster::task::spawn_local;
 use weft_cluster::trace;
 
@@ -78,6 +79,17 @@ pub async fn accept<S: HttpHandler>(handler: Rc<S>, options: HttpOptions, listen
     let (admission, options) = (options.admission.clone(), Rc::new(options));
     let serve = |stream, peer, admitted| serve(handler.clone(), options.clone(), stream, peer, admitted);
     accept::connections(S::NAME, S::AUDIENCE, listener, admission, serve).await
+}
+
+/// Serves plain HTTP on a Unix socket, until the future is dropped.
+pub async fn accept_local<S: HttpHandler>(handler: Rc<S>, options: HttpOptions, listener: Arc<LocalListener>) {
+    let serve = |stream, peer: SocketAddr, admitted| {
+        let stream = WriteTimeout::new(stream, options.write_timeout);
+        let connection = HttpConnection::new(handler.clone(), peer, LocalAddress(peer.ip()), false, admitted);
+        let deadline = Instant::now() + HANDSHAKE_TIMEOUT;
+        async move { run(pin!(serve_http1(stream, connection.clone())), &connection, deadline).await }
+    };
+    accept::local_connections(S::NAME, S::AUDIENCE, &listener, &options.admission, serve).await;
 }
 
 /// State shared by the requests of one connection.

@@ -23,7 +23,7 @@ mod write_timeout;
 pub use arrival::{Arrival, Exposure};
 pub use body::Body;
 pub use error_code::{ErrorCode, add_left_out};
-pub use listener::{HttpHandler, HttpOptions, UpgradedConnection, accept};
+pub use listener::{HttpHandler, HttpOptions, UpgradedConnection, accept, accept_local};
 pub use playback::{PagePlayback, PageRequest, PlaybackLink};
 pub use player::{PlayerLink, PlayerProtocol, needs_login};
 pub use probes::{HealthProbe, HealthProbes};

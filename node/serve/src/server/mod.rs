@@ -15,6 +15,7 @@ mod tls;
 
 use std::io;
 use std::net::IpAddr;
+use std::path::PathBuf;
 use std::rc::Rc;
 use std::sync::Arc;
 
@@ -124,6 +125,14 @@ pub enum ServerError {
         what: &'static str,
         /// The cause.
         error: String,
+    },
+    /// The API's Unix socket cannot be created.
+    #[error("API: cannot listen on the socket {}: {error}", file.display())]
+    Socket {
+        /// The configured file.
+        file: PathBuf,
+        /// The cause.
+        error: io::Error,
     },
     /// An address cannot be used.
     #[error("{what}: cannot listen on {address}: {error}")]

@@ -3,11 +3,13 @@
 
 use std::io;
 use std::net::{SocketAddr, TcpListener};
+use std::path::{Path, PathBuf, absolute};
 use std::sync::Arc;
 use std::time::Duration;
 
 use socket2::Socket;
 use tracing::{info, warn};
+use weft_base::sys::local_socket::LocalListener;
 use weft_config::network::IpRange;
 use weft_config::section::Declaration;
 use weft_config::value::Address;
@@ -23,6 +25,8 @@ use crate::io::worker::proxy_protocol::ProxyRules;
 #[derive(Default)]
 pub struct Sockets {
     bound: Vec<BoundListener>,
+    /// The Unix socket, with its absolute path.
+    local: Option<(PathBuf, Arc<LocalListener>)>,
     certificate: Option<Certificate>,
     served: Arc<ServedCertificates>,
     trusted_proxies: Arc<ProxyRules>,
@@ -55,6 +59,7 @@ impl Sockets {
         let trusted_proxies = declared.trusted_proxies.map(ProxyRules::new).unwrap_or_default().into();
         Ok(Self {
             bound: bound.collect::<Result<_, _>>()?,
+            local: declared.socket_file.map(|file| self.keep_or_bind_local(&file)).transpose()?,
             certificate,
             served: self.served.clone(),
             trusted_proxies,
@@ -72,6 +77,11 @@ impl Sockets {
         self.bound.iter().filter(move |bound| bound.declared.key == key).filter_map(BoundListener::local_addr)
     }
 
+    /// The Unix socket and its file, if the server has one.
+    pub fn local_socket(&self) -> Option<(&Path, &Arc<LocalListener>)> {
+        self.local.as_ref().map(|(file, listener)| (file.as_path(), listener))
+    }
+
     /// The proxies trusted to report the client's address.
     pub fn trusted_proxies(&self) -> &[IpRange] {
         &self.trusted_proxies.ranges
@@ -79,6 +89,9 @@ impl Sockets {
 
     /// Logs the listening addresses.
     pub fn announce(&self) {
+        if let Some((file, _)) = &self.local {
+            info!(file = %file.display(), "API listening");
+        }
         for bound in &self.bound {
             if let Some(address) = bound.local_addr() {
                 let transport = if bound.declared.is_udp { "UDP" } else { "TCP" };
@@ -116,6 +129,16 @@ impl Sockets {
         };
         warn!("{name} is off because its default port is taken: {holder}; set `{key}` to a free port");
         Ok(None)
+    }
+
+    fn keep_or_bind_local(&self, file: &Path) -> Result<(PathBuf, Arc<LocalListener>), ServerError> {
+        let failed = |error| ServerError::Socket { file: file.to_owned(), error };
+        let whole = absolute(file).map_err(failed)?;
+        let listener = match &self.local {
+            Some((old, listener)) if *old == whole => listener.clone(),
+            _ => Arc::new(LocalListener::bind_for_group(whole.clone()).map_err(failed)?),
+        };
+        Ok((whole, listener))
     }
 
     fn keep_or_bind(&self, declared: Listener, config: &Config, workers: usize) -> Result<BoundListener, ServerError> {

@@ -64,7 +64,7 @@ pub(super) fn run(mut api: ApiArgs, source: &LoadSource) -> Exit {
     if !is_api_named {
         api.api = addresses::own_api(config);
     }
-    let is_api_here = api.api.parse().is_ok_and(|url| local_node::address(&url).is_some());
+    let is_api_here = local_node::is_local(&api.api);
     let api = ApiClient::new(api, source);
     // The configuration does not describe the node that the user means, so neither do its ports.
     let is_other_node = || is_api_here && node.is_none() && api.get::<serde_json::Value>("/health").is_ok();

@@ -13,6 +13,7 @@ mod path_parts;
 mod player;
 mod privileged_callers;
 mod reader_limit;
+mod unix_socket;
 mod users;
 mod wall;
 

@@ -59,6 +59,7 @@ fn property(key: &Key) -> Option<Value> {
         | Kind::Duration(..)
         | Kind::Size
         | Kind::Address
+        | Kind::AddressOrSocket
         | Kind::OptionalAddress
         | Kind::MulticastRange
         | Kind::Budget => json!({"type": "string"}),

@@ -1,7 +1,7 @@
 //! Unix stream sockets, which Tokio does not support on Windows.
 
 use std::io;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 /// Stands in for an accepted connection.
 pub type LocalStream = tokio::io::Empty;
@@ -13,11 +13,25 @@ pub enum LocalListener {}
 impl LocalListener {
     /// Always fails.
     pub async fn bind(_: PathBuf) -> io::Result<Self> {
-        Err(io::Error::new(io::ErrorKind::Unsupported, "Unix sockets are not supported on Windows: use UDP"))
+        Err(unsupported())
+    }
+
+    /// Always fails.
+    pub fn bind_for_group(_: PathBuf) -> io::Result<Self> {
+        Err(unsupported())
     }
 
     /// Unreachable.
     pub async fn accept(&self) -> io::Result<LocalStream> {
         match *self {}
     }
+}
+
+/// Always fails.
+pub async fn connect(_: &Path) -> io::Result<LocalStream> {
+    Err(unsupported())
+}
+
+fn unsupported() -> io::Error {
+    io::Error::new(io::ErrorKind::Unsupported, "Unix sockets are not supported on Windows: use a port")
 }

@@ -72,6 +72,7 @@ fn declare(keys: &KeySet) -> Declaration {
     let http = if keys.bool("hlsEncryption") { Listener::tls } else { Listener::tcp };
     Declaration {
         listeners: http(keys, "hlsAddress", "HLS").into_iter().collect(),
+        socket_file: None,
         certificate: Some(CertificateFiles::of(keys, "hlsEncryption", ["hlsServerCert", "hlsServerKey"])),
         trusted_proxies: Some(TrustedProxies::of(keys, "hlsTrustedProxies")),
         cadence: Some(Cadence { segment: keys.duration("hlsSegmentDuration"), part: keys.duration("hlsPartDuration") }),

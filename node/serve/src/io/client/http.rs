@@ -1,6 +1,7 @@
 //! An HTTP/1.1 client for requests whose responses fit in memory. It keeps connections open and follows no redirects.
 
 use std::io;
+use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use axum::body::{Body, to_bytes};
@@ -10,6 +11,7 @@ use hyper::{Request, Response};
 use parking_lot::Mutex;
 use percent_encoding::percent_decode_str;
 use url::Url;
+use weft_base::sys::local_socket;
 use weft_cluster::task::spawn;
 
 use super::http_connection::{AGENT, HttpClientConnection, HttpQuirks, basic_credentials, host, target};
@@ -20,6 +22,7 @@ use super::tls::{self, TlsClientError, Trust};
 pub struct HttpClient {
     trust: Trust,
     trust_setting: Option<&'static str>,
+    socket_file: Option<PathBuf>,
     idle: Mutex<Vec<IdleConnection>>,
 }
 
@@ -64,6 +67,11 @@ impl HttpClient {
     pub const fn with_trust_setting(mut self, setting: &'static str) -> Self {
         self.trust_setting = Some(setting);
         self
+    }
+
+    /// Sends all requests to a Unix socket, if one is given, instead of their hosts.
+    pub fn with_socket(self, socket_file: Option<PathBuf>) -> Self {
+        Self { socket_file, ..self }
     }
 
     /// Sends a request with an absolute URI, whose user and password become Basic credentials. The caller sets the deadline; dropping
@@ -120,9 +128,13 @@ impl HttpClient {
             let stream = super::dial(name, port).await;
             stream.map_err(|error| HttpClientError::Connect { host: format!("{name}:{port}"), error })
         };
-        let (connection, driver) = match url.scheme() {
-            "http" => HttpClientConnection::open(dial().await?, url, QUIRKS).await?,
-            "https" => {
+        let (connection, driver) = match (url.scheme(), &self.socket_file) {
+            (_, Some(file)) => {
+                let failed = |error| HttpClientError::Connect { host: file.display().to_string(), error };
+                HttpClientConnection::open(local_socket::connect(file).await.map_err(failed)?, url, QUIRKS).await?
+            }
+            ("http", None) => HttpClientConnection::open(dial().await?, url, QUIRKS).await?,
+            ("https", None) => {
                 let stream = tls::connect(name, &self.trust, self.trust_setting, dial).await?;
                 HttpClientConnection::open(stream, url, QUIRKS).await?
             }

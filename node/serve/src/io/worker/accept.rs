@@ -2,7 +2,7 @@
 
 use std::future::Future;
 use std::io;
-use std::net::{SocketAddr, TcpListener as StdListener};
+use std::net::{Ipv4Addr, SocketAddr, TcpListener as StdListener};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -13,6 +13,7 @@ use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 use tracing::{debug, warn};
 use weft_base::sys::descriptors;
+use weft_base::sys::local_socket::{LocalListener, LocalStream};
 use weft_base::sys::ports::IpProtocol;
 
 use super::admission::{Admission, AdmissionGuard, ClientPort, LoginStage, PortAudience};
@@ -98,13 +99,7 @@ where
         };
         match accepted {
             Ok((stream, peer)) => start(stream, peer),
-            Err(error) => {
-                if descriptors::are_exhausted(&error) {
-                    admission.note_exhausted(port);
-                }
-                warn!("cannot accept {what} connections: {error}");
-                tokio::time::sleep(ACCEPT_PAUSE).await;
-            }
+            Err(error) => pause_after(&error, port, &admission).await,
         }
     };
     if fate == SocketFate::Closed {
@@ -115,6 +110,43 @@ where
         }
     }
     Ok(())
+}
+
+/// Like [`connections`], for a Unix socket, until the future is dropped. Its clients count as loopback.
+pub(crate) async fn local_connections<F>(
+    what: &'static str,
+    audience: PortAudience,
+    listener: &LocalListener,
+    admission: &Arc<Admission>,
+    serve: impl Fn(LocalStream, SocketAddr, AdmissionGuard) -> F,
+) where
+    F: Future<Output = ()> + 'static,
+{
+    let port = ClientPort { name: what, number: 0, audience };
+    let peer = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
+    loop {
+        while admission.must_pause(port) {
+            tokio::time::sleep(CLOSE_PAUSE).await;
+        }
+        match listener.accept().await {
+            Ok(stream) => {
+                if let Err(limit) = admission.spawn(port, peer.ip(), |admitted| serve(stream, peer, admitted)) {
+                    debug!(?limit, "{what} connection refused");
+                }
+            }
+            Err(error) => pause_after(&error, port, admission).await,
+        }
+        // A client's request is read before a later connection can displace it.
+        tokio::task::yield_now().await;
+    }
+}
+
+async fn pause_after(error: &io::Error, port: ClientPort, admission: &Admission) {
+    if descriptors::are_exhausted(error) {
+        admission.note_exhausted(port);
+    }
+    warn!("cannot accept {} connections: {error}", port.name);
+    tokio::time::sleep(ACCEPT_PAUSE).await;
 }
 
 /// Waits until the client sends something or hangs up. The caller sets the deadline.
