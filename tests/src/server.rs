@@ -130,6 +130,16 @@ impl Server {
         Self::launched(|ports| ports.configuration(more), launch)
     }
 
+    /// Like [`Self::with_paths`], with an environment variable. A restart does not keep the variable.
+    pub fn with_variable(name: &str, value: &str, more: &str, paths: &str) -> Self {
+        let launch = |folder: &Path, configuration: &str| {
+            let mut command = Launcher::new(folder).command(configuration);
+            command.arg("weft.yml").env(name, value);
+            Process::start("the server", command)
+        };
+        Self::launched(|ports| ports.configuration(more) + paths, launch)
+    }
+
     fn launched(configuration: impl Fn(&Ports) -> String, launch: impl Fn(&Path, &str) -> Process) -> Self {
         launcher::with_free_ports(|| {
             let folder = TempDir::new().expect("make a temporary folder");
