@@ -641,6 +641,84 @@ pathDefaults:
   rtpSDP: ''
 
   ###############################################
+  # Raspberry Pi camera
+
+  # Camera ID.
+  rpiCameraCamID: 0
+  # A second, smaller stream of the same camera. (not yet)
+  rpiCameraSecondary: no
+  # Width of frames.
+  rpiCameraWidth: 1920
+  # Height of frames.
+  rpiCameraHeight: 1080
+  # Flip horizontally.
+  rpiCameraHFlip: no
+  # Flip vertically.
+  rpiCameraVFlip: no
+  # Brightness, -1 to 1.
+  rpiCameraBrightness: 0
+  # Contrast, 0 to 16.
+  rpiCameraContrast: 1
+  # Saturation, 0 to 16.
+  rpiCameraSaturation: 1
+  # Sharpness, 0 to 16.
+  rpiCameraSharpness: 1
+  # Exposure mode.
+  rpiCameraExposure: normal
+  # White balance.
+  rpiCameraAWB: auto
+  # Fixed gains of red and blue, instead of `rpiCameraAWB`.
+  rpiCameraAWBGains: [0, 0]
+  # Noise removal.
+  rpiCameraDenoise: off
+  # Shutter speed in microseconds; 0 is automatic.
+  rpiCameraShutter: 0
+  # Metering mode.
+  rpiCameraMetering: centre
+  # Gain; 0 is automatic.
+  rpiCameraGain: 0
+  # Exposure compensation, -10 to 10.
+  rpiCameraEV: 0
+  # Region of interest: x,y,width,height.
+  rpiCameraROI: ''
+  # High dynamic range, on Camera Module 3.
+  rpiCameraHDR: no
+  # Tuning file.
+  rpiCameraTuningFile: ''
+  # Sensor mode: width:height:depth:packing.
+  rpiCameraMode: ''
+  # Frames per second.
+  rpiCameraFPS: 30
+  # Autofocus mode.
+  rpiCameraAfMode: continuous
+  # Autofocus range.
+  rpiCameraAfRange: normal
+  # Autofocus speed.
+  rpiCameraAfSpeed: normal
+  # Lens position, for manual focus.
+  rpiCameraLensPosition: 0
+  # Autofocus window: x,y,width,height.
+  rpiCameraAfWindow: ''
+  # Flicker period in microseconds.
+  rpiCameraFlickerPeriod: 0
+  # Enable the text overlay. (not yet)
+  rpiCameraTextOverlayEnable: no
+  # Text of the overlay. (not yet)
+  rpiCameraTextOverlay: '%Y-%m-%d %H:%M:%S - MediaMTX'
+  # Encoder.
+  rpiCameraCodec: auto
+  # Frames between keyframes.
+  rpiCameraIDRPeriod: 60
+  # Bits per second.
+  rpiCameraBitrate: 5000000
+  # H.264 profile.
+  rpiCameraH264Profile: auto
+  # H.264 level.
+  rpiCameraH264Level: '4.1'
+  # Quality of M-JPEG.
+  rpiCameraMJPEGQuality: 60
+
+  ###############################################
   # MPEG-TS
 
   # The number of the program to take from an MPEG-TS publisher or source; 0 is the first.
@@ -655,84 +733,6 @@ pathDefaults:
   moqTransport: quic
   # Where readers are sent when `source` is `redirect`: `/path` or a URL.
   sourceRedirect: ''
-
-  ###############################################
-  # Raspberry Pi camera
-
-  # Camera ID. (not yet)
-  rpiCameraCamID: 0
-  # A second, smaller stream of the same camera. (not yet)
-  rpiCameraSecondary: no
-  # Width of frames. (not yet)
-  rpiCameraWidth: 1920
-  # Height of frames. (not yet)
-  rpiCameraHeight: 1080
-  # Flip horizontally. (not yet)
-  rpiCameraHFlip: no
-  # Flip vertically. (not yet)
-  rpiCameraVFlip: no
-  # Brightness, -1 to 1. (not yet)
-  rpiCameraBrightness: 0
-  # Contrast, 0 to 16. (not yet)
-  rpiCameraContrast: 1
-  # Saturation, 0 to 16. (not yet)
-  rpiCameraSaturation: 1
-  # Sharpness, 0 to 16. (not yet)
-  rpiCameraSharpness: 1
-  # Exposure mode. (not yet)
-  rpiCameraExposure: normal
-  # White balance. (not yet)
-  rpiCameraAWB: auto
-  # Gains of red and blue, for `custom`. (not yet)
-  rpiCameraAWBGains: [0, 0]
-  # Noise removal. (not yet)
-  rpiCameraDenoise: off
-  # Shutter speed in microseconds; 0 is automatic. (not yet)
-  rpiCameraShutter: 0
-  # Metering mode. (not yet)
-  rpiCameraMetering: centre
-  # Gain; 0 is automatic. (not yet)
-  rpiCameraGain: 0
-  # Exposure compensation, -10 to 10. (not yet)
-  rpiCameraEV: 0
-  # Region of interest: x,y,width,height. (not yet)
-  rpiCameraROI: ''
-  # High dynamic range. (not yet)
-  rpiCameraHDR: no
-  # Tuning file. (not yet)
-  rpiCameraTuningFile: ''
-  # Sensor mode. (not yet)
-  rpiCameraMode: ''
-  # Frames per second. (not yet)
-  rpiCameraFPS: 30
-  # Autofocus mode. (not yet)
-  rpiCameraAfMode: continuous
-  # Autofocus range. (not yet)
-  rpiCameraAfRange: normal
-  # Autofocus speed. (not yet)
-  rpiCameraAfSpeed: normal
-  # Lens position, for manual focus. (not yet)
-  rpiCameraLensPosition: 0
-  # Autofocus window: x,y,width,height. (not yet)
-  rpiCameraAfWindow: ''
-  # Flicker period in microseconds. (not yet)
-  rpiCameraFlickerPeriod: 0
-  # Enable the text overlay. (not yet)
-  rpiCameraTextOverlayEnable: no
-  # Text of the overlay. (not yet)
-  rpiCameraTextOverlay: '%Y-%m-%d %H:%M:%S - MediaMTX'
-  # Encoder. (not yet)
-  rpiCameraCodec: auto
-  # Frames between keyframes. (not yet)
-  rpiCameraIDRPeriod: 60
-  # Bits per second. (not yet)
-  rpiCameraBitrate: 5000000
-  # H.264 profile. (not yet)
-  rpiCameraH264Profile: auto
-  # H.264 level. (not yet)
-  rpiCameraH264Level: '4.1'
-  # Quality of M-JPEG. (not yet)
-  rpiCameraMJPEGQuality: 60
 
   ###############################################
   # Hooks
