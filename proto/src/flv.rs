@@ -5,7 +5,7 @@
 use bytes::{Buf as _, BytesMut};
 
 use crate::rtmp::message::kind;
-pub use crate::rtmp::{MediaMessage, Receiver, ReceiverError};
+pub use crate::rtmp::{Cue, CueContent, MediaMessage, Receiver, ReceiverError, amf0};
 
 /// The first bytes of a stream, with the only version.
 pub const SIGNATURE: &[u8] = b"FLV\x01";

@@ -1,24 +1,10 @@
-//! Messages as the script data of RTMP and FLV, in both directions.
+//! Messages as the script data of RTMP and FLV.
 
 use bytes::Bytes;
 use serde_json::Value as Json;
 use weft_proto::media::message::names;
-use weft_proto::media::{MessageContent, MessageFormat, StampedMessage};
+use weft_proto::media::{MessageContent, MessageFormat};
 use weft_proto::rtmp::amf0::{self, Object, Value};
-use weft_proto::rtmp::{Cue, CueContent};
-
-/// Turns a publisher's cue point or text into a message.
-pub fn message_of_cue(Cue { micros, content }: Cue) -> StampedMessage {
-    let content = match content {
-        CueContent::Point(value) => MessageContent::new(names::CUE, MessageFormat::Json, json_of(value).to_string()),
-        CueContent::Text { text, language } => {
-            let plain = MessageContent::new(names::CAPTIONS, MessageFormat::Text, text);
-            // A caption is worth more than its malformed language.
-            Some(MessageContent { language, ..plain.clone() }).filter(|it| it.mistake().is_none()).unwrap_or(plain)
-        }
-    };
-    StampedMessage { content, micros }
-}
 
 /// Returns `onCuePoint` or `onTextData`, if the message has such a form.
 pub fn standard_script(content: &MessageContent) -> Option<Bytes> {
@@ -44,23 +30,7 @@ fn script(handler: &str, argument: Value) -> Bytes {
     amf0::write_all(&[Value::String(handler.to_owned()), argument])
 }
 
-/// The parser has limited the depth.
-fn json_of(value: Value) -> Json {
-    match value {
-        // AMF has only floating-point numbers, and a reader of JSON expects `7` rather than `7.0`.
-        Value::Number(number) | Value::Date(number) if number == number as i64 as f64 => (number as i64).into(),
-        Value::Number(number) | Value::Date(number) => number.into(),
-        Value::Boolean(is_true) => is_true.into(),
-        Value::String(text) | Value::Xml(text) => text.into(),
-        Value::Object(object) | Value::EcmaArray(object) | Value::TypedObject(_, object) => {
-            object.0.into_iter().map(|(name, value)| (name, json_of(value))).collect()
-        }
-        Value::StrictArray(items) => items.into_iter().map(json_of).collect(),
-        Value::Null | Value::Undefined | Value::Reference(_) | Value::Unsupported => Json::Null,
-    }
-}
-
-/// The parser of JSON has limited the depth too.
+/// The parser of JSON has limited the depth.
 fn amf_of(json: Json) -> Value {
     match json {
         Json::Null => Value::Null,
@@ -78,7 +48,10 @@ fn amf_of(json: Json) -> Value {
 
 #[cfg(test)]
 mod tests {
+    use weft_proto::flv::{Cue, CueContent};
+
     use super::*;
+    use crate::ingress::flv::cues::message_of_cue;
 
     #[test]
     fn cue_point_returns_as_it_came() {

@@ -1,6 +1,7 @@
 //! Converts the FLV tags of a publisher or source into units for the fabric, regardless of transport. Performs no I/O.
 
 mod colors;
+pub(crate) mod cues;
 mod parse_errors;
 
 use std::num::NonZeroU8;
@@ -18,10 +19,10 @@ use weft_proto::time::Now;
 
 use self::colors::ColorRegistration;
 pub use self::colors::{ColorMetadata, ColorRegistry};
+use self::cues::message_of_cue;
 pub use self::parse_errors::ParseErrorSummary;
 use self::parse_errors::ParseErrorThrottle;
 use super::change_limit::ChangeLimit;
-use crate::egress::script_data::message_of_cue;
 
 /// The state of a publishing connection.
 pub struct FlvIngress {
