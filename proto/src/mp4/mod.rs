@@ -14,6 +14,7 @@ mod entry;
 mod fragment;
 mod index;
 mod init;
+mod live;
 mod messages;
 mod read;
 mod recorded;
@@ -28,8 +29,11 @@ pub use entry::{carries, display_size, size as frame_size};
 pub use fragment::{HEAD_START_MICROS, TrackRun, fragment, fragment_from, fragment_with_block};
 pub use index::FragmentIndex;
 pub use init::{TrackEntry, init, init_of};
+pub use live::{FrameSpan, FrameTiming};
 pub use messages::{date_box, event_boxes, message_block, message_block_range, read_message_block};
-pub use read::{BoxHeader, Movie, Mp4Demuxer, Mp4Error, Sample, SampleUnpacker};
+pub use read::{
+    BoxHeader, ChunkUnpacker, DecoderConfig, Movie, Mp4Demuxer, Mp4Error, Sample, SampleUnpacker, decoder_description,
+};
 pub use recorded::{SegmentLink, duration_field, segment_header};
 pub use remux::{file_head, fragment_head};
 pub use start_times::with_all_start_times;

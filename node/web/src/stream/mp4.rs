@@ -1,24 +1,15 @@
 //! MP4 with a fragment for each frame.
-//!
-//! A frame is sent before the next one shows how long it lasts, and browsers drop video up to the next keyframe if a
-//! duration is much too short. Each frame is therefore decoded at the previous one's time, and lasts until its own.
 
 use std::rc::Rc;
 
 use bytes::Bytes;
 use weft_cluster::stream::{Delivery, StreamKey};
 use weft_proto::media::{Kind, Payload, Track, TrackId, Unit};
-use weft_proto::mp4::{self, TrackRun};
+use weft_proto::mp4::{self, FrameSpan, FrameTiming, TrackRun};
 use weft_serve::data::{FrameDates, live_event_boxes};
 
 use super::format::{BodyCache, BodyKey, StreamWriter};
 use super::reader::MuxedBatch;
-
-/// A longer step between two frames, in microseconds, is a gap.
-const FRAME_MICROS_MAX: i64 = 2_000_000;
-
-/// The same for a reader that gets only keyframes.
-const KEYFRAME_MICROS_MAX: i64 = 60_000_000;
 
 pub(super) struct Mp4Writer {
     stream: StreamKey,
@@ -27,14 +18,11 @@ pub(super) struct Mp4Writer {
     tracks: Vec<(TrackId, Track)>,
     /// The reader has an initialisation segment with those.
     is_described: bool,
-    /// The decoding time of the last frame of video, since that segment.
-    last_dts: Option<i64>,
+    timing: FrameTiming,
     /// The next fragment must give every track a time.
     dates_all_tracks: bool,
     /// Set if the reader wants the dates of its frames.
     frame_dates: Option<FrameDates>,
-    /// The longest that a frame lasts.
-    frame_micros_max: i64,
 }
 
 impl Mp4Writer {
@@ -51,16 +39,15 @@ impl Mp4Writer {
             bodies,
             tracks,
             is_described: false,
-            last_dts: None,
+            timing: FrameTiming::new(false),
             dates_all_tracks,
             frame_dates,
-            frame_micros_max: FRAME_MICROS_MAX,
         }
     }
 
     /// Lets each frame last until the next, although only keyframes are written.
     pub(super) const fn expect_keyframes(&mut self) {
-        self.frame_micros_max = KEYFRAME_MICROS_MAX;
+        self.timing = FrameTiming::new(true);
     }
 
     /// Does nothing until the parameters of all tracks are known.
@@ -69,7 +56,8 @@ impl Mp4Writer {
         let codecs: Vec<String> = tracks().map(|track| mp4::rfc6381(&track.codec)).collect::<Option<_>>()?;
         out.pieces.push(mp4::init(tracks())?);
         out.media_type.get_or_insert(format!("video/mp4; codecs=\"{}\"", codecs.join(",")));
-        (self.is_described, self.last_dts) = (true, None);
+        self.is_described = true;
+        self.timing.restart();
         Some(())
     }
 
@@ -97,7 +85,7 @@ impl StreamWriter for Mp4Writer {
             return;
         }
         let (rate, is_video) = (track.clock_rate, track.kind() == Kind::Video);
-        if is_video && self.last_dts.is_none() && !entry.unit.random_access {
+        if is_video && !self.timing.has_begun() && !entry.unit.random_access {
             return;
         }
         let (number, pts, own_dts) = (index as u32 + 1, delivery.pts(rate), delivery.dts(rate));
@@ -109,15 +97,12 @@ impl StreamWriter for Mp4Writer {
             let date = dates.date_if_new(delivery, micros);
             out.pieces.extend(date.map(|date| mp4::date_box(&date, entry.position.seq as u32, micros)));
         }
-        let before = if is_video { self.last_dts.replace(own_dts) } else { None };
-        let before = before.filter(|before| (0..=self.frame_micros_max).contains(&rate.to_micros(own_dts - before)));
-        // A first frame needs a decoding time before that of the second, which is its own.
-        let dts = before.unwrap_or_else(|| own_dts - i64::from(is_video));
+        let FrameSpan { dts, next_dts } = self.timing.span(track, own_dts);
         let key = BodyKey { stream: self.stream, position: entry.position, timing: Some((number, dts, pts)) };
         let is_first = std::mem::take(&mut self.dates_all_tracks);
         let mux = || {
             let unit = Unit { dts, pts, ..entry.unit.clone() };
-            let durations = mp4::durations(track, &[&unit], before.map(|_| own_dts));
+            let durations = mp4::durations(track, &[&unit], next_dts);
             let run = TrackRun { number, track, units: &[&unit], durations: &durations };
             let sequence = entry.position.seq as u32;
             if is_first { self.first_fragment(sequence, run) } else { mp4::fragment(sequence, &[run]) }

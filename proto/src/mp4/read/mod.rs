@@ -5,6 +5,7 @@
 //! its only ticks state is the tracks.
 
 mod boxes;
+mod chunks;
 mod entry;
 mod event;
 mod file;
@@ -23,6 +24,7 @@ use crate::media::{StampedMessage, Track, TrackId};
 use crate::time::ClockRate;
 pub use boxes::BoxHeader;
 use boxes::TO_THE_END;
+pub use chunks::{ChunkUnpacker, DecoderConfig, decoder_description};
 pub(super) use entry::{aac_config, pcm_config};
 use event::EventReader;
 pub use fragment::Sample;

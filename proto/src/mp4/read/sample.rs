@@ -19,7 +19,7 @@ pub(super) fn payload(codec: &Codec, length_size: u8, bytes: &[u8]) -> Option<Pa
 }
 
 /// Splits length-prefixed NAL units.
-fn nal_units(mut bytes: Bytes, length_size: usize) -> Option<Payload> {
+pub(super) fn nal_units(mut bytes: Bytes, length_size: usize) -> Option<Payload> {
     let mut builder = PayloadBuilder::default();
     while !bytes.is_empty() {
         let head = bytes.get(..length_size)?;
