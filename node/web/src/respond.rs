@@ -14,13 +14,14 @@ use weft_serve::session::permit::Refusal;
 
 use crate::body::ResponseBody;
 
-pub(crate) type WebResponse = Response<ResponseBody>;
+/// A response of the ports for viewers.
+pub type WebResponse = Response<ResponseBody>;
 
 const NO_CACHE: &str = "no-cache";
 
 /// The reason a request failed.
 #[derive(Debug)]
-pub(crate) struct WebError {
+pub struct WebError {
     pub(crate) status: StatusCode,
     pub(crate) code: ErrorCode,
     pub(crate) message: String,
@@ -32,7 +33,8 @@ pub(crate) struct WebError {
 }
 
 impl WebError {
-    pub(crate) fn new(status: StatusCode, message: impl Display) -> Self {
+    /// An error with the code that its status implies.
+    pub fn new(status: StatusCode, message: impl Display) -> Self {
         let header = (status == StatusCode::SERVICE_UNAVAILABLE).then_some((RETRY_AFTER, "1"));
         let code = ErrorCode::of_status(status);
         Self { status, code, message: message.to_string(), left_out: String::new(), header, is_logged: true }
@@ -46,14 +48,16 @@ impl WebError {
         Self::new(StatusCode::BAD_REQUEST, message)
     }
 
-    pub(crate) fn wrong_method() -> Self {
+    /// The error for a route that only reads.
+    pub fn wrong_method() -> Self {
         Self {
             header: Some((ALLOW, "OPTIONS, GET, HEAD")),
             ..Self::unlogged(StatusCode::METHOD_NOT_ALLOWED, "method not allowed")
         }
     }
 
-    pub(crate) fn response(self) -> Response<Body> {
+    /// The response, with the message as text.
+    pub fn response(self) -> Response<Body> {
         let headers = [(CONTENT_TYPE, "text/plain; charset=utf-8"), (CACHE_CONTROL, NO_CACHE)];
         let mut response = empty(self.status, headers.into_iter().chain(self.header));
         self.code.add_header(response.headers_mut());
@@ -89,11 +93,13 @@ pub(crate) fn empty(status: StatusCode, headers: impl IntoIterator<Item = (Heade
     response
 }
 
-pub(crate) fn ok(content_type: &'static str, body: Body) -> WebResponse {
+/// A response that must not be cached.
+pub fn ok(content_type: &'static str, body: Body) -> WebResponse {
     empty(StatusCode::OK, [(CONTENT_TYPE, content_type), (CACHE_CONTROL, NO_CACHE)]).map(|_| ResponseBody::Live(body))
 }
 
-pub(crate) fn redirect(to: &str) -> Result<WebResponse, WebError> {
+/// A temporary redirect.
+pub fn redirect(to: &str) -> Result<WebResponse, WebError> {
     let mut response = empty(StatusCode::TEMPORARY_REDIRECT, [(CACHE_CONTROL, NO_CACHE)]);
     response.headers_mut().insert(LOCATION, HeaderValue::from_bytes(to.as_bytes()).map_err(WebError::bad_request)?);
     Ok(response)

@@ -63,7 +63,7 @@ impl AuthError {
 }
 
 /// The value of `Access-Control-Allow-Origin`: `*` if all origins are allowed, or else the origin if it is allowed.
-pub(crate) fn allow_origin(allowed: &[String], origin: Option<&HeaderValue>) -> Option<HeaderValue> {
+pub fn allow_origin(allowed: &[String], origin: Option<&HeaderValue>) -> Option<HeaderValue> {
     if allowed.iter().any(|pattern| pattern == "*") {
         return Some(HeaderValue::from_static("*"));
     }

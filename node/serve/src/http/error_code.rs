@@ -86,11 +86,14 @@ impl ErrorCode {
         }
     }
 
+    /// Its name for clients.
+    pub fn name(self) -> String {
+        serde_json::json!(self).as_str().unwrap_or_default().to_owned()
+    }
+
     /// Adds the code to a response whose body is plain text, and lets pages of other origins read it.
     pub fn add_header(self, headers: &mut HeaderMap) {
-        if let Ok(serde_json::Value::String(name)) = serde_json::to_value(self)
-            && let Ok(value) = HeaderValue::from_str(&name)
-        {
+        if let Ok(value) = HeaderValue::from_str(&self.name()) {
             headers.insert(ERROR_CODE, value);
             headers.insert(ACCESS_CONTROL_EXPOSE_HEADERS, HeaderValue::from_static("Weft-Error, Weft-Left-Out"));
         }

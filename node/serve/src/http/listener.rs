@@ -26,7 +26,7 @@ use weft_cluster::task::spawn_local;
 use weft_cluster::trace;
 
 use super::arrival::LocalAddress;
-use super::plain_request::redirect_unless_tls;
+use super::plain_request::{is_plain, redirect_unless_tls};
 use super::write_timeout::WriteTimeout;
 use crate::io::worker::accept::{self, ListenSocket};
 use crate::io::worker::admission::{Admission, AdmissionGuard, LoginStage, PortAudience};
@@ -39,6 +39,9 @@ pub trait HttpHandler: 'static {
 
     /// Decides the limits of the server's port.
     const AUDIENCE: PortAudience = PortAudience::Public;
+
+    /// Whether it also gets the plain requests on its HTTPS port, which are otherwise redirected.
+    const TAKES_PLAIN_REQUESTS: bool = false;
 
     /// The response body type.
     type Body: http_body::Body<Data: Send, Error: Into<Box<dyn std::error::Error + Send + Sync>>> + 'static;
@@ -150,7 +153,7 @@ async fn serve<S: HttpHandler>(
     mut admitted: AdmissionGuard,
 ) {
     // Boxed so that the futures of plain connections do not reserve space for TLS state.
-    if options.tls.is_some() {
+    if options.tls.is_some() && !(S::TAKES_PLAIN_REQUESTS && Box::pin(begins_plain(&stream)).await) {
         return Box::pin(serve_encrypted(handler, &options, stream, peer, admitted)).await;
     }
     let Some(local) = local_address(&stream) else { return };
@@ -159,6 +162,10 @@ async fn serve<S: HttpHandler>(
     let stream = WriteTimeout::new(stream, options.write_timeout);
     let connection = HttpConnection::new(handler, peer, local, false, admitted);
     run(pin!(serve_http1(stream, connection.clone())), &connection, deadline).await;
+}
+
+async fn begins_plain(stream: &TcpStream) -> bool {
+    timeout(HANDSHAKE_TIMEOUT, is_plain(stream)).await == Ok(Some(true))
 }
 
 async fn serve_encrypted<S: HttpHandler>(

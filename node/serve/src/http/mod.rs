@@ -24,6 +24,7 @@ pub use arrival::{Arrival, Exposure};
 pub use body::Body;
 pub use error_code::{ErrorCode, add_left_out};
 pub use listener::{HttpHandler, HttpOptions, UpgradedConnection, accept, accept_local};
+pub use plain_request::redirect as redirect_to_https;
 pub use playback::{PagePlayback, PageRequest, PlaybackLink};
 pub use player::{PlayerLink, PlayerProtocol, needs_login};
 pub use probes::{HealthProbe, HealthProbes};

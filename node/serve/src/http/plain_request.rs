@@ -15,12 +15,16 @@ use tokio::net::TcpStream;
 
 use crate::limits::HTTP_HEAD_BYTES_MAX;
 
-/// Peeks at the first byte. If it starts an HTTP method rather than a TLS record, serves one redirect and returns
-/// `None`. The caller sets the deadline.
-pub(super) async fn redirect_unless_tls(stream: TcpStream) -> Option<TcpStream> {
+/// Peeks whether the first byte starts an HTTP method rather than a TLS record. The caller sets the deadline.
+pub(super) async fn is_plain(stream: &TcpStream) -> Option<bool> {
     let mut first = [0];
     stream.peek(&mut first).await.ok()?;
-    if !first[0].is_ascii_uppercase() {
+    Some(first[0].is_ascii_uppercase())
+}
+
+/// Serves one redirect to a plain request, and then returns `None`. The caller sets the deadline.
+pub(super) async fn redirect_unless_tls(stream: TcpStream) -> Option<TcpStream> {
+    if !is_plain(&stream).await? {
         return Some(stream);
     }
     let mut builder = http1::Builder::new();
@@ -30,7 +34,8 @@ pub(super) async fn redirect_unless_tls(stream: TcpStream) -> Option<TcpStream> 
     None
 }
 
-async fn redirect(request: Request<Incoming>) -> Result<Response, Infallible> {
+/// Redirects a plain request to its URL under `https`.
+pub async fn redirect(request: Request<Incoming>) -> Result<Response, Infallible> {
     const TEXT: &str = "This port requires HTTPS: use https:// in the URL.\n";
     let location = location(&request);
     // Closing with unread input resets the connection, which may lose the response.

@@ -156,6 +156,11 @@ impl Listeners {
         Some(port)
     }
 
+    /// Takes a UDP socket for a library that runs it. An earlier configuration may have given out the same one.
+    pub fn take_udp(&mut self, key: &str) -> Option<UdpSocket> {
+        self.take(key).map(|taken| taken.socket.into())
+    }
+
     fn take_tcp(&mut self, key: &str) -> Option<(Listener, ListenSocket)> {
         let WorkerSocket { declared, socket, bound } = self.take(key)?;
         let generation = self.generation.clone();

@@ -7,6 +7,7 @@
 pub(crate) mod audio;
 mod catalog;
 pub mod choose;
+mod codecs;
 mod hint;
 mod keyframes;
 mod replay;
@@ -16,6 +17,7 @@ mod viewer;
 
 pub use self::audio::offered_languages;
 pub use self::catalog::{Catalog, ReadTarget, RenditionState, VideoCost};
+pub use self::codecs::{NamedCodecs, codec_name};
 pub use self::hint::{TRANSCODE_HINT, hint_if_without_video, with_transcode_hint};
 pub use self::keyframes::asks_for_keyframes;
 pub use self::replay::{LiveAccess, ReplayFeed, keeps_video, replay_tracks};

@@ -12,15 +12,14 @@ use weft_media::egress::worker_cache::{EgressId, WorkerCache};
 use weft_proto::hls::Variant;
 use weft_proto::id::Position;
 use weft_proto::media::{Codec, Kind, Track, TrackId, Tracks};
-use weft_proto::query::parameter;
 use weft_proto::rtmp::tag::codec_support;
 use weft_proto::{opaque, ts};
 use weft_serve::data::{DataForms, FrameDates};
 use weft_serve::http::ErrorCode;
 use weft_serve::pull::labels;
 use weft_serve::session::registry::SessionRecord;
-use weft_serve::view::asks_for_keyframes;
-use weft_serve::view::choose::{CodecSupport, is_common_h264};
+use weft_serve::view::choose::CodecSupport;
+use weft_serve::view::{NamedCodecs, asks_for_keyframes, codec_name};
 use weft_serve::view::{hint_if_without_video, with_transcode_hint};
 
 use super::flv::FlvWriter;
@@ -29,9 +28,6 @@ use super::mp4::Mp4Writer;
 use super::reader::MuxedBatch;
 use crate::port::WebPort;
 use crate::respond::WebError;
-
-/// The names in `?codecs=`.
-const CODEC_NAMES: &str = "h264, h265, av1, vp9, aac, mp3, opus, flac, ac3";
 
 /// The rate of a new MP4 reader's first group, in bytes per second. Some players buffer only 2 MB while they append.
 const MP4_BURST_RATE: u32 = 8_000_000;
@@ -68,7 +64,7 @@ pub(super) struct TrackChoice<'a> {
     format: Container,
     query: &'a str,
     /// From `?codecs=`.
-    named: Option<Vec<&'a str>>,
+    named: Option<NamedCodecs>,
 }
 
 /// The latest muxed units of a worker, for as long as it has a reader.
@@ -139,37 +135,16 @@ impl Container {
     }
 }
 
-const fn codec_name(codec: &Codec) -> Option<&'static str> {
-    Some(match codec {
-        Codec::H264(_) => "h264",
-        Codec::H265(_) => "h265",
-        Codec::Av1(_) => "av1",
-        Codec::Vp9(_) => "vp9",
-        Codec::Aac(_) => "aac",
-        Codec::MpegAudio(_) => "mp3",
-        Codec::Opus(_) => "opus",
-        Codec::Flac(_) => "flac",
-        Codec::Ac3(_) => "ac3",
-        _ => return None,
-    })
-}
-
 impl<'a> TrackChoice<'a> {
     pub(super) fn new(format: Container, query: &'a str) -> Result<Self, WebError> {
-        let names = |list: &'a str| list.split(',').flat_map(|part| part.split("%2C")).collect::<Vec<_>>();
-        let named = parameter(query, "codecs").map(names);
-        if !named.iter().flatten().all(|name| CODEC_NAMES.split(", ").any(|known| known == *name)) {
-            return Err(WebError::bad_request(format!("`codecs` must be a list of {CODEC_NAMES}")));
-        }
-        Ok(Self { format, query, named })
+        Ok(Self { format, query, named: NamedCodecs::of_query(query)? })
     }
 
     pub(super) fn support(&self, Track { codec, .. }: &Track) -> CodecSupport {
         let name = codec_name(codec).unwrap_or_default();
         match &self.named {
             _ if !self.format.carries(codec) => CodecSupport::No,
-            Some(named) if !named.contains(&name) => CodecSupport::No,
-            Some(_) if name == "h264" && !is_common_h264(codec) => CodecSupport::Doubtful,
+            Some(named) => named.support(codec),
             // Some players of FLV know H.265, and few know any further codec.
             None if self.format == Container::Flv => match name {
                 "h264" | "aac" | "mp3" => CodecSupport::Yes,

@@ -15,10 +15,18 @@ const ATTEMPT_DELAY: Duration = Duration::from_millis(250);
 /// Connects to the first address of `host` that answers, and disables Nagle's algorithm. An IPv6 literal may be in brackets.
 /// The caller sets the deadline.
 pub async fn dial(host: &str, port: u16) -> io::Result<TcpStream> {
-    let addresses = lookup_host((host.trim_matches(['[', ']']), port)).await?;
-    let stream = race(alternate_families(addresses.collect()), TcpStream::connect).await.map_err(with_hint)?;
+    let stream = race_addresses(host, port, TcpStream::connect).await?;
     stream.set_nodelay(true)?;
     Ok(stream)
+}
+
+/// Like [`dial`], for any kind of connection.
+pub async fn race_addresses<T, F>(host: &str, port: u16, connect: impl Fn(SocketAddr) -> F) -> io::Result<T>
+where
+    F: Future<Output = io::Result<T>>,
+{
+    let addresses = lookup_host((host.trim_matches(['[', ']']), port)).await?;
+    race(alternate_families(addresses.collect()), connect).await.map_err(with_hint)
 }
 
 fn with_hint(error: io::Error) -> io::Error {

@@ -6,7 +6,7 @@ mod http;
 pub(crate) mod http_connection;
 pub mod tls;
 
-pub use self::dial::dial;
+pub use self::dial::{dial, race_addresses};
 pub use self::http::{HttpClient, HttpClientError};
 pub use self::http_connection::AGENT;
 pub use self::tls::Trust;

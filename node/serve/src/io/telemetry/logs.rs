@@ -129,6 +129,8 @@ fn targets(level: LogLevel) -> Targets {
     };
     // Raft warns about every message to a node that is down, and the cluster crate already logs what matters.
     let targets = Targets::new().with_target("weft", ours).with_target("openraft", LevelFilter::ERROR);
+    // The libraries of MoQ warn about every client that leaves, and quote its URL. Its session logs why it has ended.
+    let targets = targets.with_target("moq_", LevelFilter::OFF).with_target("web_transport", LevelFilter::OFF);
     // OpenTelemetry quotes the collector's URL and headers. `traces` logs its failures without those.
     targets.with_target("opentelemetry", LevelFilter::OFF).with_default(libraries)
 }
