@@ -84,6 +84,7 @@ codes! {
     StateUnusable = "stateUnusable", Warning, Local, 0, "File of the data folder unusable";
     CertificateInvalid = "certificateInvalid", Error, Local, 0, "Certificate not valid";
     CertificateExpiring = "certificateExpiring", Warning, Local, 0, "Certificate expiring";
+    PortTaken = "portTaken", Warning, Local, 0, "Port taken";
     ClockWrong = "clockWrong", Warning, Local, 4, "Clock differs";
 
     NodeDown = "nodeDown", Error, Shared, 3, "Node down";

@@ -171,6 +171,7 @@ struct Node {
     failed_reload: Option<reload::FailedReload>,
     /// Why the latest reload has changed nothing.
     reload_failure: problems::SharedFindings,
+    taken_ports: problems::SharedFindings,
     levels: LogLevels,
     fabric: Fabric,
     policy: Arc<ConfigPolicy>,

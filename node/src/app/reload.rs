@@ -200,6 +200,7 @@ impl Node {
         for (server, prepared) in self.servers.iter_mut().zip(prepared.servers) {
             server.commit(prepared, &self.pool);
         }
+        self.taken_ports.set(super::problems::machine::taken_ports(&self.servers, config, self.fabric.node()));
         self.metrics.commit(config, prepared.metrics);
         self.playback.commit(config, prepared.playback);
         self.control.change(config, prepared.api);

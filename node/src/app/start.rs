@@ -96,6 +96,7 @@ impl Node {
             configuration: admin.configuration,
             edit_requests: admin.edit_requests,
             reload_failure: admin.reload_failure,
+            taken_ports: admin.taken_ports,
             control,
             levels,
             delayed_reload: None,

@@ -126,6 +126,11 @@ impl ProtocolSection {
         self.keys.first().is_some_and(|switch| keys.bool(switch.name))
     }
 
+    /// Whether the user has switched the server on, rather than its default.
+    pub fn is_requested(&self, keys: &KeySet) -> bool {
+        self.keys.first().is_some_and(|switch| keys.is_set(switch.name)) && self.is_enabled(keys)
+    }
+
     /// The server's resources, without listeners if it is off and without a certificate if none is encrypted.
     pub fn declaration(&self, keys: &KeySet) -> Declaration {
         let mut declared = (self.declare)(keys);

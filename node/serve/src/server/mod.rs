@@ -29,7 +29,7 @@ use weft_config::value::Address;
 pub use self::listeners::{Generation, Listeners};
 pub use self::managed::{ChallengeResponse, ManagedCertificate};
 pub use self::running::{PreparedServer, Protocol, RunningServer};
-pub use self::sockets::{Sockets, resolve};
+pub use self::sockets::{Sockets, TakenPort, resolve};
 pub use self::threaded::{ThreadedHandler, ThreadedServer};
 pub use self::tls::{ServedCertificates, check_certificate};
 use crate::camera::{DeviceReport, DiscoveredCamera};

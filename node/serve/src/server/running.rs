@@ -7,7 +7,7 @@ use weft_cluster::membership::Cluster;
 use weft_config::Config;
 use weft_config::section::{ProtocolSection, SourceKind};
 
-use super::{Generation, ProtocolClient, ProtocolServer, ServerError, Sockets};
+use super::{Generation, ProtocolClient, ProtocolServer, ServerError, Sockets, TakenPort};
 use crate::forward::ForwardClient;
 use crate::io::worker::WorkerPool;
 use crate::session::Services;
@@ -87,6 +87,11 @@ impl RunningServer {
         commit();
         let generation = self.server.clone().listen(&mut sockets, pool);
         (self.sockets, self._generation) = (sockets, generation);
+    }
+
+    /// The ports that the server lacks, although the user has switched it on.
+    pub fn taken_ports(&self, config: &Config) -> &[TakenPort] {
+        if self.section.is_requested(&config.protocol_keys) { self.sockets.taken() } else { &[] }
     }
 
     /// The collections that the server exposes in the API.

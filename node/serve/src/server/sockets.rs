@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf, absolute};
 use std::sync::Arc;
 use std::time::Duration;
 
+use rustls::ServerConfig;
 use socket2::Socket;
 use tracing::{info, warn};
 use weft_base::sys::local_socket::LocalListener;
@@ -27,10 +28,20 @@ pub struct Sockets {
     bound: Vec<BoundListener>,
     /// The Unix socket, with its absolute path.
     local: Option<(PathBuf, Arc<LocalListener>)>,
+    taken: Vec<TakenPort>,
     certificate: Option<Certificate>,
     served: Arc<ServedCertificates>,
     trusted_proxies: Arc<ProxyRules>,
     write_timeout: Duration,
+}
+
+/// An optional listener that is off.
+#[derive(Clone, Debug)]
+pub struct TakenPort {
+    /// The listener.
+    pub declared: Listener,
+    /// Says who has its port.
+    pub holder: String,
 }
 
 /// One address with a socket for each worker.
@@ -54,11 +65,18 @@ impl Sockets {
         let files = declared.certificate.as_ref().filter(|files| !config.is_replaced_by_acme(files));
         let certificate =
             encrypted.map(|listener| Certificate::load(listener, files, config, &self.served)).transpose()?;
-        let bound =
-            declared.listeners.into_iter().filter_map(|listener| self.open(listener, config, workers).transpose());
+        let mut bound = Vec::new();
+        let mut taken = Vec::new();
+        for listener in declared.listeners {
+            match self.open(listener, config, workers)? {
+                Ok(open) => bound.push(open),
+                Err(port) => taken.push(port),
+            }
+        }
         let trusted_proxies = declared.trusted_proxies.map(ProxyRules::new).unwrap_or_default().into();
         Ok(Self {
-            bound: bound.collect::<Result<_, _>>()?,
+            bound,
+            taken,
             local: declared.socket_file.map(|file| self.keep_or_bind_local(&file)).transpose()?,
             certificate,
             served: self.served.clone(),
@@ -80,6 +98,16 @@ impl Sockets {
     /// The Unix socket and its file, if the server has one.
     pub fn local_socket(&self) -> Option<(&Path, &Arc<LocalListener>)> {
         self.local.as_ref().map(|(file, listener)| (file.as_path(), listener))
+    }
+
+    /// The optional listeners whose port is taken.
+    pub fn taken(&self) -> &[TakenPort] {
+        &self.taken
+    }
+
+    /// The TLS settings with the server's certificate, if it declares an encrypted listener.
+    pub fn tls_config(&self) -> Option<Arc<ServerConfig>> {
+        self.certificate.as_ref().map(|certificate| certificate.acceptor().config().clone())
     }
 
     /// The proxies trusted to report the client's address.
@@ -113,22 +141,27 @@ impl Sockets {
         same_key.min_by_key(|bound| bound.declared.address.port != next.address.port)
     }
 
-    /// Returns `None`, with a warning, for an optional listener whose port is taken.
-    fn open(&self, declared: Listener, config: &Config, workers: usize) -> Result<Option<BoundListener>, ServerError> {
+    /// The inner error is for an optional listener, and has been logged.
+    fn open(
+        &self,
+        declared: Listener,
+        config: &Config,
+        workers: usize,
+    ) -> Result<Result<BoundListener, TakenPort>, ServerError> {
         let Listener { key, name, is_optional, .. } = declared;
         if !is_optional {
-            return self.keep_or_bind(declared, config, workers).map(Some);
+            return self.keep_or_bind(declared, config, workers).map(Ok);
         }
         // The node's other listeners may not be bound yet, but they have priority.
         let holder = match config.listeners().iter().find(|other| declared.clashes_with(other)) {
             Some(other) => format!("`{}` uses port {}", other.key, other.address.port),
-            None => match self.keep_or_bind(declared, config, workers) {
+            None => match self.keep_or_bind(declared.clone(), config, workers) {
                 Err(ServerError::Bind(BindError::Taken { holder, .. })) => holder,
-                bound => return bound.map(Some),
+                bound => return bound.map(Ok),
             },
         };
-        warn!("{name} is off because its default port is taken: {holder}; set `{key}` to a free port");
-        Ok(None)
+        warn!("{name} is off because its port is taken: {holder}; set `{key}` to a free port");
+        Ok(Err(TakenPort { declared, holder }))
     }
 
     fn keep_or_bind_local(&self, file: &Path) -> Result<(PathBuf, Arc<LocalListener>), ServerError> {

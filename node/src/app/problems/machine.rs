@@ -14,7 +14,7 @@ use weft_cluster::limits::DISK_HUNG_AFTER;
 use weft_cluster::task::{spawn_blocking, spawn_local};
 use weft_cluster::{DiskCondition, Storage};
 use weft_config::{Config, Mode};
-use weft_serve::server::ServedCertificates;
+use weft_serve::server::{RunningServer, ServedCertificates, TakenPort};
 
 use super::SharedFindings;
 use crate::app::certificates::{self, Validity};
@@ -48,6 +48,16 @@ pub(super) fn state_files(folder: &DataFolder) -> impl Iterator<Item = ProblemFi
     folder.faults().into_iter().map(|StateFault { path, cause, remedy, .. }| {
         ProblemFinding::new(ProblemCode::StateUnusable, SubjectKind::File, path.display().to_string(), cause, remedy)
     })
+}
+
+/// Lists the ports that servers lack.
+pub(in crate::app) fn taken_ports(servers: &[RunningServer], config: &Config, node: &str) -> Vec<ProblemFinding> {
+    let finding = |TakenPort { declared, holder }: &TakenPort| {
+        let cause = format!("{} is off on {node}: {holder}", declared.name);
+        let remedy = format!("set `{}` to a free port, or stop that program and restart the node", declared.key);
+        ProblemFinding::new(ProblemCode::PortTaken, SubjectKind::Setting, declared.key, cause, remedy)
+    };
+    servers.iter().flat_map(|server| server.taken_ports(config)).map(finding).collect()
 }
 
 /// Spawns the work that touches the disk on this thread. It is apart from the other checks, because it can hang.

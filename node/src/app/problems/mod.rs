@@ -7,7 +7,7 @@
 //! | `dark_paths` | The paths that wait for an absent member |
 //! | `voters` | How many more voters the cluster can lose |
 //! | `unconnected` | How the address of an absent member responds |
-//! | `machine` | The data folder's disk and files, and certificates |
+//! | `machine` | The data folder's disk and files, ports, and certificates |
 //! | `load` | Viewers that are turned away, or skip frames because of this node |
 //! | `settings`, `access` | The configuration and its file; whom it admits |
 //! | `file_access`, `file_edits`, `file_history` | The users of that file; its overridden edits; its return to an earlier state |
@@ -109,6 +109,8 @@ pub(super) struct CheckedParts {
     pub(super) certificates: Arc<weft_serve::server::ServedCertificates>,
     /// Set by each reload.
     pub(super) reload: SharedFindings,
+    /// Set at the start and by each reload.
+    pub(super) ports: SharedFindings,
     /// The sources that lack their standby.
     pub(super) standbys: SharedFindings,
 }
@@ -208,6 +210,7 @@ impl Checker {
         findings.extend(self.peers.get());
         findings.extend(self.parts.bootstrap.notice().map(|notice| peers::describe_notice(node, notice)));
         findings.extend(self.parts.reload.get());
+        findings.extend(self.parts.ports.get());
         findings.extend(self.parts.standbys.get());
         findings.extend(self.load.check(services, Instant::now()));
         findings.extend(access::refused_networks(&self.parts.auth.refused_networks()));

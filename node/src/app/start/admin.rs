@@ -31,6 +31,7 @@ pub(super) struct AdminParts {
     pub(super) configuration: Arc<ConfigManager>,
     pub(super) edit_requests: mpsc::Receiver<LocalEditRequest>,
     pub(super) reload_failure: SharedFindings,
+    pub(super) taken_ports: SharedFindings,
     board: Arc<ProblemBoard>,
     node_api: Arc<NodeApi>,
 }
@@ -69,7 +70,13 @@ impl AdminParts {
         );
 
         let reload_failure = SharedFindings::default();
-        let admin = Self { metrics, acme, configuration, edit_requests, reload_failure, board, node_api };
+        let taken_ports = SharedFindings::default();
+        taken_ports.set(problems::machine::taken_ports(
+            &media.servers,
+            &shared.effective.config,
+            shared.services.fabric.node(),
+        ));
+        let admin = Self { metrics, acme, configuration, edit_requests, reload_failure, taken_ports, board, node_api };
         admin.start_checks(shared, joined, media);
         admin
     }
@@ -124,6 +131,7 @@ impl AdminParts {
             problems: media.problems.clone(),
             certificates,
             reload: self.reload_failure.clone(),
+            ports: self.taken_ports.clone(),
             standbys,
             bootstrap: joined.progress.clone(),
         });

@@ -99,7 +99,7 @@ fn taken_default_port_is_only_a_warning() {
     let without_address = |ports: &weft_tests::server::Ports| {
         ports.configuration("").replace(&format!("srtAddress: 127.0.0.1:{}\n", ports.srt), "")
     };
-    Server::configured(without_address).wait_log(&["WAR", "SRT is off because its default port is taken"]);
+    Server::configured(without_address).wait_log(&["WAR", "SRT is off because its port is taken"]);
 
     let (folder, ports) = (tempfile::tempdir().unwrap(), weft_tests::server::Ports::free());
     let _holder = UdpSocket::bind(("127.0.0.1", ports.srt)).unwrap();

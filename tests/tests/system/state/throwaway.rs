@@ -64,7 +64,7 @@ fn default_api_gives_up_its_port() {
             assert_eq!(start(asked).wait(30).code(), Some(3), "{asked}");
         }
         let mut node = start("logLevel: info");
-        node.wait_output("the warning", 30, |log| log.contains("API is off because its default port is taken"));
+        node.wait_output("the warning", 30, |log| log.contains("API is off because its port is taken"));
         wait::until("the RTSP port", 30, || TcpStream::connect("127.0.0.1:8554").ok());
         node.wait_output("the start", 30, |log| log.contains("RTSP listening"));
         node.assert_running();
