@@ -416,21 +416,21 @@ srtDefaultAction: read
 ###############################################
 # MoQ
 
-# The Media over QUIC server. (not yet)
-moq: yes
-# Web pages, over TCP. (not yet)
+# The server for Media over QUIC. The node runs without any of its ports that is taken.
+moq: no
+# The pages, over HTTPS.
 moqHTTP2Address: :8892
-# WebTransport, over UDP. (not yet)
+# WebTransport, over UDP.
 moqHTTP3Address: :8892
-# Native QUIC, over UDP. (not yet)
+# Native QUIC, over UDP.
 moqQUICAddress: :8893
-# File with the private key. (not yet)
+# File with the private key.
 moqServerKey: auto.key
-# File with the certificate. (not yet)
+# File with the certificate. With the default, the node uses ACME's, or makes one that pages can pin.
 moqServerCert: auto.crt
-# Allowed origins (CORS). (not yet)
+# Allowed origins of pages.
 moqAllowOrigins: ['*']
-# Proxies trusted to report the client's address. (not yet)
+# Proxies of the pages that are trusted to report the client's address.
 moqTrustedProxies: []
 
 ###############################################
@@ -635,6 +635,12 @@ pathDefaults:
   srtIdleTimeout: 0s
 
   ###############################################
+  # MoQ
+
+  # The transport of a `moqt://` source.
+  moqTransport: quic
+
+  ###############################################
   # RTP sources
 
   # The SDP of a plain RTP source.
@@ -729,8 +735,6 @@ pathDefaults:
   ###############################################
   # Particular sources
 
-  # How to pull MoQ. (not yet)
-  moqTransport: quic
   # Where readers are sent when `source` is `redirect`: `/path` or a URL.
   sourceRedirect: ''
 

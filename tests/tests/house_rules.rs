@@ -17,7 +17,7 @@ const LAYERS: &[&str] = &[
     "media",
     "serve",
     "web onvif",
-    "rtsp rtmp hls webrtc srt socket-source rpi-camera recording",
+    "rtsp rtmp hls webrtc srt moq socket-source rpi-camera recording",
     "admin",
     "node",
     "chaos",

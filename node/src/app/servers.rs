@@ -10,6 +10,8 @@ pub(super) static PROTOCOLS: &[Protocol] = &[
     Protocol::of::<weft_hls::HlsServer>(),
     Protocol::of::<weft_webrtc::WebrtcServer>(),
     Protocol::of::<weft_srt::SrtServer>(),
+    #[cfg(feature = "moq")]
+    Protocol::of::<weft_moq::MoqServer>(),
     Protocol::of::<weft_socket_source::MpegtsSource>(),
     Protocol::of::<weft_socket_source::RtpSource>(),
     Protocol::of::<weft_rpi_camera::CameraSource>(),

@@ -22,6 +22,9 @@ use crate::{camera, data, playback};
 /// The routes that the API's port passes on for `<weft-player>`.
 pub static PLAYER: PlayerProtocol = PlayerProtocol { accepts: |path| WebRoute::of_media(path).is_some() };
 
+/// Ends the URL at which the player learns how to reach the MoQ server.
+pub const WEBTRANSPORT_FILE: &str = "/moq.json";
+
 /// The target of a request. Names that are strings are validated with the permit.
 #[derive(Debug, PartialEq, Eq)]
 pub enum WebRoute {
@@ -39,6 +42,8 @@ pub enum WebRoute {
     Rewind(Uri),
     /// WHEP, or the WHIP of talk, for the WebRTC server.
     PeerConnection,
+    /// `/PATH/moq.json`, for the MoQ server.
+    WebTransportAddress,
     /// `/weft-player.js`.
     Script,
     /// `/weft-player.d.ts`.
@@ -55,6 +60,7 @@ impl WebRoute {
         match Self::of_media(path) {
             Some(route) => Some(route),
             None if is_peer_connection => Some(Self::PeerConnection),
+            None if path.ends_with(WEBTRANSPORT_FILE) => Some(Self::WebTransportAddress),
             None if path.strip_prefix('/') == Some(PLAYER_SCRIPT) => Some(Self::Script),
             None if path == "/weft-player.d.ts" => Some(Self::Declarations),
             None => {
@@ -106,14 +112,16 @@ impl WebPort {
                 head.uri = target;
                 return services.playback.answer(PageRequest { head, arrival }).await.map(ResponseBody::Streamed);
             }
-            WebRoute::PeerConnection => match services.player.pass(request, arrival).await {
-                Some(response) => return response.map(ResponseBody::Streamed),
-                None if head.preflight => Ok(preflight()),
-                None => Err(WebError {
-                    code: ErrorCode::ProtocolOff,
-                    ..WebError::unlogged(StatusCode::NOT_FOUND, PROTOCOL_OFF)
-                }),
-            },
+            WebRoute::PeerConnection | WebRoute::WebTransportAddress => {
+                match services.player.pass(request, arrival).await {
+                    Some(response) => return response.map(ResponseBody::Streamed),
+                    None if head.preflight => Ok(preflight()),
+                    None => Err(WebError {
+                        code: ErrorCode::ProtocolOff,
+                        ..WebError::unlogged(StatusCode::NOT_FOUND, PROTOCOL_OFF)
+                    }),
+                }
+            }
             _ if head.preflight => Ok(preflight()),
             WebRoute::Camera(path, verb) => camera::control(services, &head, &path, &verb).await,
             WebRoute::Data(path) => data::post(services, &head, &path, request.into_body()).await,

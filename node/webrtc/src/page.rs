@@ -23,7 +23,7 @@ pub(super) fn reader() -> HttpResponse {
 
 /// Publishes to a path.
 pub(super) fn publisher() -> HttpResponse {
-    answer(assets::publisher_page())
+    answer(assets::publisher_page("publisher.js"))
 }
 
 fn script(name: &'static str) -> HttpResponse {

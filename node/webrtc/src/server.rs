@@ -222,7 +222,7 @@ impl HttpHandler for LocalServer {
         let is_served = |route: &WebRoute| match route {
             // The page falls back to a WebSocket. Any other request for such a URL is for the page of a path.
             WebRoute::Stream(..) => request.headers().contains_key(UPGRADE),
-            WebRoute::Rewind(_) => true,
+            WebRoute::Rewind(_) | WebRoute::WebTransportAddress => true,
             _ => false,
         };
         match WebRoute::of(request.method(), request.uri()) {

@@ -16,14 +16,14 @@ use weft_recording::archive::Gathered;
 use weft_serve::audit::AuditAct;
 use weft_serve::session::registry::CollectionKind;
 
-use super::aggregate::{Aggregator, MergedPage, MissingNodes, PathSelection};
+use super::aggregate::{Aggregator, MissingNodes, PathSelection};
 use super::config::RequestUser;
 use super::list::{PageQuery, is_set};
 use super::openapi::{Operation, Routes, Schema, get, post};
 use super::rows::PATHS;
 use super::shapes::{PathBody, Timestamp};
 use super::source::{ApiError, ApiSource};
-use super::{ConfigSource, OK, OkBody, RouterOptions, audit, paths, recordings};
+use super::{OK, OkBody, RouterOptions, audit, paths, recordings};
 
 type AggregatorState = State<Aggregator>;
 type ApiResult = Result<Response, ApiError>;
@@ -43,9 +43,6 @@ pub(super) fn routes(source: Arc<dyn ApiSource>, access: &RouterOptions) -> Rout
         .route(get("/v3/info", "Version and start time").returns(Schema::of::<InfoBody>()), info)
         .merge(paths::routes());
     first.router = first.router.route("/v3/paths/get/", axum::routing::get(no_name));
-    for path in ["/v3/moqsessions/list", "/v3/moq/sessions/list"] {
-        first.router = first.router.route(path, axum::routing::get(list_moq).with_state(access.config.clone()));
-    }
     let recording = access.recordings.clone();
     let paths = list_operation(PATHS).searchable().query(
         "includeRecordings",
@@ -111,14 +108,6 @@ async fn info(State(aggregator): AggregatorState) -> Json<InfoBody> {
     let matched =
         info.matched_release.map(|release| format!("{release}+weft.{}", info.version.trim_start_matches('v')));
     Json(InfoBody { version: matched.unwrap_or(info.version), started: info.started })
-}
-
-/// Weft lacks MoQ, but tools poll the lists of all protocols that the configuration shows as enabled.
-async fn list_moq(State(config): State<Option<Arc<dyn ConfigSource>>>, Query(query): Query<PageQuery>) -> ApiResult {
-    if config.is_none_or(|config| config.in_force().shown_global().get("moq") != Some(&true.into())) {
-        return Err(ApiError::NotFound("MoQ is off".into()));
-    }
-    Ok(Json(query.window()?.page(MergedPage::default())).into_response())
 }
 
 async fn encoder(State(aggregator): AggregatorState) -> Json<EncoderStatus> {

@@ -42,8 +42,11 @@ pub(super) const GROUPS: &[SeriesGroup] = &[
     group("webrtc_sessions", SESSION, &[BYTES, PACKETS, &[DISCARDED]]),
     group("srt_conns", SESSION, &[LINK, &[DISCARDED]]),
     group(FORWARDS, &["id", "path", "protocol", "state"], &[&[Figure { suffixes: "outbound_bytes", ..SENT }]]),
-    // Weft lacks this protocol. The series match an idle MediaMTX, so that sums over all protocols have a result.
-    group("moq_sessions", SESSION, &[&[figure("inbound_bytes outbound_bytes", NOT_SERVED, Counter(|_| 0))]]),
+    group(
+        "moq_sessions",
+        SESSION,
+        &[&[Figure { suffixes: "inbound_bytes", ..RECEIVED }, Figure { suffixes: "outbound_bytes", ..SENT }]],
+    ),
 ];
 
 pub(super) const FORWARDS: &str = "forward_dests";
@@ -57,8 +60,9 @@ const SENT: Figure = figure("outbound_bytes bytes_sent", "Bytes sent.", Counter(
 const DISCARDED: Figure =
     figure("outbound_frames_discarded", "Frames skipped for a slow reader.", Counter(|of| of.outbound_discarded));
 
-const BYTES: &[Figure] =
-    &[figure("inbound_bytes bytes_received", "Bytes received.", Counter(|of| of.inbound_bytes)), SENT];
+const RECEIVED: Figure = figure("inbound_bytes bytes_received", "Bytes received.", Counter(|of| of.inbound_bytes));
+
+const BYTES: &[Figure] = &[RECEIVED, SENT];
 
 const PACKETS: &[Figure] = &[
     figure("inbound_rtp_packets rtp_packets_received", "RTP packets received.", Counter(|of| of.inbound_packets)),

@@ -33,8 +33,6 @@ pub(crate) fn without_ignored_fields(key: &Key, node: &Arc<YamlNode>, warnings: 
     let (Kind::Records(fields), YamlValue::List(items)) = (key.kind, &node.body) else { return node.clone() };
     let mut is_ignored = |field: &YamlEntry| match field.key.as_str() {
         name if key.name.starts_with("auth") || fields.contains(&name) => false,
-        // It applies only to a MoQ destination, which gets its own warning.
-        "moqTransport" if key.name == "forward" => true,
         name => warning(name, &field.origin, &field.value).map(|warning| warnings.push(warning)).is_some(),
     };
     let entry = |item: &Arc<YamlNode>| match &item.body {

@@ -222,7 +222,7 @@ fn server_groups() -> impl Iterator<Item = KeyGroup> {
     ];
     let protocols =
         sections().filter(|section| !section.keys.is_empty()).map(|section| group(section.title, section.keys));
-    http.into_iter().chain(protocols).chain([group("MoQ", servers::MOQ), group("ACME", acme::KEYS)])
+    http.into_iter().chain(protocols).chain([group("ACME", acme::KEYS)])
 }
 
 const fn group(title: &'static str, keys: &'static [Key]) -> KeyGroup {
@@ -271,7 +271,6 @@ impl Key {
             return Some(Precondition::Source(LOCAL_CAMERA));
         }
         match self.name {
-            "moqTransport" => return Some(Precondition::Source("moq")),
             "sourceOnDemandStartTimeout" | "runOnDemandStartTimeout" => return Some(Precondition::OnDemand),
             _ => {}
         }

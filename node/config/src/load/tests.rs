@@ -232,27 +232,25 @@ fn errors_do_not_reveal_secrets() {
 #[test]
 fn ineffective_keys_cause_warnings() {
     let text = "
-moqQUICAddress: :9000
+dumpPackets: yes
 rtmp: yes
 multicastSRTPPort: 8006
 protocols: [tcp]
 rtspDisable: yes
 cluster: {node: a, bootstrap: {expect: 3, peers: [\"a:8700\"]}}
 paths:
-  a: {moqTransport: webtransport}
-  b: {moqTransport: webtransport, source: 'moq://host:12', publishUser: joe, publishPass: x}
+  a: {}
+  b: {publishUser: joe, publishPass: x}
 ";
     let case = case(text).env(&[("MTX_LOGLEVLE", "x")]);
     assert_eq!(
         case.warnings(),
         [
-            "weft.yml:2:1: `moqQUICAddress` is accepted, but this version does not support it yet: it has no effect",
+            "weft.yml:2:1: `dumpPackets` is accepted, but this version does not support it yet: it has no effect",
             "weft.yml:5:1: `protocols` is deprecated; write `rtspTransports`",
             "weft.yml:6:1: `rtspDisable` is deprecated; write `rtsp` with the opposite value",
-            "weft.yml:10:7: `moqTransport` is accepted, but this version does not support it yet: it has no effect",
-            "weft.yml:10:35: path `b`: this version does not pull `moq` sources yet; it stays empty",
-            "weft.yml:10:60: `publishUser` is deprecated; write `authInternalUsers`",
-            "weft.yml:10:78: `publishPass` is deprecated; write `authInternalUsers`",
+            "weft.yml:10:7: `publishUser` is deprecated; write `authInternalUsers`",
+            "weft.yml:10:25: `publishPass` is deprecated; write `authInternalUsers`",
             "environment variable MTX_LOGLEVLE: this variable matches no configuration key; it has no effect; did \
              you mean `logLevel`?",
         ]

@@ -41,6 +41,8 @@ pub struct Destination {
     pub fingerprint: String,
     /// `whipBearerToken`.
     pub bearer_token: String,
+    /// `moqTransport`, as written.
+    pub transport: String,
     /// `audioTrack`, as written.
     pub audio_track: String,
     /// `rendition`, as written.
@@ -69,6 +71,14 @@ impl Config {
     pub fn uses_forward_tunnel(&self) -> bool {
         let mut destinations = self.paths.iter().flat_map(|(_, path)| &path.forward.destinations);
         destinations.any(|destination| destination.protocol() != destination.scheme())
+    }
+
+    /// Whether a source or a forward has a URL with this scheme.
+    pub fn uses_scheme(&self, scheme: &str) -> bool {
+        self.paths.iter().any(|(_, path)| {
+            let is_pulled = path.pulled().is_some_and(|source| source.kind.schemes.contains(&scheme));
+            is_pulled || path.forward.destinations.iter().any(|destination| destination.scheme() == Some(scheme))
+        })
     }
 }
 
@@ -145,6 +155,7 @@ impl Destination {
             template: text("dest"),
             fingerprint: text("destFingerprint"),
             bearer_token: text("whipBearerToken"),
+            transport: text("moqTransport"),
             audio_track: text("audioTrack"),
             rendition: text("rendition"),
             video: None,
@@ -180,6 +191,9 @@ impl Destination {
         }
         if !self.fingerprint.is_empty() && fingerprint(&self.fingerprint).is_none() {
             return Some("`destFingerprint` expects the 64 hexadecimal digits of a SHA-256".into());
+        }
+        if !matches!(&*self.transport, "" | "quic" | "webtransport") {
+            return Some("`moqTransport` expects `quic` or `webtransport`".into());
         }
         if self.audio_selector().is_none() && !self.audio_track.is_empty() {
             return Some("`audioTrack` expects a number from 1, a language such as `fra`, or `description`".into());

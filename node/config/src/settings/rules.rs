@@ -152,8 +152,8 @@ fn catch_alls(layers: &mut Layers) {
     }
 }
 
-/// The source schemes that MediaMTX supports and this version does not.
-const UNSERVED_SCHEMES: &[&str] = &["moq", "moqs", "moqt", "moqts"];
+/// Stored configurations may have sources with these schemes, which no release has pulled.
+const UNSERVED_SCHEMES: &[&str] = &["moq", "moqs", "moqts"];
 
 fn sources(layers: &mut Layers, config: &Config) {
     for (name, path) in config.paths.iter() {
@@ -193,7 +193,7 @@ fn sources(layers: &mut Layers, config: &Config) {
                 layers.warnings.push(Problem::new(&setting, message));
             }
             None => {
-                let message = format!("path `{name}`: this version does not pull `{kind}` sources yet; it stays empty");
+                let message = format!("path `{name}` stays empty: write `moqt://` for `{kind}://`");
                 layers.warnings.push(Problem::new(&setting, message));
             }
         }

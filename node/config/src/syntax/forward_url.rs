@@ -39,7 +39,7 @@ pub(crate) fn redacted(url: &str) -> RedactedUrl {
     out.shown = format!("{scheme}://");
     out.add_authority(authority);
     // Without a fragment, a stream key follows the application's name. That includes a misspelled scheme.
-    let has_key = !matches!(without_tunnel(scheme), "rtsp" | "rtsps" | "whip" | "whips") && fragment.is_none();
+    let has_key = !matches!(without_tunnel(scheme), "rtsp" | "rtsps" | "whip" | "whips" | "moqt") && fragment.is_none();
     for (index, segment) in path.into_iter().flat_map(|path| path.split('/')).enumerate() {
         out.shown.push('/');
         out.add(segment, has_key && index > 0 || segment.len() >= KEY_CHARS_MIN);

@@ -76,6 +76,8 @@ impl PlanBasis {
             "the key `readerRewind` needs".to_owned()
         } else if begins(Config::uses_local_camera) {
             "`source: rpiCamera` needs".to_owned()
+        } else if begins(|config| config.uses_scheme("moqt")) {
+            "a source or a `forward` with `moqt://` needs".to_owned()
         } else if begins(Config::uses_forward_tunnel) {
             "a `forward` through a tunnel needs".to_owned()
         } else if begins(|config| config.webhooks.iter().any(|webhook| webhook.wants(LABELLED_EVENT))) {

@@ -86,6 +86,9 @@ fn older_node_keeps_cameras_and_tunnels_out() {
     let refusal = |subject| Err(invalid(format!("{subject} needs Weft 0.6.0 on all nodes: upgrade old")));
     assert_eq!(plan(json!({"source": "rpiCamera"})), refusal("`source: rpiCamera`"));
     assert_eq!(plan(json!({"forward": [{"dest": "rtsp+ws://host/a"}]})), refusal("a `forward` through a tunnel"));
+    for keys in [json!({"source": "moqt://host/a"}), json!({"forward": [{"dest": "moqt://host/a"}]})] {
+        assert_eq!(plan(keys), refusal("a source or a `forward` with `moqt://`"));
+    }
     assert_eq!(plan(json!({"forward": [{"dest": "udp+mpegts://host:1"}]})), Ok(true));
 }
 

@@ -4,6 +4,10 @@ interface Window {
   /** The iPhone variant of Media Source Extensions. */
   ManagedMediaSource: typeof MediaSource;
 
+  /** Only Chromium has these in a page. */
+  MediaStreamTrackGenerator?: new (init: { kind: 'video' }) => MediaStreamTrack & { writable: WritableStream<VideoFrame> };
+  MediaStreamTrackProcessor: new (init: { track: MediaStreamTrack; maxBufferSize: number }) => { readable: ReadableStream };
+
   /** For embedding. */
   WeftPlayer: unknown;
   WeftSession: unknown;

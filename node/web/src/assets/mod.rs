@@ -31,14 +31,16 @@ const MODULES: &[(&str, &str)] = modules!(
     "common/retry.js" "common/time.js" "common/trouble.js" "common/waiting.js"
     "hls/playback.js" "hls/playlist.js" "hls/quality.js" "hls/requests.js" "hls/session.js" "hls/switch.js"
     "hls/track.js" "hls/transport.js"
-    "page/capture.js" "page/controls.js" "page/login.js" "page/page.js" "page/poster.js" "page/screen.js"
-    "page/ways.js"
+    "moq/clock.js" "moq/connection.js" "moq/decoding.js" "moq/encoding.js" "moq/output.js" "moq/publisher.js"
+    "moq/subscriber.js" "moq/transport.js" "moq/wire.js"
+    "page/capture.js" "page/controls.js" "page/login.js" "page/page.js" "page/poster.js" "page/publishing.js"
+    "page/screen.js" "page/ways.js"
     "player/attempt.js" "player/camera.js" "player/captions.js" "player/data.js" "player/display.js"
     "player/element.js" "player/fallback.js" "player/footage.js" "player/language-menu.js"
     "player/live.js" "player/mse.js" "player/overlay.js" "player/progress.js" "player/rewind.js" "player/rewind-bar.js"
     "player/schedule.js" "player/socket.js" "player/steering.js"
     "scripts/hls-page.js" "scripts/hls-timeline-page.js" "scripts/publisher.js" "scripts/reader.js"
-    "scripts/shared.js" "scripts/weft-player.js"
+    "scripts/moq-page.js" "scripts/moq-publisher.js" "scripts/shared.js" "scripts/weft-player.js"
     "timeline/chunks.js" "timeline/clip.js" "timeline/download.js" "timeline/pictures.js" "timeline/preview.js"
     "timeline/recordings.js" "timeline/replay.js" "timeline/ruler.js" "timeline/scale.js" "timeline/timeline.js"
     "webrtc/connection.js" "webrtc/lip-sync.js" "webrtc/publisher.js" "webrtc/reader.js" "webrtc/session.js"
@@ -60,9 +62,9 @@ pub fn player_page(script: &str, style: &str) -> Body {
     page(&include_str!("page/player.html").replace("{{script}}", script), style)
 }
 
-/// Builds the page that publishes a camera or a screen.
-pub fn publisher_page() -> Body {
-    page(include_str!("page/publisher.html"), "")
+/// Builds the page that publishes a camera or a screen with `script`.
+pub fn publisher_page(script: &str) -> Body {
+    page(&include_str!("page/publisher.html").replace("{{script}}", script), "")
 }
 
 fn page(html: &str, style: &str) -> Body {

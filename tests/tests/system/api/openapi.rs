@@ -83,12 +83,3 @@ fn idle_and_unsupported_routes_match_mediamtx() {
         assert_eq!((answer.status, &answer.json()["status"]), (status, &json!("error")), "{route}");
     }
 }
-
-#[test]
-fn enabled_moq_has_an_empty_list() {
-    let _limit = Deadline::seconds(60);
-    let server = Server::configured(|ports| ports.configuration("").replace("moq: no\n", ""));
-    for route in ["/v3/moq/sessions/list", "/v3/moqsessions/list"] {
-        assert_eq!(server.api(route).json(), json!({"itemCount": 0, "pageCount": 0, "items": []}));
-    }
-}

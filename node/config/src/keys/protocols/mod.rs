@@ -4,6 +4,7 @@
 //! server derives its own settings from them.
 
 pub mod hls;
+pub mod moq;
 pub mod rpi_camera;
 pub mod rtmp;
 pub mod rtsp;
@@ -18,12 +19,13 @@ pub(crate) use self::rpi_camera::SOURCE as LOCAL_CAMERA;
 use super::section::ProtocolSection;
 
 /// All sections, in the order in which the documentation lists their keys.
-static SECTIONS: [&ProtocolSection; 8] = [
+static SECTIONS: [&ProtocolSection; 9] = [
     &rtsp::SECTION,
     &rtmp::SECTION,
     &hls::SECTION,
     &webrtc::SECTION,
     &srt::SECTION,
+    &moq::SECTION,
     &socket_source::MPEGTS,
     &socket_source::RTP,
     &rpi_camera::SECTION,

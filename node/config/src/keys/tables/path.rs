@@ -81,7 +81,7 @@ pub(crate) static SOURCE: &[Key] = &[
     key("transcodeNodes", Texts, "[]", "The nodes that may transcode the path; empty for any but edges.").shared().served(),
     key(
         "forward",
-        Records(&["dest", "destFingerprint", "whipBearerToken", "audioTrack", "rendition", "disabled"]),
+        Records(&["dest", "destFingerprint", "whipBearerToken", "moqTransport", "audioTrack", "rendition", "disabled"]),
         "[]",
         "Servers that the path's owner sends the stream to: `rtmp(s)://`, `rtsp(s)://`, `srt://`, `udp://` or `whip(s)://`.",
     )
@@ -301,12 +301,10 @@ pub(crate) static INGEST: &[Key] = &[
     .served(),
 ];
 
-pub(crate) static PARTICULAR: &[Key] = &[
-    key("moqTransport", Choice(&["quic", "webtransport"]), "quic", "How to pull MoQ.").shared(),
-    key("sourceRedirect", Text, "", "Where readers are sent when `source` is `redirect`: `/path` or a URL.")
+pub(crate) static PARTICULAR: &[Key] =
+    &[key("sourceRedirect", Text, "", "Where readers are sent when `source` is `redirect`: `/path` or a URL.")
         .shared()
-        .served(),
-];
+        .served()];
 
 pub(crate) static HOOKS: &[Key] = &[
     key(

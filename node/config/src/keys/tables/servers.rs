@@ -1,4 +1,4 @@
-//! Keys of the API, metrics and playback servers, and of MediaMTX's servers that this version lacks. The protocols'
+//! Keys of the API, metrics and playback servers, and of MediaMTX's profiler, which this version lacks. The protocols'
 //! keys are in [`crate::keys::protocols`].
 
 use std::convert::identity;
@@ -47,14 +47,3 @@ pub(crate) static PPROF: &[Key] =
     &http_server!(identity, "pprof", Address, ":9999", "no", "Profiles for developers.", ORIGINS);
 pub(crate) static PLAYBACK: &[Key] =
     &http_server!(Key::served, "playback", Address, ":9996", "no", "Serves recordings.", ORIGINS);
-
-pub(crate) static MOQ: &[Key] = &[
-    key("moq", Bool, "yes", "The Media over QUIC server."),
-    key("moqHTTP2Address", Address, ":8892", "Web pages, over TCP."),
-    key("moqHTTP3Address", Address, ":8892", "WebTransport, over UDP."),
-    key("moqQUICAddress", Address, ":8893", "Native QUIC, over UDP."),
-    key("moqServerKey", Text, "auto.key", "File with the private key."),
-    key("moqServerCert", Text, "auto.crt", "File with the certificate."),
-    key("moqAllowOrigins", Texts, "['*']", "Allowed origins (CORS)."),
-    key("moqTrustedProxies", Texts, "[]", "Proxies trusted to report the client's address."),
-];

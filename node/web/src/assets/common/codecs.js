@@ -9,6 +9,11 @@ const CODECS = {
   mp4v: 'M-JPEG or MPEG Video',
 };
 
+/** The names for `?codecs=`, with a typical codec string of each. */
+export const TYPICAL_CODECS = {
+  h264: 'avc1.42e01e', h265: 'hvc1.1.6.L93.B0', av1: 'av01.0.04M.08', vp9: 'vp09.00.10.08', aac: 'mp4a.40.2', opus: 'opus', flac: 'flac', ac3: 'ac-3',
+};
+
 /** Whether this is a video codec. All others are treated as audio. */
 export const isVideoName = (/** @type {string} */ name) => /^(H\.26|AV1|VP|M-JPEG)| Video$/.test(name);
 

@@ -143,6 +143,17 @@ export function decodingTime(bytes, { id, timescale }) {
   return null;
 }
 
+/**
+ * The presentation time, duration and content of a fragment's only sample. It reads `trun` as this server writes it.
+ * @type {(bytes: Uint8Array, track: Described) => { micros: number, durationMicros: number, data: Uint8Array }}
+ */
+export function onlySample(bytes, track) {
+  const run = find(bytes, 'moof', 'traf', 'trun');
+  // The row of an audio sample ends before the composition offset, which then reads as 0.
+  const seconds = (decodingTime(bytes, track) ?? 0) + (number(run, 24) | 0) / track.timescale;
+  return { micros: Math.round(seconds * 1e6), durationMicros: (number(run, 12) * 1e6) / track.timescale, data: find(bytes, 'mdat') };
+}
+
 /** The `emsg` boxes in parts of a segment, with their times in seconds. Weft writes only version 1. */
 export function eventBoxes(/** @type {Uint8Array} */ bytes) {
   const decode = (/** @type {Uint8Array} */ text) => new TextDecoder().decode(text);

@@ -49,11 +49,12 @@ export function showScreenSound() {
   part('screen-sound-line', 'label').hidden = part('video-source', 'select').value !== SCREEN;
 }
 
-/** @param {'video' | 'audio'} kind */
-export function listCodecs(kind) {
-  const capabilities = RTCRtpSender.getCapabilities(kind);
-  const known = new Set(capabilities && capabilities.codecs.map(({ mimeType }) => mimeType.toLowerCase()));
-  setChoices(`${kind}-codec`, Object.entries(NAMES[kind]).filter(([name]) => known.has(`${kind}/${name}`)));
+/**
+ * @param {'video' | 'audio'} kind
+ * @param {string[]} known the codecs that the browser can send
+ */
+export function listCodecs(kind, known) {
+  setChoices(`${kind}-codec`, Object.entries(NAMES[kind]).filter(([name]) => known.includes(name)));
 }
 
 /** Returns the video constraints from the page's settings. */

@@ -15,7 +15,7 @@ import { Poster } from './poster.js';
 import { alternatives } from './ways.js';
 
 /** Each page starts with its own protocol, and falls back to the others that its port serves. */
-const PAGE_TRANSPORTS = { webrtc: 'webrtc websocket mjpeg', hls: 'hls websocket webrtc mjpeg' };
+const PAGE_TRANSPORTS = { webrtc: 'webrtc websocket mjpeg', hls: 'hls websocket webrtc mjpeg', moq: 'moq websocket webrtc mjpeg' };
 
 /** How long a notice stays over the video, in milliseconds. */
 const NOTICE_DURATION = 10000;

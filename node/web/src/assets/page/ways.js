@@ -29,7 +29,7 @@ const PAGES = {
   },
 };
 
-/** @typedef {keyof typeof PAGES} PageKind */
+/** @typedef {keyof typeof PAGES | 'moq'} PageKind */
 
 /**
  * Lists other ways to play these codecs. The other player page is included if it responds on the adjacent port.
@@ -38,8 +38,10 @@ const PAGES = {
  * @returns {Promise<{ title: string, url?: string }[]>}
  */
 export async function alternatives(own, codecs) {
-  const other = own === 'hls' ? PAGES.webrtc : PAGES.hls;
   const stream = { title: 'in an RTSP player such as VLC', url: streamAddress(own) };
+  // That page has tried the transports of the others itself.
+  if (own === 'moq') return [stream];
+  const other = own === 'hls' ? PAGES.webrtc : PAGES.hls;
   const url = new URL(location.href);
   url.port = String(Number(location.port) + PAGES[own].toOther);
   // Behind a proxy, the other page's URL cannot be guessed.
@@ -65,6 +67,6 @@ async function answers(url) {
  * @param {PageKind} own
  */
 function streamAddress(own) {
-  const isUsual = location.port === { hls: '8888', webrtc: '8889' }[own];
+  const isUsual = location.port === { hls: '8888', webrtc: '8889', moq: '8892' }[own];
   return isUsual ? `rtsp://${location.hostname}:8554${location.pathname.replace(/\/$/, '')}` : undefined;
 }

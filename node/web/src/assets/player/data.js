@@ -20,6 +20,8 @@ const RTP_RATE = 90000;
  * @property {AbortSignal} signal
  * @property {boolean} isRecording
  * @property {(time: number) => number | null} playlistDate the date that a playlist gives a time of the video
+ *
+ * @typedef {(frameTime?: number) => number | null} StreamClock the time that a `MediaStream` shows, given that of its frame if any
  */
 
 /** The timed data of one attempt. */
@@ -30,11 +32,13 @@ export class TimedData {
   #byTime = new MessageSchedule();
   /** Those that came beside it, and so have no time of the stream. */
   #byDate = new MessageSchedule();
-  /** The dates that the server has told for frames, over WebRTC and WebSocket. */
+  /** The dates that the server has told for frames, over all live transports but HLS. */
   #toldDates = new FrameDates();
   #messageDates = new FrameDates();
   /** The last RTP timestamp, and its value without wrapping. @type {{ wrapped: number, ticks: number } | null} */
   #rtp = null;
+  /** @type {StreamClock | null} */
+  #streamClock = null;
 
   /**
    * @param {HTMLVideoElement} video
@@ -47,7 +51,8 @@ export class TimedData {
       showCaption(video, message);
       onMessage(message);
     };
-    const show = (/** @type {number} */ time) => {
+    const show = (/** @type {number | null} */ time) => {
+      if (time === null) return;
       this.frameDate =
         this.#toldDates.at(time) ?? this.#messageDates.at(time, MESSAGE_DATE_SECONDS) ?? playlistDate(time);
       this.#byTime.take(time).forEach(deliver);
@@ -59,12 +64,14 @@ export class TimedData {
       video.requestVideoFrameCallback(onFrame);
       frameAt = now;
       if (!video.srcObject) show(mediaTime);
+      else if (this.#streamClock) show(this.#streamClock(mediaTime));
       else if (rtpTimestamp !== undefined) show(this.#rtpSeconds(rtpTimestamp));
     };
     video.requestVideoFrameCallback?.(onFrame);
     every(FRAME_WAIT / 2, signal, () => {
       if (performance.now() - frameAt < FRAME_WAIT || video.paused || video.readyState < 3) return;
       if (!video.srcObject) show(video.currentTime);
+      else if (this.#streamClock) show(this.#streamClock());
       else if (document.hidden || !video.videoWidth) this.#byDate.take(Number.MAX_VALUE).forEach(deliver);
     });
     const seek = () => {
@@ -78,14 +85,25 @@ export class TimedData {
   /** Takes the `emsg` boxes of media whose times are shifted by `offset`. */
   readMp4(/** @type {Uint8Array} */ bytes, offset = 0) {
     for (const { scheme, time, text } of eventBoxes(bytes)) {
-      if (scheme === 'urn:weft:date') {
-        this.#toldDates.add(time + offset, parseDate(text()));
-      } else if (scheme === 'urn:weft:data') {
-        const message = JSON.parse(text());
-        this.#byTime.add(time + offset, message);
-        this.#messageDates.add(time + offset, parseDate(message.date));
-      }
+      if (scheme === 'urn:weft:date') this.addDate(time + offset, text());
+      else if (scheme === 'urn:weft:data') this.addMessage(time + offset, JSON.parse(text()));
     }
+  }
+
+  /** @type {(time: number, date: string) => void} */
+  addDate(time, date) {
+    this.#toldDates.add(time, parseDate(date));
+  }
+
+  /** @type {(time: number, message: WeftMessage) => void} */
+  addMessage(time, message) {
+    this.#byTime.add(time, message);
+    this.#messageDates.add(time, parseDate(message.date));
+  }
+
+  /** For a transport that decodes by itself. */
+  followStream(/** @type {StreamClock} */ clock) {
+    this.#streamClock = clock;
   }
 
   /** Takes a line of the WebRTC channel `data`, or of `data.sse`. */

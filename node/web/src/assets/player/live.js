@@ -8,6 +8,7 @@ import { fileBelow } from '../common/requests.js';
 import { Trouble } from '../common/trouble.js';
 import { delay } from '../common/waiting.js';
 import { playHls } from '../hls/transport.js';
+import { playMoq } from '../moq/transport.js';
 import { playWebRtc } from '../webrtc/transport.js';
 import { runAttempt } from './attempt.js';
 import { Display } from './display.js';
@@ -38,7 +39,7 @@ import { followClosedCaptions, playMjpeg, playSocket } from './socket.js';
  */
 
 /** @type {Map<string, (host: LiveHost) => Promise<unknown>>} */
-const TRANSPORTS = new Map(Object.entries({ webrtc: playWebRtc, websocket: playSocket, hls: playHls, mjpeg: playMjpeg }));
+const TRANSPORTS = new Map(Object.entries({ moq: playMoq, webrtc: playWebRtc, websocket: playSocket, hls: playHls, mjpeg: playMjpeg }));
 
 /** Milliseconds to wait for a server that may only refuse this page. */
 const ORIGIN_TIMEOUT = 1000;

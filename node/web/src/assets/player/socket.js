@@ -3,17 +3,12 @@
 
 /** @import { TransportHost } from './attempt.js' */
 /** @import { LiveHost } from './live.js' */
-import { isVideo, kindsOf } from '../common/codecs.js';
+import { TYPICAL_CODECS, isVideo, kindsOf } from '../common/codecs.js';
 import { Trouble, isMixed, serverError } from '../common/trouble.js';
 import { childOf, delay, unlessAborted } from '../common/waiting.js';
 import { CAPTION_CHANNELS } from './captions.js';
 import { Feeder, bufferedRanges, canFeed, hasMse, openSource } from './mse.js';
 import { steerLive } from './steering.js';
-
-/** The names for `?codecs=`, with a typical codec string of each. */
-const SOCKET_CODECS = {
-  h264: 'avc1.42e01e', h265: 'hvc1.1.6.L93.B0', av1: 'av01.0.04M.08', vp9: 'vp09.00.10.08', aac: 'mp4a.40.2', opus: 'opus', flac: 'flac', ac3: 'ac-3',
-};
 
 /** Seconds of media to keep ahead. Each stall adds a step, and time takes it off again. */
 const RESERVE = { min: 0.15, step: 0.15, max: 2, decayPerSecond: 0.01 };
@@ -169,7 +164,7 @@ export async function playSocket(/** @type {LiveHost} */ host) {
   let { wantsAudio, leaveOut } = host;
   while (!host.signal.aborted) {
     const url = host.url('stream.mp4');
-    const taken = Object.entries(SOCKET_CODECS).filter(([, codec]) => (wantsAudio || isVideo(codec)) && canFeed(codec));
+    const taken = Object.entries(TYPICAL_CODECS).filter(([, codec]) => (wantsAudio || isVideo(codec)) && canFeed(codec));
     url.searchParams.set('codecs', taken.map(([name]) => name).join());
     if (host.language) url.searchParams.set('language', host.language);
     if (host.wantsData) url.searchParams.set('data', '1');
