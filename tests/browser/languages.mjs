@@ -5,6 +5,7 @@
 // `cam` and `radio` have English at 440 Hz and Spanish at 880 Hz. The captions of `cam` are those of `embedded.rs`.
 
 import assert from 'node:assert/strict';
+import { defineAudioOf } from './listen.mjs';
 import { serveOwnSite } from './own-site.mjs';
 import { openConsole } from './steps.mjs';
 
@@ -14,6 +15,7 @@ const open = await serveOwnSite(page);
 
 const PITCHES = { en: 440, es: 880 };
 
+await page.evaluateOnNewDocument(defineAudioOf);
 await page.evaluateOnNewDocument(() => {
   window.weft = () => document.querySelector('weft-player');
   let analyser = null;
@@ -26,8 +28,9 @@ await page.evaluateOnNewDocument(() => {
       analyser = new AnalyserNode(new AudioContext(), { fftSize: 4096, smoothingTimeConstant: 0 });
       analyser.context.createMediaElementSource(video).connect(analyser).connect(analyser.context.destination);
     }
-    if (video.srcObject !== stream && video.srcObject?.getAudioTracks().length) {
-      stream = video.srcObject;
+    const current = window.audioOf(window.weft());
+    if (current !== stream && current?.getAudioTracks().length) {
+      stream = current;
       analyser.context.createMediaStreamSource(stream).connect(analyser);
     }
     const levels = new Float32Array(analyser.frequencyBinCount);
@@ -99,6 +102,7 @@ async function playTimeline() {
 await run({
   WebRTC: () => playWithElement('webrtc'),
   WebSocket: () => playWithElement('websocket'),
+  MoQ: () => playWithElement('moq'),
   HLS: () => playWithElement('hls'),
   'the WebRTC page': () => playPage(`${webrtc}/cam/`, 'webrtc'),
   'radio on the HLS page': () => playPage(`${hls}/radio/`, 'hls'),

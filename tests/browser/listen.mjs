@@ -58,3 +58,13 @@ export function pairUp(clicks, flashes) {
   const offsets = flashes.flatMap((flash) => clicks.map((click) => Math.round(click - flash)).filter((offset) => Math.abs(offset) < 500));
   return { clicks: clicks.length, offsets: offsets.slice(-10) };
 }
+
+/** Runs in the page. Defines a function that returns the stream with a player's audio. Over MoQ, that is not the video's. */
+export function defineAudioOf() {
+  const taps = new WeakMap();
+  window.audioOf = ({ facts, video }) => {
+    const sound = facts.session?.sound;
+    if (sound && !taps.has(sound)) taps.set(sound, sound.connect(sound.context.createMediaStreamDestination()).stream);
+    return sound ? taps.get(sound) : video.srcObject;
+  };
+}

@@ -1,4 +1,4 @@
-// Serves pages of another origin than Weft's, as an integrator's site does. It also has /hls.js and /shaka.js.
+// Serves pages of another origin than Weft's, as an integrator's site does. It also has the scripts of other players.
 
 import { readFileSync } from 'node:fs';
 import { createServer } from 'node:http';
@@ -6,6 +6,7 @@ import { createServer } from 'node:http';
 const SCRIPTS = new Map([
   ['/hls.js', 'node_modules/hls.js/dist/hls.min.js'],
   ['/shaka.js', 'node_modules/shaka-player/dist/shaka-player.compiled.js'],
+  ['/shaka-experimental.js', 'node_modules/shaka-player/dist/shaka-player.experimental.js'],
 ]);
 
 /** Returns a function that opens a page with some HTML. */

@@ -103,7 +103,8 @@ impl Browser {
         self.wait_for("players on the page", 30, |state| opened(state) > before);
     }
 
-    fn start(script: &[&str], screenshot: &Path) -> Self {
+    /// Runs a script that prints its state as lines of JSON, with these arguments and then `screenshot`.
+    pub fn start(script: &[&str], screenshot: &Path) -> Self {
         Self::start_with(script, screenshot, &[])
     }
 

@@ -23,7 +23,7 @@ pub fn alone(test: impl FnOnce()) {
     let thread = std::thread::current();
     let name = thread.name().expect("a test's thread has the test's name");
     let mut inner = sys::unshare();
-    inner.args(["--net", "--mount", "--"]).arg(itself).args(["--exact", name, "--nocapture"]);
+    inner.args(["--net", "--mount", "--"]).arg(itself).args(["--exact", name, "--include-ignored", "--nocapture"]);
     let output = inner.env(INSIDE, "1").output().unwrap_or_else(|error| panic!("unshare (util-linux): {error}"));
     let (stdout, stderr) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
     if !output.status.success() {
@@ -33,4 +33,19 @@ pub fn alone(test: impl FnOnce()) {
     }
     assert!(stdout.contains("running 1 test"), "there is no test called {name}:\n{stdout}");
     print!("{stdout}");
+}
+
+/// Adds an interface that leads nowhere, within [`alone`]. Chromium gathers no candidates on the loopback interface, whose
+/// packets are also made as small as typical ones.
+pub fn add_uplink() {
+    for arguments in [
+        "link set lo mtu 1500",
+        "link add uplink type veth",
+        "address add 192.0.2.2/24 dev uplink",
+        "link set veth0 up",
+        "link set uplink up",
+        "route add default dev uplink",
+    ] {
+        tools::run(Command::new("ip").args(arguments.split(' ')));
+    }
 }

@@ -54,7 +54,7 @@ impl NumberedPublisher {
 
     /// Sends this much video at once and leaves, like ffmpeg with a file and without `-re`.
     pub fn upload(server: SocketAddr, path: &str, who: u8, length: Duration) -> Result<(), Refused> {
-        let (mut connection, _) = claim_with(server, path, SDP)?;
+        let (connection, _) = claim_with(server, path, SDP)?;
         for number in 0..length.div_duration_f32(FRAME_INTERVAL) as u32 {
             connection.send_bytes(&packet(who, 0, number))?;
         }

@@ -17,6 +17,7 @@ mod hooks;
 mod limits;
 mod matrix;
 mod metrics;
+mod moq;
 mod operations;
 mod problems;
 mod recording;

@@ -12,6 +12,7 @@ use weft_tests::{namespace, tools, wait};
 use super::embedded::Programme;
 use super::renditions::publish;
 use super::{Drone, setup};
+use crate::moq::MoqPorts;
 use crate::recording::playback_address;
 
 const LOSS_PERCENT: u8 = 5;
@@ -21,17 +22,7 @@ const LOSS_PERCENT: u8 = 5;
 fn messages_meet_their_frames_in_browser() {
     namespace::alone(|| {
         let _limit = Deadline::seconds(280);
-        // Chromium gathers no candidates on the loopback interface, whose packets are also too large to be typical.
-        for arguments in [
-            "link set lo mtu 1500",
-            "link add uplink type veth",
-            "address add 192.0.2.2/24 dev uplink",
-            "link set veth0 up",
-            "link set uplink up",
-            "route add default dev uplink",
-        ] {
-            tools::run(Command::new("ip").args(arguments.split(' ')));
-        }
+        namespace::add_uplink();
         let drone = Drone::start();
         let keys = format!("{}, record: yes", drone.keys());
         let (playback, playback_keys) = playback_address();
@@ -93,7 +84,7 @@ fn player_changes_language_and_shows_cea608() {
     let keys = format!("{}, record: yes", programme.keys());
     let setup = |name| Setup::new(name).with_all_protocols().with_path("cam", &keys).with_path("radio", &radio.keys());
     let (_, playback_keys) = playback_address();
-    let cluster = Cluster::with(&[setup("a"), setup("b").with(&playback_keys)]);
+    let cluster = Cluster::with(&[setup("a"), MoqPorts::free().enable(setup("b")).with(&playback_keys)]);
     cluster.wait_readable("cam");
     let node = &cluster.nodes[1];
     let mut command = script("languages.mjs");
