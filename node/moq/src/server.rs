@@ -152,16 +152,16 @@ impl MoqServer {
         transport: MoqTransport,
         socket: Option<UdpSocket>,
     ) -> io::Result<Option<Endpoint>> {
-        let earlier = self.endpoints.lock().remove(&(worker, transport));
-        if let Some(earlier) = &earlier {
-            // Unless it is used again, it only serves its remaining connections.
-            earlier.set_server_config(None);
+        let address = socket.as_ref().map(UdpSocket::local_addr).transpose()?;
+        let mut earlier = self.endpoints.lock().remove(&(worker, transport));
+        if let Some(unused) = earlier.take_if(|earlier| earlier.local_addr().ok() != address) {
+            // Its connections would hold the port, so that no later configuration could open it again.
+            unused.close(0_u32.into(), b"unavailable: the port is closed");
         }
         let Some((socket, mut tls)) = socket.zip(self.tls_config()) else { return Ok(None) };
-        let address = socket.local_addr()?;
         let endpoint = match earlier {
-            Some(earlier) if earlier.local_addr()? == address => earlier,
-            _ => Endpoint::new(EndpointConfig::default(), None, socket, Arc::new(TokioRuntime))?,
+            Some(earlier) => earlier,
+            None => Endpoint::new(EndpointConfig::default(), None, socket, Arc::new(TokioRuntime))?,
         };
         tls.alpn_protocols = transport.alpn_protocols();
         let crypto = QuicServerConfig::try_from(tls).map_err(io::Error::other)?;

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use weft_tests::deadline::Deadline;
 use weft_tests::numbered::NumberedPublisher;
 use weft_tests::server::Server;
-use weft_tests::{http, problems};
+use weft_tests::{http, problems, wait};
 
 use super::{MoqPorts, read, wait_items};
 
@@ -40,6 +40,23 @@ fn taken_port_is_a_problem_until_a_reload() {
         wait_items(&mut read(&url, ""), "video0", 5);
     }
     wait_items(&mut earlier, "video0", 5);
+}
+
+#[test]
+fn switching_off_ends_sessions_and_frees_the_ports() {
+    let _limit = Deadline::seconds(120);
+    let (server, moq) = MoqPorts::server("", "");
+    let _publisher = NumberedPublisher::start(server.rtsp_address(), "cam", 1).unwrap();
+    let mut reader = read(&moq.native("cam"), "");
+    wait_items(&mut reader, "video0", 5);
+
+    let on = moq.configuration(&server.ports(), "", "");
+    server.rewrite(&on.replace("moq: yes", "moq: no"));
+    reader.wait(20);
+    wait::until("the port to be free", 20, || UdpSocket::bind(("127.0.0.1", moq.quic)).ok().map(drop));
+    server.rewrite(&on);
+    wait::until("the server", 20, || (server.api("/v3/moqsessions/list").status == 200).then_some(()));
+    wait_items(&mut read(&moq.native("cam"), ""), "video0", 5);
 }
 
 #[test]
