@@ -45,6 +45,8 @@ struct FeedKey {
     path: PathName,
     rendition: Option<String>,
     query: String,
+    /// The codecs that are published. A feed keeps the tracks with which it began, so it must not get readers for ever.
+    codecs: Option<String>,
 }
 
 /// It runs for as long as a reader holds it.
@@ -107,7 +109,8 @@ impl LocalServer {
 
         let rendition = target.rendition.as_ref().map(|rendition| rendition.name.clone());
         let listing = rendition.as_ref().map(|name| services.renditions.add_reader(&permit.path, name, session));
-        let key = FeedKey { path: permit.path.clone(), rendition, query: media_query(&permit.query) };
+        let codecs = handle.stream().tracks().map(|tracks| labels(&tracks));
+        let key = FeedKey { path: permit.path.clone(), rendition, query: media_query(&permit.query), codecs };
         let feed = match self.feeds.find(&key) {
             Some(feed) => feed,
             None => {

@@ -7,7 +7,7 @@ use weft_tests::cluster::{Cluster, Setup};
 use weft_tests::deadline::Deadline;
 use weft_tests::numbered::NumberedPublisher;
 use weft_tests::sys::Signal;
-use weft_tests::{decoded, ffmpeg, http};
+use weft_tests::{decoded, ffmpeg, http, wait};
 
 use super::{MoqPorts, items, publish, read, wait_items, wait_session};
 
@@ -21,7 +21,7 @@ fn micros(frames: &[Value]) -> Vec<i64> {
 }
 
 /// The steps between the presentation times that are not one frame of 40 ms.
-fn gaps(frames: &[Value]) -> Vec<i64> {
+pub(super) fn gaps(frames: &[Value]) -> Vec<i64> {
     let mut times = micros(frames);
     times.sort_unstable();
     // Frames that are shown before the last ones may still be on their way.
@@ -87,6 +87,18 @@ fn publisher_of_start_codes_leaves_cleanly() {
     server.wait_ready("cam");
     decoded::wait(&server.rtsp("cam"), 20, 0);
     server.wait_log(&["publisher left: closed by the client", "MoQ"]);
+}
+
+#[test]
+fn new_reader_gets_the_tracks_of_a_new_publisher() {
+    let _limit = Deadline::seconds(120);
+    let (server, moq) = MoqPorts::server("workers: 1", "");
+    let _mute = NumberedPublisher::start(server.rtsp_address(), "cam", 1).unwrap();
+    let mut earlier = read(&moq.native("cam"), "");
+    wait_items(&mut earlier, "video0", 5);
+    let _with_audio = ffmpeg::publish_tiny(&server.rtsp("cam"), 10);
+    wait::until("the audio", 20, || (server.path("cam")?["tracks"].as_array()?.len() == 2).then_some(()));
+    wait_items(&mut read(&moq.native("cam"), ""), "audio0", 5);
 }
 
 #[test]
