@@ -123,7 +123,9 @@ impl Session {
             end = refuse_announcements(announced) => Err(end.into()),
         };
         if let Err(Ending::Refused(refusal)) = &ended {
-            self.record.log_refusal(role.as_str(), self.services().loggable_path(role, &path), refusal);
+            // Users put the query into the broadcast's name by mistake, with its password.
+            let path = path.split('?').next().unwrap_or_default();
+            self.record.log_refusal(role.as_str(), self.services().loggable_path(role, path), refusal);
         }
         ended
     }
