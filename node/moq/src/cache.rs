@@ -8,8 +8,11 @@ use moq_net::{Hop, broadcast, cache, origin};
 use weft_cluster::stream::{Budget, Holder};
 use weft_cluster::task::spawn_local;
 
-/// How far a reader may fall behind before it loses groups. The newest group is always kept.
-pub(crate) const CACHE_DURATION: Duration = Duration::from_secs(3);
+/// How far a group may be behind the newest by its timestamps. A burst after a stall spans that much at once.
+pub(crate) const CACHE_DURATION: Duration = Duration::from_secs(30);
+
+/// How long a group is kept after it was last written or read. This is what limits the cache.
+const CACHE_EXPIRY: Duration = Duration::from_secs(6);
 
 /// The cache of all of a node's broadcasts.
 #[derive(Debug)]
@@ -21,7 +24,7 @@ pub(crate) struct GroupCache {
 
 impl GroupCache {
     pub(crate) fn new() -> Arc<Self> {
-        let pool = cache::Pool::new(cache::Config::default().with_expiry(cache::DEFAULT_EXPIRY));
+        let pool = cache::Pool::new(cache::Config::default().with_expiry(CACHE_EXPIRY));
         Arc::new(Self { pool, budget: OnceLock::new(), reported: AtomicUsize::new(0) })
     }
 
@@ -30,6 +33,7 @@ impl GroupCache {
         let mut config = origin::Config::new(Hop::random());
         config.pool = self.pool.clone();
         config.cache_duration = CACHE_DURATION;
+        config.default_max_age = CACHE_DURATION;
         let (origin, driver) = origin::Producer::new(config);
         spawn_local(moq_net::time::run(driver));
         origin

@@ -29,4 +29,4 @@ pub(crate) const CATALOG_BYTES_MAX: usize = 1 << 20;
 pub(crate) const WAITING_BYTES_MAX: usize = 32 << 20;
 
 /// The groups of a track that wait for an earlier one. Beyond that, the earlier one is given up.
-pub(crate) const WAITING_GROUPS_MAX: usize = 64;
+pub(crate) const WAITING_GROUPS_MAX: usize = 1000;

@@ -14,7 +14,7 @@ import sys
 
 import moq
 
-MAX_AGE_MICROS = 2_000_000
+MAX_AGE_MICROS = 10_000_000
 
 
 def say(**fields: object) -> None:

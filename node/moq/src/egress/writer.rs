@@ -8,6 +8,7 @@ use weft_proto::mp4::{self, FrameSpan, FrameTiming, HEAD_START_MICROS, TrackRun}
 use weft_serve::data::FrameDates;
 
 use super::catalog::{Catalogs, OtherTracks};
+use crate::cache::CACHE_DURATION;
 use crate::data::{DATA_TRACK, DATES_TRACK, date_frame, message_frame};
 
 /// Each group is a QUIC stream, and Safari stops after about 7,000 of those. So a frame of audio is too short for one.
@@ -57,7 +58,9 @@ impl BroadcastWriter {
         let priorities = hang::catalog::PRIORITY;
         let create = |name: &str, priority| {
             let info = track::Info::default().with_timescale(Timescale::MICRO).with_priority(priority);
-            broadcast.create_track(name, info).expect("the broadcast is new, and the names differ")
+            broadcast
+                .create_track(name, info.with_max_age(CACHE_DURATION))
+                .expect("the broadcast is new, and the names differ")
         };
         let mut media = Vec::new();
         for (kind, prefix, priority) in

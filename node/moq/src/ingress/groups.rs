@@ -7,10 +7,11 @@ use bytes::Bytes;
 use moq_net::{group, track};
 use tokio::time::{Instant, sleep_until};
 
+use crate::cache::CACHE_DURATION;
 use crate::limits::WAITING_GROUPS_MAX;
 
 /// How long a group waits for earlier ones, which the publisher may have dropped.
-pub(super) const REORDER_WAIT: Duration = Duration::from_secs(1);
+const REORDER_WAIT: Duration = Duration::from_secs(3);
 
 pub(super) struct OrderedFrames {
     /// `None` after the track's end.
@@ -72,6 +73,12 @@ impl OrderedFrames {
     }
 
     fn add(&mut self, group: group::Consumer) {
+        if self.next_sequence.is_none()
+            && let Some(track) = &mut self.track
+        {
+            // The subscription has begun at the live edge. From here on, the peer must not drop what comes in a burst.
+            let _ = track.update(track.subscription().with_max_age(CACHE_DURATION));
+        }
         if self.next_sequence.is_none_or(|next| group.sequence >= next) {
             self.waiting.insert(group.sequence, (group, Instant::now() + REORDER_WAIT));
         }
@@ -132,10 +139,10 @@ mod tests {
 
         // One group never comes, and one never ends.
         let _stalled = open(&track, 9, "e");
-        assert_eq!(take(&mut frames, 1500).await, "-e");
+        assert_eq!(take(&mut frames, 3500).await, "-e");
         open(&track, 10, "f").finish().unwrap();
         open(&track, 8, "d").finish().unwrap();
-        assert_eq!(take(&mut frames, 1500).await, "-f");
+        assert_eq!(take(&mut frames, 3500).await, "-f");
 
         open(&track, 90_000, "g").finish().unwrap();
         assert_eq!(take(&mut frames, 100).await, "g");

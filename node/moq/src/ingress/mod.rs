@@ -5,6 +5,7 @@ mod catalog;
 mod groups;
 mod track;
 
+use std::collections::BTreeSet;
 use std::future::poll_fn;
 use std::sync::Arc;
 use std::task::Poll;
@@ -14,7 +15,7 @@ use futures_util::StreamExt as _;
 use futures_util::stream::{self, LocalBoxStream};
 use moq_net::{PathOwned, broadcast, origin};
 use tokio::time::{Instant, sleep_until, timeout, timeout_at};
-use tracing::warn;
+use tracing::{debug, warn};
 use weft_base::rate::note_input;
 use weft_cluster::Publication;
 use weft_cluster::path::{EndReason, PublisherEvent};
@@ -81,7 +82,11 @@ impl BroadcastIngress {
         let broadcast = broadcast.map_err(|error| IngressError::Unusable(format!("no broadcast: {error}")))?;
         let opened = timeout(read_timeout, CatalogReader::open(&broadcast)).await;
         let (reader, catalog) = opened.map_err(|_| IngressError::TimedOut("no catalog has arrived"))??;
-        let catalogs = stream::unfold(reader, async |mut reader| Some((reader.next().await.ok()?, reader)));
+        let catalogs = stream::unfold(reader, async |mut reader| {
+            // The usual cause is that the peer has left, and otherwise its tracks continue as they are.
+            let catalog = reader.next().await.inspect_err(|error| debug!("MoQ: the catalog has ended: {error:?}"));
+            Some((catalog.ok()?, reader))
+        });
         let mut ingress = Self {
             path,
             broadcast,
@@ -99,29 +104,40 @@ impl BroadcastIngress {
 
     /// Returns the tracks to claim the path with, once all are known or the wait for the rest is over.
     pub(crate) async fn first_tracks(&mut self) -> Result<Tracks, IngressError> {
-        let begun = Instant::now();
+        let mut deadline = Instant::now() + self.read_timeout;
         let mut waiting_bytes = 0;
+        let mut started = BTreeSet::new();
         while waiting_bytes < WAITING_BYTES_MAX {
             let media = || self.tracks.iter().filter(|track| track.offered.kind != Kind::Data);
-            let has = |kind| media().any(|track| track.offered.kind == kind);
-            let is_ready = !self.waiting.is_empty() && media().all(|track| track.track().is_some());
-            if is_ready && has(Kind::Video) && has(Kind::Audio) {
-                break;
+            if !started.is_empty() && media().all(|track| track.track().is_some()) {
+                let has = |kind| media().any(|track| track.offered.kind == kind);
+                if has(Kind::Video) && has(Kind::Audio) && media().all(|track| started.contains(&track.offered.name)) {
+                    break;
+                }
+                deadline = deadline.min(Instant::now() + SECOND_TRACK_WAIT);
             }
-            let wait = if is_ready { SECOND_TRACK_WAIT } else { self.read_timeout };
-            match timeout_at(begun + wait, self.next()).await {
+            match timeout_at(deadline, self.next()).await {
                 Ok(Ok(PeerInput::Frame(index, unpacked))) => {
                     let payloads = unpacked.units.iter().map(|taken| taken.unit.payload.len() + size_of_val(taken));
                     waiting_bytes += size_of::<Unpacked>() + payloads.sum::<usize>();
                     waiting_bytes += unpacked.messages.iter().map(|message| message.bytes()).sum::<usize>();
-                    self.waiting.push((self.tracks[index].offered.name.clone(), unpacked));
+                    let name = self.tracks[index].offered.name.clone();
+                    if !unpacked.units.is_empty() {
+                        started.insert(name.clone());
+                    }
+                    self.waiting.push((name, unpacked));
                 }
                 Ok(Ok(PeerInput::Catalog)) => {}
+                Ok(Err(error)) if started.is_empty() && self.skipped.is_empty() => return Err(error),
                 Ok(Err(_)) | Err(_) => break,
             }
         }
+        // A frame may hold seconds of media. Recorders wait for late audio, but begin without late video.
+        let is_video =
+            |name: &str| self.tracks.iter().any(|it| it.offered.name == name && it.offered.kind == Kind::Video);
+        self.waiting.sort_by_key(|(name, _)| !is_video(name));
         match self.list_tracks() {
-            Some(tracks) if !self.waiting.is_empty() => Ok(tracks),
+            Some(tracks) if !started.is_empty() => Ok(tracks),
             _ if self.skipped.is_empty() => Err(IngressError::TimedOut("no media that can be decoded has arrived")),
             _ => Err(IngressError::Unusable(format!("no supported codec (found {})", self.skipped.join(", ")))),
         }

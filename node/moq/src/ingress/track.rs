@@ -1,6 +1,7 @@
 //! One track of a publisher: its subscription, and the container of its frames.
 
 use std::task::{Context, Poll};
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::stream::{self, LocalBoxStream};
@@ -12,8 +13,11 @@ use weft_proto::media::{Kind, StampedMessage, Track, TrackTags};
 use weft_proto::mp4::{ChunkUnpacker, DecoderConfig, Mp4Demuxer};
 
 use super::catalog::CatalogTrack;
-use super::groups::{OrderedFrames, REORDER_WAIT, TrackItem};
+use super::groups::{OrderedFrames, TrackItem};
 use crate::data::parse_messages;
+
+/// A relay has half a minute of old groups, which would only delay the start.
+const FIRST_GROUP_AGE_MAX: Duration = Duration::from_secs(1);
 
 pub(super) struct SubscribedTrack {
     pub(super) offered: CatalogTrack,
@@ -42,7 +46,7 @@ impl SubscribedTrack {
     pub(super) fn open(broadcast: &broadcast::Consumer, offered: CatalogTrack) -> Option<Self> {
         let unpacker = Unpacker::new(&offered)?;
         let priority = if offered.kind == Kind::Video { PRIORITY.video } else { PRIORITY.audio };
-        let subscription = track::Subscription::default().with_priority(priority).with_max_age(REORDER_WAIT);
+        let subscription = track::Subscription::default().with_priority(priority).with_max_age(FIRST_GROUP_AGE_MAX);
         let subscribing = broadcast.track(&offered.name).ok()?.subscribe(subscription);
         let frames = subscribing.into_stream().filter_map(async |track| track.ok().map(OrderedFrames::new));
         let items =

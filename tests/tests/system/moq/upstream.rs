@@ -5,8 +5,10 @@ use std::time::Duration;
 use weft_tests::deadline::Deadline;
 use weft_tests::numbered::{NumberedPublisher, StrictReader};
 use weft_tests::server::Server;
-use weft_tests::{http, problems};
+use weft_tests::sys::Signal;
+use weft_tests::{http, problems, wait};
 
+use super::media::gaps;
 use super::{MoqPorts, items, read, wait_items};
 
 const USERS: &str = "authInternalUsers:
@@ -48,6 +50,26 @@ fn sources_pull_over_both_transports() {
     assert_eq!(posted.unwrap().status, 204);
     reader
         .wait_output("the message", 20, |log| items(log, "data").iter().any(|it| it["message"]["data"] == "a person"));
+}
+
+#[test]
+fn source_loses_nothing_of_a_burst() {
+    let _limit = Deadline::seconds(120);
+    let (origin, moq) = MoqPorts::server("", "");
+    let publisher = NumberedPublisher::start(origin.rtsp_address(), "cam", 1).unwrap();
+    let keys = format!("source: '{}', sourceFingerprint: '{}'", moq.native("cam"), moq.fingerprint());
+    let (proxy, own) = MoqPorts::server("", &format!("  cam: {{{keys}}}\n"));
+    proxy.wait_ready("cam");
+    let mut reader = read(&own.native("cam"), "");
+    wait_items(&mut reader, "video0", 30);
+
+    // The origin then finds 4.5 s of frames in its socket.
+    origin.process.signal(Signal::Stop);
+    let stalled_at = publisher.next();
+    wait::until("frames to pile up", 20, || (publisher.next() > stalled_at + 112).then_some(()));
+    origin.process.signal(Signal::Continue);
+    let frames = wait_items(&mut reader, "video0", 150);
+    assert_eq!(gaps(&frames), [0; 0]);
 }
 
 #[test]
