@@ -1,16 +1,17 @@
-"""Sends a feed in real time: as an RTSP or RTMP publisher, or as an RTSP server for a node to pull from."""
+"""Sends a feed in real time: as an RTSP, RTMP or MoQ publisher, or as an RTSP server for a node to pull from."""
 
 import contextlib
 import socket
 import threading
 import time
 from fractions import Fraction
-from functools import partial
+from functools import cached_property, partial
 
 import av
 
 import clips
 import feeds
+import moq_clients
 import rtp
 from kit import rtsp
 
@@ -46,11 +47,17 @@ class Camera:
     def __init__(self, feed, clock):
         self.feed = feed
         self.clock = clock
-        self.description = rtp.describe(feed.encoding, feed.quirks, feed.audio, feed.has_data)
         self.sessions = 0
         self.connections = []
 
+    @cached_property
+    def description(self):
+        return rtp.describe(self.feed.encoding, self.feed.quirks, self.feed.audio, self.feed.has_data)
+
     def publish(self, node, path):
+        if self.feed.moq_scheme:
+            moq_clients.publish(node, path, self.feed, partial(self._events, 0), self.clock)
+            return
         if self.feed.uses_rtmp:
             self._publish_rtmp(node.url("rtmp", f"/{path}"))
             return

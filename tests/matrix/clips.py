@@ -1,5 +1,6 @@
 """Encodes the video and audio of the feeds, once for each run."""
 
+import os
 from dataclasses import dataclass
 from fractions import Fraction
 from functools import cache
@@ -15,6 +16,9 @@ AAC_SAMPLES = 1024
 G711_RATE = 8_000
 G711_SAMPLES = 320
 AAC_CONFIG = bytes.fromhex("1408")
+OPUS_RATE = 48_000
+# One channel, without pre-skip (RFC 7845 section 5.1).
+OPUS_HEAD = b"OpusHead" + bytes.fromhex("0101000080bb0000000000")
 # The key of a local set of MISB ST 0601.
 KLV_KEY = bytes.fromhex("060e2b34020b01010e01030101000000")
 
@@ -48,18 +52,16 @@ class Frame(NamedTuple):
 
 @cache
 def video(encoding):
-    """Returns frames in Annex B format, with parameter sets before each keyframe."""
-    library = {"h264": "x264", "h265": "x265"}[encoding.codec]
-    interval = round(encoding.keyframe_seconds * encoding.frame_rate)
-    options = f"keyint={interval}:min-keyint={interval}:scenecut=0:repeat-headers=1:{encoding.options}"
-    encoder = av.CodecContext.create(f"lib{library}", "w")
+    """Returns frames as the encoder puts them out: H.264 and H.265 in Annex B, with parameter sets at each keyframe."""
+    library, options = _encoder(encoding)
+    encoder = av.CodecContext.create(library, "w")
     encoder.width = encoding.height * 4 // 3
     encoder.height = encoding.height
     encoder.pix_fmt = "yuv420p"
     encoder.framerate = encoding.frame_rate
     encoder.time_base = Fraction(1, encoding.frame_rate)
     encoder.thread_count = 1
-    encoder.options = {"preset": "superfast", f"{library}-params": options}
+    encoder.options = options
     packets = []
     for seconds in encoding.frame_times():
         frame = timecode.draw(seconds, encoder.width, encoder.height)
@@ -68,18 +70,41 @@ def video(encoding):
     return _frames("video", packets + encoder.encode(None), encoding.frame_rate)
 
 
+def _encoder(encoding):
+    """Returns its name and its options."""
+    interval = round(encoding.keyframe_seconds * encoding.frame_rate)
+    if encoding.codec == "av1":
+        # It would print its settings.
+        os.environ["SVT_LOG"] = "1"
+        return "libsvtav1", {"preset": "11", "svtav1-params": f"keyint={interval}:pred-struct=1:lp=1"}
+    if encoding.codec == "vp9":
+        return "libvpx-vp9", {"g": str(interval), "deadline": "realtime", "cpu-used": "8", "lag-in-frames": "0"}
+    library = {"h264": "x264", "h265": "x265"}[encoding.codec]
+    options = f"keyint={interval}:min-keyint={interval}:scenecut=0:repeat-headers=1:{encoding.options}"
+    return f"lib{library}", {"preset": "superfast", f"{library}-params": options}
+
+
 @cache
 def audio():
-    encoder = av.CodecContext.create("aac", "w")
-    encoder.sample_rate = AUDIO_RATE
+    return _encode_tone("aac", AUDIO_RATE, "fltp", {"aac_coder": "fast", "aac_pns": "0", "cutoff": "5000"})
+
+
+@cache
+def opus():
+    return _encode_tone("libopus", OPUS_RATE, "flt", {"application": "lowdelay", "compression_level": "0"})
+
+
+def _encode_tone(codec, rate, sample_format, options):
+    encoder = av.CodecContext.create(codec, "w")
+    encoder.sample_rate = rate
     encoder.layout = "mono"
-    encoder.format = "fltp"
+    encoder.format = sample_format
     encoder.bit_rate = 24_000
-    encoder.options = {"aac_coder": "fast", "aac_pns": "0", "cutoff": "5000"}
-    frame = av.AudioFrame.from_ndarray(timecode.tone(SECONDS, AUDIO_RATE)[None], format="fltp", layout="mono")
-    frame.sample_rate = AUDIO_RATE
+    encoder.options = options
+    frame = av.AudioFrame.from_ndarray(timecode.tone(SECONDS, rate)[None], format=sample_format, layout="mono")
+    frame.sample_rate = rate
     frame.pts = 0
-    return _frames("audio", [packet for packet in encoder.encode(frame) if packet.pts >= 0], AUDIO_RATE)
+    return _frames("audio", [packet for packet in encoder.encode(frame) if packet.pts >= 0], rate)
 
 
 @cache

@@ -23,7 +23,7 @@ SUB_STREAM = Encoding(height=72, keyframe_seconds=1.5)
 @dataclass(frozen=True)
 class Feed:
     encoding: Encoding = Encoding()
-    # "aac", "g711", or None if it announces no audio.
+    # "aac", "g711", "opus", or None if it announces no audio.
     audio: str | None = "aac"
     video_gap: tuple = NEVER
     audio_gap: tuple = NEVER
@@ -35,6 +35,8 @@ class Feed:
     new_height: int | None = None
     reconnects: bool = False
     uses_rtmp: bool = False
+    # If it publishes over MoQ: "https" for WebTransport, or "moqt" for native QUIC.
+    moq_scheme: str | None = None
     # The camera begins with this much buffered media, and its reports date the first frame by the time of sending.
     burst: float = 0
     # Ways in which its RTP is wrong; see rtp.py.
@@ -88,6 +90,14 @@ FEEDS = {
     "from-rtmp": Feed(uses_rtmp=True),
     "data": Feed(has_data=True),
 }
+MOQ_FEEDS = {
+    "moq-h264": Feed(audio="opus", moq_scheme="https"),
+    "moq-b-frames": replace(FEEDS["b-frames"], moq_scheme="moqt"),
+    "moq-h265": replace(FEEDS["h265"], moq_scheme="https"),
+    "moq-av1": Feed(Encoding("av1"), audio="opus", moq_scheme="moqt"),
+    "moq-vp9": Feed(Encoding("vp9"), moq_scheme="https"),
+}
+FEEDS |= MOQ_FEEDS
 
 
 @cache
@@ -100,7 +110,7 @@ def schedule(feed):
         events.append((frame.dts + 8 * error, [frame._replace(pts=frame.pts + error)]))
     if feed.has_data:
         events += [(frame.dts, [frame]) for frame in clips.klv(feed.encoding)]
-    clip = {"aac": clips.audio, "g711": clips.g711, None: list}[feed.audio]()
+    clip = {"aac": clips.audio, "g711": clips.g711, "opus": clips.opus, None: list}[feed.audio]()
     audio = [frame for frame in clip if feed.has_audio(frame.pts)]
     for index in range(0, len(audio), feed.audio_frames_per_packet):
         bundle = audio[index : index + feed.audio_frames_per_packet]

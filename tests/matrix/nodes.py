@@ -12,6 +12,7 @@ from kit.waiting import wait
 PLACES = ("owner", "hop")
 PASSWORD = secrets.token_hex(8)
 LISTENERS = [*DEFAULT_SERVERS, "webrtcLocalUDP"]
+MOQ_LISTENERS = ["moqHTTP2", "moqHTTP3", "moqQUIC"]
 COMMON_SETTINGS = {
     "api": True,
     "moq": False,
@@ -23,7 +24,8 @@ COMMON_SETTINGS = {
 
 def start_cluster(processes, program, hls_variant):
     """Returns the nodes by their names."""
-    nodes = start_nodes(processes, program, {place: settings(place) | {"hlsVariant": hls_variant} for place in PLACES})
+    shared = {"hlsVariant": hls_variant, "moq": True}
+    nodes = start_nodes(processes, program, {place: settings(place) | shared for place in PLACES})
     wait("the trial of ffmpeg", lambda: "this node can transcode" in nodes["owner"].log())
     return nodes
 
@@ -43,7 +45,8 @@ def start_nodes(processes, program, settings_by_name):
     for name, own in settings_by_name.items():
         cluster = own.get("cluster", {}) | {"node": name, "address": peers[name], "bootstrap": bootstrap}
         keys = COMMON_SETTINGS | own | {"playback": True, "authInternalUsers": users, "cluster": cluster}
-        nodes[name] = Node.on_free_ports(processes, [program], [*LISTENERS, "playback"], **keys).start()
+        listeners = [*LISTENERS, "playback", *(MOQ_LISTENERS if keys["moq"] else [])]
+        nodes[name] = Node.on_free_ports(processes, [program], listeners, **keys).start()
         nodes[name].login = f"admin:{PASSWORD}"
     for node in nodes.values():
         node.wait_ready()

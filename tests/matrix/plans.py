@@ -4,14 +4,14 @@ from fnmatch import fnmatchcase
 from itertools import combinations, product
 from typing import NamedTuple
 
-from feeds import FEEDS
+from feeds import FEEDS, MOQ_FEEDS
 from nodes import PLACES
 from players import PLAYERS
 from readers import ASKS_FOR_DATA, CARRY_MESSAGES, DATA_READERS, KEYFRAME_READERS, READERS, REPLAY_READERS
 
 PATHS = ("plain", "on-demand", "sub-stream", "transcoded")
 JOINS = ("first", "late")
-CAMERA_FEEDS = [name for name, feed in FEEDS.items() if not (feed.uses_rtmp or feed.has_data)]
+CAMERA_FEEDS = [name for name, feed in FEEDS.items() if not (feed.uses_rtmp or feed.moq_scheme or feed.has_data)]
 
 
 class Cell(NamedTuple):
@@ -40,8 +40,9 @@ class Cell(NamedTuple):
 
     @property
     def is_possible(self):
-        """Only the owner forwards, or records an on-demand source. An RTMP publisher cannot be pulled."""
-        return not any(map(self.matches, ("*/*/forward/hop", "*/on-demand/recorder/hop", "from-rtmp/on-demand")))
+        """Only the owner forwards, or records an on-demand source. A publisher of RTMP or MoQ cannot be pulled."""
+        impossible = ("*/*/forward/hop", "*/on-demand/recorder/hop", "from-rtmp,moq-*/on-demand")
+        return not any(map(self.matches, impossible))
 
 
 def full():
@@ -119,14 +120,37 @@ def frames():
     return [cell for cell in cells if not any(map(cell.matches, left_out))]
 
 
+def moq():
+    """Feeds over MoQ with each output that can carry them, and the other feeds read over MoQ."""
+    scenes = [(feed, "plain") for feed in FEEDS] + [("steady", path) for path in PATHS[1:]]
+    cells = []
+    for i, (feed, path) in enumerate(scenes):
+        outputs = ["moq", "moqt", *(READERS if feed in MOQ_FEEDS else [])]
+        if feed in ("steady", "b-frames", "h265", "moq-av1"):
+            outputs.append("moq-key")
+        for j, output in enumerate(outputs):
+            cells += [Cell(feed, path, output, PLACES[(i + j + k) % 2], join) for k, join in enumerate(JOINS)]
+    left_out = [
+        # A path has one recorder.
+        "*/*/recorder/*/late",
+        # The formats or these clients cannot take the video.
+        "moq-*/*/mjpeg",
+        "moq-h265/*/rtmp,whep",
+        "moq-b-frames/*/whep",
+        "moq-av1,moq-vp9/*/rtmp,srt,whep,flv,ts,forward,snapshot",
+    ]
+    return [cell for cell in cells if cell.is_possible and not any(map(cell.matches, left_out))]
+
+
 def mediamtx():
     """The outputs that both servers have."""
     cells = select(everything(), ["*/plain/rtsp,rtmp,srt,whep,hls,recorder/owner/first"])
-    return [cell for cell in cells if not FEEDS[cell.feed].has_data]
+    return [cell for cell in cells if not (FEEDS[cell.feed].has_data or cell.feed in MOQ_FEEDS)]
 
 
 def everything():
-    return _product(FEEDS, READERS | PLAYERS) + _product(["data"], DATA_READERS) + frames()
+    feeds = [feed for feed in FEEDS if feed not in MOQ_FEEDS]
+    return _product(feeds, READERS | PLAYERS) + _product(["data"], DATA_READERS) + frames() + moq()
 
 
 def select(cells, patterns):
@@ -139,6 +163,7 @@ PLANS = {
     "players": players,
     "data": data,
     "frames": frames,
+    "moq": moq,
     "mediamtx": mediamtx,
     "all": everything,
 }

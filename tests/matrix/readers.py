@@ -10,6 +10,7 @@ import flv
 import fmp4
 import frames
 import hls
+import moq_clients
 import recordings
 import srt
 import timed_data
@@ -186,12 +187,18 @@ REPLAY_READERS = {
     "rtsp-replay-key": partial(recorded, partial(rtsp_replay, {"rateControl": "no", "frames": "key"})),
 }
 
-ALL_READERS = READERS | DATA_READERS | KEYFRAME_READERS | REPLAY_READERS
+MOQ_READERS = {
+    "moq": partial(moq_clients.read, "https"),
+    "moqt": partial(moq_clients.read, "moqt"),
+    "moq-key": partial(moq_clients.read, "https"),
+}
+
+ALL_READERS = READERS | DATA_READERS | KEYFRAME_READERS | REPLAY_READERS | MOQ_READERS
 NEED_RECORDING = (*recordings.READERS, *REPLAY_READERS)
 
 # An output with this suffix has `data=1` in its URL.
 ASKS_FOR_DATA = "-data"
-CARRY_MESSAGES = ("hls", "apple", "mp4", "websocket", *DATA_READERS)
+CARRY_MESSAGES = ("hls", "apple", "mp4", "websocket", "moq", "moqt", *DATA_READERS)
 WITHOUT_MEDIA = ("sse", "list")
 
 

@@ -76,6 +76,11 @@ fn long_keyframes_and_replays() {
 }
 
 #[test]
+fn long_moq() {
+    run_plan("moq", &[]);
+}
+
+#[test]
 fn long_vlc_and_mpv() {
     run_plan("players", &[]);
 }
