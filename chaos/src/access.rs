@@ -18,13 +18,13 @@ pub struct AccessArgs {
     /// Read NAME:PASSWORD from a file [env: WEFT_CHAOS_USER_FILE]
     #[arg(long, value_name = "FILE", group = "login")]
     user_file: Option<PathBuf>,
-    /// A token: sent as Bearer over HTTP, as ?jwt= over RTSP and RTMP, and as the password over SRT [env: WEFT_CHAOS_TOKEN]
+    /// A token: sent as Bearer over HTTP, as ?jwt= over RTSP, RTMP and MoQ, and as the password over SRT [env: WEFT_CHAOS_TOKEN]
     #[arg(long, group = "login", allow_hyphen_values = true)]
     token: Option<String>,
     /// Read the token from a file [env: WEFT_CHAOS_TOKEN_FILE]
     #[arg(long, value_name = "FILE", group = "login")]
     token_file: Option<PathBuf>,
-    /// For rtsps, rtmps, https, whips and wheps: trust this CA or self-signed certificate [env: WEFT_CHAOS_CA]
+    /// For rtsps, rtmps, https, whips, wheps and moqt: trust this CA or self-signed certificate [env: WEFT_CHAOS_CA]
     #[arg(long, value_name = "FILE", group = "trust")]
     ca: Option<PathBuf>,
     /// Trust the certificate with this fingerprint [env: WEFT_CHAOS_FINGERPRINT]

@@ -43,15 +43,15 @@ pub struct LoadArgs {
     #[arg(long, value_name = "P", default_value_t = 1)]
     pub publishers: u32,
     /// URL to read from [default: the --publish URL]. Use http://HOST:8888/PATH/index.m3u8 for low-latency HLS,
-    /// whep://HOST:8889/PATH for WebRTC, and rtspu:// or rtspt:// for RTSP over UDP or TCP regardless of
-    /// --read-transport. If repeated, readers are spread evenly over the URLs. Each URL is reported separately, with
-    /// its added latency over the first URL of the same protocol, so list the owner first.
+    /// whep://HOST:8889/PATH for WebRTC, moqt://HOST:8893/PATH for Media over QUIC, and rtspu:// or rtspt:// for RTSP
+    /// over UDP or TCP regardless of --read-transport. If repeated, readers are spread evenly over the URLs. Each URL
+    /// is reported separately, with its added latency over the first URL of the same protocol, so list the owner first.
     #[arg(long, value_name = "URL")]
     pub read: Vec<Url>,
     /// Number of readers, spread evenly over the URLs to read from, then over the paths.
     #[arg(long, value_name = "R", default_value_t = 200)]
     pub readers: u32,
-    /// Media transport of publishers and readers; ignored for WebRTC.
+    /// Media transport of publishers and readers; ignored for WebRTC and MoQ.
     #[arg(long, value_enum, default_value_t)]
     pub transport: Transport,
     /// Media transport of readers, if it differs from --transport.
@@ -208,9 +208,8 @@ impl LoadArgs {
 
     /// Returns the readers' media transport.
     pub fn read_transport(&self) -> Transport {
-        // WebRTC only runs over UDP.
-        let is_webrtc = self.endpoints().iter().all(|url| url.scheme == Scheme::Webrtc);
-        if is_webrtc { Transport::Udp } else { self.read_transport.unwrap_or(self.transport) }
+        let is_udp_only = self.endpoints().iter().all(|url| matches!(url.scheme, Scheme::Webrtc | Scheme::Moq));
+        if is_udp_only { Transport::Udp } else { self.read_transport.unwrap_or(self.transport) }
     }
 
     /// Whether an audio track is published.

@@ -8,7 +8,9 @@ use crate::probe::protocol::Transport;
 
 /// Configuration keys of a server's listeners, in port order.
 const LISTENERS: [&str; 9] = ["rtp", "rtcp", "rtsp", "rtmp", "hls", "webrtc", "webrtcLocalUDP", "srt", "api"];
-const CLUSTER_PORT: u16 = LISTENERS.len() as u16;
+/// These follow them. Older releases of MediaMTX refuse their keys.
+const MOQ_LISTENERS: [&str; 3] = ["moqHTTP2", "moqHTTP3", "moqQUIC"];
+const CLUSTER_PORT: u16 = (LISTENERS.len() + MOQ_LISTENERS.len()) as u16;
 pub(super) const SECRET_FILE: &str = "cluster.key";
 pub(super) const CERTIFICATE_FILE: &str = "server.crt";
 pub(super) const KEY_FILE: &str = "server.key";
@@ -33,6 +35,8 @@ pub(super) enum Setup {
     SecureHls,
     Webrtc,
     Srt,
+    /// Native QUIC. The publisher uses RTSP.
+    Moq,
     /// RTSP over TCP, with the other protocols enabled, as they are by default.
     Defaults,
     /// RTSP over TCP, and every path is recorded.
@@ -75,6 +79,7 @@ impl LoadCase {
                 Self::new("100 HLS readers", 1, 100, Setup::Hls),
                 Self::new("30 WHEP readers", 1, 30, Setup::Webrtc),
                 Self::new("200 SRT readers", 1, 200, Setup::Srt),
+                Self::new("100 MoQ readers", 1, 100, Setup::Moq),
                 Self::new("100 cameras, default configuration", 100, 100, Setup::Defaults),
                 Self::new("100 cameras, recorded", 100, 0, Setup::Recorded),
                 Self::new("100 cameras, one hop away", 100, 100, Setup::Relay),
@@ -86,6 +91,7 @@ impl LoadCase {
                 Self::new("RTMP", 1, 0, Setup::Rtmp),
                 Self::new("RTSP", 1, 0, Setup::RtspTcp),
                 Self::new("SRT", 1, 0, Setup::Srt),
+                Self::new("MoQ", 1, 0, Setup::Moq),
             ],
         }
     }
@@ -95,9 +101,14 @@ impl Setup {
     /// The transport of the readers' media.
     pub(super) const fn transport(self) -> Transport {
         match self {
-            Self::RtspUdp | Self::Webrtc | Self::Srt => Transport::Udp,
+            Self::RtspUdp | Self::Webrtc | Self::Srt | Self::Moq => Transport::Udp,
             _ => Transport::Tcp,
         }
+    }
+
+    /// Whether other servers run it too. MediaMTX has another dialect of MoQ, whose media the readers cannot take.
+    pub(super) fn is_compared(self) -> bool {
+        self != Self::Moq
     }
 
     pub(super) fn publish_url(self, ports: &PortBlock) -> String {
@@ -114,6 +125,7 @@ impl Setup {
             Self::SecureHls => ("https", "hls"),
             Self::Webrtc => ("whep", "webrtc"),
             Self::Srt => ("srt", "srt"),
+            Self::Moq => ("moqt", "moqQUIC"),
             _ => ("rtsp", "rtsp"),
         };
         format!("{scheme}://{}/live/load", address(ports, listener))
@@ -137,7 +149,14 @@ impl Setup {
             "srt": has(Self::Srt),
             "paths": {"all_others": {"record": self == Self::Recorded}},
         });
-        for listener in LISTENERS {
+        let mut listeners = LISTENERS.to_vec();
+        if self == Self::Moq {
+            listeners.extend(MOQ_LISTENERS);
+            config["moq"] = true.into();
+            config["moqServerCert"] = CERTIFICATE_FILE.into();
+            config["moqServerKey"] = KEY_FILE.into();
+        }
+        for listener in listeners {
             config[format!("{listener}Address")] = address(ports, listener).into();
         }
         config
@@ -167,7 +186,7 @@ pub(super) fn proxy_config(ports: &PortBlock, origin: &PortBlock) -> Value {
 }
 
 pub(super) fn address(ports: &PortBlock, listener: &str) -> String {
-    let index = LISTENERS.iter().take_while(|&&other| other != listener).count();
+    let index = LISTENERS.iter().chain(&MOQ_LISTENERS).take_while(|&&other| other != listener).count();
     format!("127.0.0.1:{}", ports.port(index as u16))
 }
 
@@ -181,7 +200,7 @@ mod tests {
 
     #[test]
     fn filters_select_cases() {
-        assert_eq!(names(&[]).unwrap().len(), 9);
+        assert_eq!(names(&[]).unwrap().len(), 10);
         assert_eq!(names(&["Recorded".into(), "hls".into()]).unwrap(), ["100 HLS readers", "100 cameras, recorded"]);
     }
 

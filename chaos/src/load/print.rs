@@ -64,16 +64,10 @@ pub(super) fn rows_table(other: &str, rows: &[ComparisonRow]) -> Table {
     let mut table = Table::new();
     table.load_style(presets::UTF8_FULL_CONDENSED).set_header(["case", "measure", "Weft", other, "ratio", "bare loop"]);
     for ComparisonRow { case, measure, weft, other, ratio, bare } in rows {
+        let other = other.map_or_else(|| "-".into(), |other| format!("{other:.1}"));
         let ratio = ratio.map_or_else(|| "-".into(), |ratio| format!("{ratio:.2}"));
         let bare = bare.map_or_else(String::new, |bare| format!("{bare:.1}"));
-        table.add_row([
-            case.to_string(),
-            measure.to_string(),
-            format!("{weft:.1}"),
-            format!("{other:.1}"),
-            ratio,
-            bare,
-        ]);
+        table.add_row([case.to_string(), measure.to_string(), format!("{weft:.1}"), other, ratio, bare]);
     }
     table.column_iter_mut().skip(2).for_each(|column| column.set_cell_alignment(CellAlignment::Right));
     table

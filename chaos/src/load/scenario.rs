@@ -38,7 +38,8 @@ pub(super) struct ComparisonRow {
     pub(super) case: &'static str,
     pub(super) measure: &'static str,
     pub(super) weft: f64,
-    pub(super) other: f64,
+    /// `None` in a case that only Weft runs.
+    pub(super) other: Option<f64>,
     /// Weft's figure divided by the other's, unless that is zero.
     pub(super) ratio: Option<f64>,
     /// In the CPU row of a fan-out case, what a loop that only writes to sockets needs for the same throughput.
@@ -70,6 +71,7 @@ fn compare_case(
 ) -> Result<Vec<ComparisonRow>, LoadError> {
     let LoadCase { name, publishers, readers, setup } = *case;
     let args = LoadArgs { publishers, readers, read_transport: Some(setup.transport()), ..args.clone() };
+    let contenders = if setup.is_compared() { &contenders[..] } else { &contenders[..1] };
     let (mut reports, mut bare_rates) = ([Vec::new(), Vec::new()], Vec::new());
     for round in 1..=args.comparison.rounds {
         for (contender, reports) in contenders.iter().zip(&mut reports) {
@@ -89,8 +91,10 @@ fn compare_case(
     let bare_cpu = delivered.zip(median(bare_rates)).map(|(delivered, rate)| delivered / rate * 100.0);
     let row = |&(measure, read): &(&'static str, ReadFigure)| {
         let [weft, other] = reports.each_ref().map(|reports| median(reports.iter().filter_map(read)));
-        let (weft, other, bare) = (weft?, other?, bare_cpu.filter(|_| measure == CPU));
-        Some(ComparisonRow { case: name, measure, weft, other, ratio: (other > 0.0).then(|| weft / other), bare })
+        let weft = weft?;
+        let ratio = other.filter(|other| *other > 0.0).map(|other| weft / other);
+        let bare = if measure == CPU { bare_cpu } else { None };
+        Some(ComparisonRow { case: name, measure, weft, other, ratio, bare })
     };
     Ok(MEASURES.iter().filter_map(row).collect())
 }

@@ -97,7 +97,7 @@ impl LocalServers {
                 (cases::CERTIFICATE_FILE, &certificate),
                 (cases::KEY_FILE, &identity.signing_key.serialize_pem()),
             ];
-            ServerProcess::start(&contender.program, &files, admission)
+            ServerProcess::start(&contender.program, &files, setup, admission)
         };
         let mut processes = (0..count).map(start).collect::<io::Result<Vec<_>>>()?;
         for (process, ports) in processes.iter_mut().zip(&ports) {
@@ -135,10 +135,11 @@ impl LocalServers {
 
 impl ServerProcess {
     /// Starts a program in a folder of its own.
-    fn start(program: &Path, files: &ServerFiles<'_>, admission: ViewerAdmission) -> io::Result<Self> {
+    fn start(program: &Path, files: &ServerFiles<'_>, setup: Setup, admission: ViewerAdmission) -> io::Result<Self> {
         let folder = std::env::temp_dir().join(format!("weft-chaos-load-{:08x}", rand::random::<u32>()));
         process::create_private_folder(&folder)?;
-        let child = spawn(program, &folder, files, admission).inspect_err(|_| drop(fs::remove_dir_all(&folder)))?;
+        let child =
+            spawn(program, &folder, files, setup, admission).inspect_err(|_| drop(fs::remove_dir_all(&folder)))?;
         Ok(Self { child, folder })
     }
 
@@ -175,14 +176,22 @@ impl Drop for ServerProcess {
     }
 }
 
-fn spawn(program: &Path, folder: &Path, files: &ServerFiles<'_>, admission: ViewerAdmission) -> io::Result<Child> {
+fn spawn(
+    program: &Path,
+    folder: &Path,
+    files: &ServerFiles<'_>,
+    setup: Setup,
+    admission: ViewerAdmission,
+) -> io::Result<Child> {
     files.iter().try_for_each(|(name, text)| fs::write(folder.join(name), text))?;
     let (mut command, log) = (Command::new(program), File::create(folder.join("log"))?);
     command.arg(CONFIG_FILE).current_dir(folder).stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log);
     // Weft's default data folder may be that of a real node.
     command.env("WEFT_DATADIR", folder.join("data"));
     // MediaMTX listens for MoQ on all addresses. Its older releases would refuse the key in the file.
-    command.env("MTX_MOQ", "no");
+    if setup != Setup::Moq {
+        command.env("MTX_MOQ", "no");
+    }
     if admission == ViewerAdmission::Everybody {
         command.env("WEFT_CAPACITYREADERS", "100000000");
     }

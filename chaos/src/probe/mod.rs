@@ -9,6 +9,7 @@ pub mod aac;
 pub mod h264;
 pub mod hls;
 pub(crate) mod http;
+pub mod moq;
 pub mod protocol;
 pub mod publisher;
 pub mod reader;
@@ -59,6 +60,14 @@ pub enum ProbeError {
         url: String,
         /// The response's status code.
         status: u16,
+        /// The reason given by the server.
+        reason: String,
+    },
+    /// The server closed a session because the client's credentials do not allow it.
+    #[error("{peer}: closed by the server: {reason}")]
+    Unauthorized {
+        /// The server's address.
+        peer: SocketAddr,
         /// The reason given by the server.
         reason: String,
     },

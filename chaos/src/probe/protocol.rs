@@ -5,7 +5,7 @@ pub use super::session::{Keepalive, MediaTransport, ReaderSession};
 pub use super::sink::{SilentAudio, Sink, StreamParams};
 pub use super::url::{Scheme, Transport, Url};
 pub use super::webrtc::RtcpMode;
-use super::{ProbeError, hls, rtmp, rtsp, srt, webrtc};
+use super::{ProbeError, hls, moq, rtmp, rtsp, srt, webrtc};
 
 /// Starts publishing to `url`.
 pub fn publish(url: &Url, transport: Transport, offer: StreamParams<'_>) -> Result<Box<dyn Sink>, ProbeError> {
@@ -16,6 +16,10 @@ pub fn publish(url: &Url, transport: Transport, offer: StreamParams<'_>) -> Resu
         Scheme::Rtmp => Ok(Box::new(rtmp::record(url, offer)?)),
         Scheme::Srt => Ok(Box::new(srt::record(url, offer)?)),
         Scheme::Webrtc => Ok(Box::new(webrtc::record(url, offer)?)),
+        Scheme::Moq => Err(ProbeError::Url {
+            url: url.to_string(),
+            reason: "this tool only reads over MoQ; publish over RTSP, RTMP, SRT or WHIP, and give this URL to --read",
+        }),
     }
 }
 
@@ -28,5 +32,6 @@ pub fn read(url: &Url, transport: Transport, rtcp: RtcpMode) -> Result<ReaderSes
         Scheme::Rtmp => rtmp::play(url),
         Scheme::Srt => srt::play(url),
         Scheme::Webrtc => webrtc::play(url, rtcp),
+        Scheme::Moq => moq::play(url),
     }
 }

@@ -4,7 +4,7 @@ use std::net::UdpSocket;
 
 use super::hls::HlsViewer;
 use super::stream::Stream;
-use super::{rtmp, srt, webrtc};
+use super::{moq, rtmp, srt, webrtc};
 
 /// An established reader session, ready to receive media.
 #[derive(Debug)]
@@ -46,6 +46,8 @@ pub enum MediaTransport {
     Srtp(Box<webrtc::WhepReader>),
     /// MPEG-TS over SRT.
     Srt(Box<srt::SrtReader>),
+    /// MP4 fragments over MoQ, which another thread receives.
+    Moq(moq::MoqReader),
     /// RTMP messages in the control connection.
     Messages {
         /// The connection's chunk parser.

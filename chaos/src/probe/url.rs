@@ -41,10 +41,12 @@ pub enum Scheme {
     Webrtc,
     /// SRT in live mode, as a caller.
     Srt,
+    /// Media over QUIC without WebTransport, for reading only.
+    Moq,
 }
 
 impl Scheme {
-    const ALL: [Self; 5] = [Self::Rtsp, Self::Rtmp, Self::Http, Self::Webrtc, Self::Srt];
+    const ALL: [Self; 6] = [Self::Rtsp, Self::Rtmp, Self::Http, Self::Webrtc, Self::Srt, Self::Moq];
 
     /// Returns the scheme's URL prefix.
     const fn prefix(self) -> &'static str {
@@ -54,6 +56,7 @@ impl Scheme {
             Self::Http => "http://",
             Self::Webrtc => "whep://",
             Self::Srt => "srt://",
+            Self::Moq => "moqt://",
         }
     }
 
@@ -65,6 +68,7 @@ impl Scheme {
             Self::Rtsp => 554,
             Self::Rtmp => 1935,
             Self::Srt => 8890,
+            Self::Moq => 443,
             Self::Http | Self::Webrtc => 80,
         }
     }
@@ -107,12 +111,12 @@ impl Url {
         format!("Host: {}\r\nUser-Agent: weft-chaos\r\n{authorization}", self.authority)
     }
 
-    /// Returns the query with the credentials that RTSP or RTMP cannot send any other way.
+    /// Returns the query with the credentials that RTSP, RTMP or MoQ cannot send any other way.
     pub(super) fn query_with_credentials(&self) -> String {
         const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_');
         let escape = |text| utf8_percent_encode(text, RESERVED);
         let added = match (self.user.as_ref().and_then(|user| user.split_once(':')), &self.token) {
-            (Some((name, password)), _) if self.scheme == Scheme::Rtmp => {
+            (Some((name, password)), _) if matches!(self.scheme, Scheme::Rtmp | Scheme::Moq) => {
                 format!("user={}&pass={}", escape(name), escape(password))
             }
             (None, Some(token)) => format!("jwt={}", escape(token)),
@@ -139,7 +143,8 @@ impl std::fmt::Display for Url {
             Some(Transport::Udp) => "rtspu://",
             None => self.scheme.prefix(),
         };
-        let prefix = if self.tls.is_some() { &prefix.replace("://", "s://") } else { prefix };
+        let has_suffix = self.tls.is_some() && self.scheme != Scheme::Moq;
+        let prefix = if has_suffix { &prefix.replace("://", "s://") } else { prefix };
         write!(f, "{prefix}{}/{}{}", self.authority, self.path, self.query)
     }
 }
@@ -151,7 +156,7 @@ impl FromStr for Url {
         let wrong = |reason| ProbeError::Url { url: url.to_owned(), reason };
         let encrypted =
             url.split_once("s://").filter(|(name, _)| ["rtsp", "rtmp", "http", "whip", "whep"].contains(name));
-        let tls = encrypted.map(|_| Trust::default());
+        let tls = (encrypted.is_some() || url.starts_with(Scheme::Moq.prefix())).then(Trust::default);
         let url = encrypted.map_or_else(|| url.to_owned(), |(name, rest)| format!("{name}://{rest}"));
         // These schemes follow GStreamer's convention.
         let explicit = [("rtspt://", Transport::Tcp), ("rtspu://", Transport::Udp)];
@@ -162,7 +167,9 @@ impl FromStr for Url {
             Scheme::ALL.into_iter().map(|scheme| (scheme.prefix(), scheme, None)).chain(explicit).chain(whip);
         let found = known.find_map(|(prefix, scheme, transport)| Some((scheme, transport, url.strip_prefix(prefix)?)));
         let (scheme, transport, rest) = found.ok_or_else(|| {
-            wrong("the URL must start with rtsp(s)://, rtmp(s)://, srt://, whip(s)://, whep(s):// or http(s)://")
+            wrong(
+                "the URL must start with rtsp(s)://, rtmp(s)://, srt://, moqt://, whip(s)://, whep(s):// or http(s)://",
+            )
         })?;
         let (authority, path) = rest.split_once('/').ok_or_else(|| wrong("a path is missing"))?;
         let (user, host) = match authority.rsplit_once('@') {
@@ -174,7 +181,7 @@ impl FromStr for Url {
         let path = match scheme {
             Scheme::Http => path.strip_suffix("/index.m3u8").unwrap_or(path),
             Scheme::Webrtc => path.strip_suffix("/whep").or(path.strip_suffix("/whip")).unwrap_or(path),
-            Scheme::Rtsp | Scheme::Rtmp | Scheme::Srt => path,
+            Scheme::Rtsp | Scheme::Rtmp | Scheme::Srt | Scheme::Moq => path,
         };
         if host.is_empty() || path.is_empty() {
             return Err(wrong("host or path is missing"));
@@ -224,5 +231,7 @@ mod tests {
             assert_eq!(url.parse::<Url>().unwrap().to_string(), "whep://a:8889/cam/front");
         }
         assert_eq!("rtmp://a/b/c".parse::<Url>().unwrap().to_string(), "rtmp://a:1935/b/c");
+        let url: Url = "moqt://a/b".parse().unwrap();
+        assert_eq!((url.tls.is_some(), url.to_string().as_str()), (true, "moqt://a:443/b"));
     }
 }

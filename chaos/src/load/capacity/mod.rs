@@ -66,8 +66,8 @@ pub(super) fn measure(args: &LoadArgs) -> Result<CapacityReport, LoadError> {
     let contenders: Vec<_> = [Contender::weft(args.comparison.weft.as_deref())].into_iter().chain(others).collect();
     let mut rows = Vec::new();
     for case in LoadCase::select(Scenario::Capacity, &args.comparison.case).map_err(LoadError::Usage)? {
-        for contender in
-            (0..args.comparison.rounds).flat_map(|_| &contenders).take_while(|_| !process::is_interrupted())
+        let contenders = if case.setup.is_compared() { &contenders[..] } else { &contenders[..1] };
+        for contender in (0..args.comparison.rounds).flat_map(|_| contenders).take_while(|_| !process::is_interrupted())
         {
             rows.push(measure_program(contender, &case, args, &allowed)?);
         }

@@ -109,6 +109,9 @@ impl Connection {
             MediaTransport::Srt(reader) => {
                 added = added.and_then(|()| epoll.add(reader.socket(), token | LANE_VIDEO));
             }
+            MediaTransport::Moq(reader) => {
+                added = added.and_then(|()| epoll.add(reader.event(), token | LANE_VIDEO));
+            }
             MediaTransport::Datagrams { video, audio } => {
                 added = added.and_then(|()| epoll.add(&video.0, token | LANE_VIDEO));
                 if let Some((audio, _)) = audio {
@@ -139,6 +142,7 @@ impl Connection {
                 self.stats.ended |= bytes.is_none();
                 return bytes.unwrap_or(0);
             }
+            (_, MediaTransport::Moq(reader)) => return reader.receive(&mut self.stats, meter),
             (LANE_VIDEO, MediaTransport::Datagrams { video, .. }) => {
                 datagrams(&video.0, scratch, &mut self.stats, |stats, packet, now| {
                     stats.video_packet(packet, now, meter);

@@ -254,7 +254,7 @@ impl ReaderStats {
         }
     }
 
-    /// Records an audio frame of RTMP or MPEG-TS. It has no sequence number, so timestamps must reveal loss.
+    /// Records an audio frame of RTMP, MPEG-TS or MP4. It has no sequence number, so timestamps must reveal loss.
     pub fn audio_frame(&mut self, millis: u32, now_ns: u64, meter: &EndpointMeter) {
         self.note_audio(now_ns, meter);
         let samples = (u64::from(millis) * u64::from(aac::RATE) / 1_000) as u32;

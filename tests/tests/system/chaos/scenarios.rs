@@ -56,8 +56,9 @@ fn whole_table_covers_every_protocol_and_prints_rows_early() {
     let rows = comparison["rows"].as_array().unwrap();
     let count = |measure: &str| rows.iter().filter(|row| row["measure"] == measure).count();
     // Recorded cameras have no readers.
-    assert_eq!((count("CPU, % of a core"), count("first frame p50, ms")), (9, 8), "{comparison}");
-    assert_eq!(rows.iter().filter(|row| row["bare"].as_f64() > Some(0.0)).count(), 6, "{comparison}");
+    assert_eq!((count("CPU, % of a core"), count("first frame p50, ms")), (10, 9), "{comparison}");
+    assert_eq!(rows.iter().filter(|row| row["bare"].as_f64() > Some(0.0)).count(), 7, "{comparison}");
+    assert!(rows.iter().all(|row| row["other"].is_null() == (row["case"] == "100 MoQ readers")), "{comparison}");
     let position = |text| progress.find(text).unwrap();
     assert!(position("resident memory") < position("100 RTSP/UDP readers"), "{progress}");
 }
@@ -69,10 +70,14 @@ fn capacity_reports_every_protocol_and_a_failing_server() {
     let report = tools::run(chaos.args(["--against", "false", "--weft"]).arg(tools::weft()));
     let report: Value = serde_json::from_str(&report).unwrap();
     let rows = report["rows"].as_array().unwrap();
-    assert_eq!(rows.len(), 10, "{report}");
-    for [weft, other] in rows.as_chunks().0 {
+    let (of_weft, of_other): (Vec<_>, Vec<_>) = rows.iter().partition(|row| row["server"] == "Weft");
+    // Only Weft gets the case of MoQ.
+    assert_eq!((of_weft.len(), of_other.len()), (6, 5), "{report}");
+    for weft in of_weft {
         assert!(weft["viewers"] == 5 && weft["limit"] == "viewers_max", "{weft}");
         assert!(weft["steps"][0]["latency_p99_ms"].as_f64() > Some(0.0), "{weft}");
+    }
+    for other in of_other {
         assert!(other["limit"] == "error" && other["error"].as_str().unwrap().contains("does not listen"), "{other}");
     }
 }

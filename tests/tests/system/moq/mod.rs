@@ -2,6 +2,7 @@
 
 mod access;
 mod browsers;
+mod load;
 mod media;
 mod ports;
 mod upstream;
