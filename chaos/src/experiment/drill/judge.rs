@@ -11,12 +11,10 @@ use super::gaps::{GapList, holes};
 use super::machines::{CLIENT_TIMEOUT, Listener};
 use super::site::{Credential, DrillSite, items, login, require, text};
 use super::step::{DrillFault, EDGE, PATHS, Right};
+use super::watch::LiveProtocol;
 use crate::experiment::Result;
 use crate::experiment::faults::in_parallel;
 use crate::experiment::target::retry;
-use crate::probe::ProbeError;
-use crate::probe::protocol::{Transport, Url};
-use crate::probe::reader::SingleReader;
 
 pub(super) const REFETCH_PAUSE: Duration = Duration::from_millis(400);
 
@@ -144,12 +142,20 @@ impl DrillSite<'_> {
 
     fn check_live<'n>(&self, nodes: impl Iterator<Item = &'n str> + Clone, since: u32) -> Result<()> {
         nodes.clone().try_for_each(|node| self.machines.client(node, Listener::Api, None)?.text("/ready").map(drop))?;
-        let views: Vec<_> = nodes.flat_map(|node| PATHS.map(|path| (node, path))).collect();
-        let outcomes = in_parallel(&views, |&(node, path)| {
-            match (self.shown(node, path), self.watch(node, &Credential::Login(self.machines.admin()), path, since)) {
+        let mut views = Vec::new();
+        for node in nodes {
+            views.extend(
+                self.live_protocols(node).iter().flat_map(|&protocol| PATHS.map(|path| (node, protocol, path))),
+            );
+        }
+        let admin = Credential::Login(self.machines.admin());
+        let outcomes = in_parallel(&views, |&(node, protocol, path)| {
+            match (self.shown(node, path), self.watch(node, protocol, &admin, path, since)) {
                 (None, Err(_)) => Ok(()),
                 (expected, Ok(camera)) if camera == expected => Ok(()),
-                (expected, seen) => Err(format!("{path} on node {node} shows {seen:?}, and not camera {expected:?}")),
+                (expected, seen) => {
+                    Err(format!("{path} on node {node} shows {seen:?} over {protocol}, and not camera {expected:?}"))
+                }
             }
         });
         outcomes.into_iter().collect()
@@ -174,25 +180,42 @@ impl DrillSite<'_> {
             Right::Read => self.shown(node, path).is_some(),
             Right::Playback => node != EDGE || self.model.edge_has(path),
         });
-        let outcomes = in_parallel(&attempts, |(client, right, path)| {
-            let is_admitted = match right {
-                Right::Read => {
-                    let camera = self.watch(node, client, path, 0)?;
-                    require(camera.is_none() || camera == self.model.live(path), || {
-                        format!("{path} shows camera {camera:?}")
-                    })?;
-                    camera.is_some()
-                }
-                Right::Playback => {
-                    self.play_back(node, client, &format!("/list?path={path}&end=2000-01-01T00:00:00Z"))?.is_some()
-                }
-            };
-            let verb = if is_admitted { "gets" } else { "is refused" };
-            require(is_admitted == self.grants(client, *right, path), || {
-                format!("{client:?} {verb} {right:?} of {path} on node {node}")
-            })
+        let mut requests = Vec::new();
+        for (client, right, path) in &attempts {
+            match right {
+                Right::Read => requests.extend(self.live_protocols(node).iter().map(|&it| (client, Some(it), path))),
+                Right::Playback => requests.push((client, None, path)),
+            }
+        }
+        let outcomes = in_parallel(&requests, |&(client, protocol, path)| match protocol {
+            Some(protocol) => self.check_reader(node, protocol, client, path),
+            None => {
+                let list = self.play_back(node, client, &format!("/list?path={path}&end=2000-01-01T00:00:00Z"))?;
+                self.check_admission(node, client, Right::Playback, path, list.is_some())
+            }
         });
         outcomes.into_iter().collect()
+    }
+
+    fn check_reader(&self, node: &str, protocol: LiveProtocol, client: &Credential, path: &str) -> Result<()> {
+        let camera = self.watch(node, protocol, client, path, 0)?;
+        require(camera.is_none() || camera == self.model.live(path), || format!("{path} shows camera {camera:?}"))
+            .and_then(|()| self.check_admission(node, client, Right::Read, path, camera.is_some()))
+            .map_err(|why| format!("{why} over {protocol}"))
+    }
+
+    fn check_admission(
+        &self,
+        node: &str,
+        client: &Credential,
+        right: Right,
+        path: &str,
+        is_admitted: bool,
+    ) -> Result<()> {
+        let verb = if is_admitted { "gets" } else { "is refused" };
+        require(is_admitted == self.grants(client, right, path), || {
+            format!("{client:?} {verb} {right:?} of {path} on node {node}")
+        })
     }
 
     fn check_recording(&mut self, contact: &str, path: &str, since: u32) -> Result<()> {
@@ -305,38 +328,6 @@ impl DrillSite<'_> {
                 self.model.links.get(link).is_some_and(|link| link.right == right && link.path == path)
             }
         }
-    }
-
-    /// The login and the query with which a client asks.
-    fn present<'c>(&self, client: &'c Credential) -> (Option<&'c str>, String) {
-        match client {
-            Credential::None => (None, String::new()),
-            Credential::Login(login) => (Some(login), String::new()),
-            Credential::Link(number) | Credential::Saved(number) => {
-                (None, format!("?token={}", text(&self.links[number]["token"])))
-            }
-        }
-    }
-
-    /// Waits for a frame from `since` on, and returns its camera. `None` if the client is not let in.
-    fn watch(&self, node: &str, client: &Credential, path: &str, since: u32) -> Result<Option<u16>> {
-        let (login, query) = self.present(client);
-        let url = format!("rtsp://{}/{path}{query}", self.machines.address(node, Listener::Rtsp)).parse();
-        let session = url
-            .and_then(|url| crate::probe::rtsp::play(&Url { user: login.map(str::to_owned), ..url }, Transport::Tcp));
-        let mut reader = match session.and_then(SingleReader::new) {
-            Err(ProbeError::Refused { status: 401, .. }) => return Ok(None),
-            reader => reader.map_err(|error| error.to_string())?,
-        };
-        let begun = Instant::now();
-        while let Some(frames) = reader.read()
-            && begun.elapsed() < CLIENT_TIMEOUT
-        {
-            if let Some(frame) = frames.iter().find(|frame| frame.stamp.seq >= since) {
-                return Ok(Some(frame.stamp.path));
-            }
-        }
-        Err(format!("{path} on node {node} sends no frame"))
     }
 
     /// Returns `None` if the client is not let in, and nothing for a path without footage.

@@ -37,6 +37,9 @@ pub(super) enum Listener {
     Api = 2,
     Rtsp = 3,
     Playback = 4,
+    /// The pages over TCP, and WebTransport over UDP.
+    MoqWeb = 5,
+    Moq = 6,
 }
 
 pub(super) struct Machines {
@@ -86,11 +89,14 @@ impl Machines {
     /// The keys of a node's file that concern only that machine.
     pub(super) fn node_keys(&self, node: &str, mode: &str) -> Value {
         json!({
-            "mode": mode, "dataDir": "data", "chaos": true, "playback": true,
+            "mode": mode, "dataDir": "data", "chaos": true, "playback": true, "moq": true,
             "rtmp": false, "hls": false, "webrtc": false, "srt": false, "rtspTransports": ["tcp"],
             "apiAddress": self.address(node, Listener::Api),
             "rtspAddress": self.address(node, Listener::Rtsp),
             "playbackAddress": self.address(node, Listener::Playback),
+            "moqHTTP2Address": self.address(node, Listener::MoqWeb),
+            "moqHTTP3Address": self.address(node, Listener::MoqWeb),
+            "moqQUICAddress": self.address(node, Listener::Moq),
             "cluster": {"node": node, "address": self.address(node, Listener::Mesh)},
         })
     }

@@ -32,3 +32,4 @@ mod run;
 mod site;
 mod step;
 mod transcript;
+mod watch;

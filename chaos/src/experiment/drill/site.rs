@@ -97,6 +97,17 @@ impl<'a> DrillSite<'a> {
         others.cycle().nth(self.turns).unwrap_or_else(|| node.to_owned())
     }
 
+    /// The login and the query with which a client asks.
+    pub(super) fn present<'c>(&self, client: &'c Credential) -> (Option<&'c str>, String) {
+        match client {
+            Credential::None => (None, String::new()),
+            Credential::Login(login) => (Some(login), String::new()),
+            Credential::Link(number) | Credential::Saved(number) => {
+                (None, format!("?token={}", text(&self.links[number]["token"])))
+            }
+        }
+    }
+
     /// Runs the CLI against a node as the administrator.
     pub(super) fn cli(&mut self, node: &str, arguments: &str) -> Result<String> {
         let api = self.machines.address(node, Listener::Api);
