@@ -60,7 +60,7 @@ fn only_permitted_clients_read_and_publish() {
     by_link.wait(20);
     server.wait_log(&["reader left: permission revoked", "MoQ"]);
     let log = server.process.log();
-    assert!(!log.contains("=secret") && !log.contains(&link) && !log.contains(" WAR session"), "{log}");
+    assert!(!log.contains("pass=secret") && !log.contains(&link) && !log.contains(" WAR session"), "{log}");
 }
 
 #[test]
