@@ -79,7 +79,8 @@ impl SharedBlocks {
     fn new(playlist: &PlaylistTemplate, query_length: usize) -> Option<Self> {
         let start = playlist.first_query_offset()?;
         let text = with_placeholders(playlist, query_length)?;
-        let mut encoder = DeflateEncoder::new(GZIP_HEADER.to_vec(), Compression::default());
+        // At lower levels zlib-rs, which flate2 uses if any crate asks for it, spells out parts of long query strings.
+        let mut encoder = DeflateEncoder::new(GZIP_HEADER.to_vec(), Compression::new(7));
         // A flush ends the block at a byte boundary, and later blocks can still refer to its text.
         let mut encode = |bytes: &[u8]| {
             encoder.write_all(bytes).and_then(|()| encoder.flush()).ok()?;
