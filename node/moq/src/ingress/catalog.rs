@@ -1,8 +1,11 @@
 //! Reads a publisher's catalog, which is that of hang or else that of MSF.
 
+use std::pin::pin;
+
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
+use futures_util::future::{Either, select};
 use hang::catalog::Container;
 use moq_msf::Packaging;
 use moq_net::{broadcast, track};
@@ -49,15 +52,18 @@ impl CatalogReader {
             tokio::time::sleep(super::HANG_HEAD_START).await;
             first(Self::Msf(Box::new(subscribe(moq_msf::DEFAULT_NAME).await?.ordered()))).await
         };
-        tokio::pin!(hang, msf);
-        tokio::select! {
-            biased;
-            found = &mut hang => match found {
-                // The error of hang says more, unless the publisher has no such catalog.
-                Err(error) => msf.await.map_err(|_| error),
-                found => found,
-            },
-            Ok(found) = &mut msf => Ok(found),
+        let (of_hang, of_msf) = match select(pin!(hang), pin!(msf)).await {
+            Either::Left((Ok(found), _)) | Either::Right((Ok(found), _)) => return Ok(found),
+            Either::Left((of_hang, msf)) => (of_hang, msf.await),
+            Either::Right((of_msf, hang)) => (hang.await, of_msf),
+        };
+        match (of_hang, of_msf) {
+            // Either may only say that the publisher has no such catalog.
+            (Err(IngressError::Unusable(of_hang)), Err(IngressError::Unusable(of_msf))) => {
+                Err(IngressError::Unusable(format!("hang: {of_hang}; MSF: {of_msf}")))
+            }
+            (Err(_), Ok(found)) => Ok(found),
+            (of_hang, _) => of_hang,
         }
     }
 
@@ -136,4 +142,59 @@ fn of_msf(catalog: moq_msf::Catalog) -> Vec<CatalogTrack> {
     let mut tracks = Vec::from_iter(catalog.tracks.into_iter().filter_map(offered));
     tracks.sort_by_key(|track| track.kind != Kind::Video);
     tracks
+}
+
+#[cfg(test)]
+mod tests {
+    use moq_net::Timestamp;
+    use serde_json::{Map, json};
+
+    use super::*;
+
+    /// Opens a broadcast that has only this catalog.
+    async fn open(name: &str, text: String) -> Result<Vec<CatalogTrack>, IngressError> {
+        let broadcast = broadcast::Info::new().produce();
+        let mut track = broadcast.create_track(name, None).unwrap();
+        track.write_frame(Timestamp::ZERO, text).unwrap();
+        Ok(CatalogReader::open(&broadcast.consume()).await?.1)
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn publisher_may_leave_before_its_catalog() {
+        let broadcast = broadcast::Info::new().produce();
+        let track = broadcast.create_track(hang::Catalog::DEFAULT_NAME, None).unwrap();
+        let leave = async {
+            tokio::time::sleep(2 * super::super::HANG_HEAD_START).await;
+            track.finish().unwrap();
+        };
+        let consumer = broadcast.consume();
+        let (outcome, ()) = tokio::join!(CatalogReader::open(&consumer), leave);
+        assert!(matches!(outcome, Err(IngressError::Finished)));
+    }
+
+    fn hang_with(count: usize) -> String {
+        let video = json!({"codec": "avc3.42001f", "container": {"kind": "legacy"}});
+        let renditions = Map::from_iter((0..count).map(|index| (format!("video{index}"), video.clone())));
+        json!({"video": {"renditions": renditions}}).to_string()
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn bad_catalogs_are_refused_with_their_cause() {
+        let (hang, msf) = (hang::Catalog::DEFAULT_NAME, moq_msf::DEFAULT_NAME);
+        assert_eq!(open(hang, hang_with(64)).await.unwrap().len(), 64);
+        for (name, text, cause) in [
+            (hang, hang_with(65), "renditions"),
+            (hang, "<html>".to_owned(), "expected value"),
+            (hang, r#"{"video": 7}"#.to_owned(), "invalid type"),
+            (hang, "[".repeat(100_000), "recursion limit"),
+            (msf, "<html>".to_owned(), "expected value"),
+            (msf, " ".repeat(CATALOG_BYTES_MAX + 1), "over 1 MB"),
+        ] {
+            let outcome = open(name, text).await;
+            assert!(
+                matches!(&outcome, Err(IngressError::Unusable(said)) if said.contains(cause)),
+                "{cause}: {outcome:?}"
+            );
+        }
+    }
 }
