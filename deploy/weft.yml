@@ -507,7 +507,7 @@ pathDefaults:
   transcode: []
   # The nodes that may transcode the path; empty for any but edges.
   transcodeNodes: []
-  # Servers that the path's owner sends the stream to: `rtmp(s)://`, `rtsp(s)://`, `srt://`, `udp://` or `whip(s)://`.
+  # Servers that the path's owner sends the stream to: `rtmp(s)://`, `rtsp(s)://`, `srt://`, `udp://`, `whip(s)://` or `moqt://`.
   forward: []
 
   ###############################################

@@ -432,8 +432,9 @@ fn every_served_list_of_proxies_is_checked() {
 fn every_served_address_is_a_declared_listener() {
     let optional =
         "rtspEncryption: optional\nrtmpEncryption: optional\nwebrtcLocalTCPAddress: :8189\nonvifEventAddress: :8891\n";
-    let config =
-        case(&format!("{optional}metrics: yes\nplayback: yes\nacme: yes\nacmeDomains: [a.test]\n")).load().config;
+    let config = case(&format!("{optional}metrics: yes\nplayback: yes\nmoq: yes\nacme: yes\nacmeDomains: [a.test]\n"))
+        .load()
+        .config;
     let declared: Vec<_> = config.listeners().iter().map(|listener| listener.key).collect();
     for key in keys::GLOBAL.keys().filter(|key| key.is_served) {
         let is_address =

@@ -83,7 +83,7 @@ pub(crate) static SOURCE: &[Key] = &[
         "forward",
         Records(&["dest", "destFingerprint", "whipBearerToken", "moqTransport", "audioTrack", "rendition", "disabled"]),
         "[]",
-        "Servers that the path's owner sends the stream to: `rtmp(s)://`, `rtsp(s)://`, `srt://`, `udp://` or `whip(s)://`.",
+        "Servers that the path's owner sends the stream to: `rtmp(s)://`, `rtsp(s)://`, `srt://`, `udp://`, `whip(s)://` or `moqt://`.",
     )
     .shared()
     .served(),
