@@ -28,9 +28,11 @@ async def read_media(broadcast: moq.BroadcastConsumer, name: str, track: moq.Vid
 
 
 async def read_data(broadcast: moq.BroadcastConsumer) -> None:
-    async for group in await broadcast.subscribe_track("data", moq.Subscription(max_age_us=MAX_AGE_MICROS)):
+    track = await broadcast.subscribe_track("data", moq.Subscription(max_age_us=MAX_AGE_MICROS))
+    # Each group is a QUIC stream, and the library's default order skips one that was overtaken.
+    async for group in track.groups_as_arrived():
         async for frame in group:
-            say(track="data", **json.loads(frame.payload))
+            say(track="data", group=group.sequence, **json.loads(frame.payload))
 
 
 async def read(client: moq.Client, name: str) -> None:

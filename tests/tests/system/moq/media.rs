@@ -49,7 +49,8 @@ fn readers_get_every_frame_and_message() {
         let frames = wait_items(reader, "video0", 60);
         assert!(frames[0]["key"] == true && gaps(&frames).is_empty(), "{:?}", micros(&frames));
         wait_items(reader, "audio0", 10);
-        let messages = items(&reader.log(), "data");
+        let mut messages = items(&reader.log(), "data");
+        messages.sort_by_key(|item| item["group"].as_u64());
         let numbers = Vec::from_iter(messages.iter().map(|item| item["message"]["data"].as_u64().unwrap()));
         assert_eq!(numbers, Vec::from_iter(0..20));
         let shown = micros(&frames);
