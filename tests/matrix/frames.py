@@ -58,7 +58,9 @@ def _live(cell, keyframes: list[float], session: Session) -> Iterator[str]:
     if cell.join == "first" and times[0] >= DISTURBANCE:
         yield "no picture before the disturbance"
     owed = [time for time in keyframes if min(times) <= time <= max(times)]
-    yield from _compare(times, owed, keyframes)
+    # A transcoder that starts between two keyframes of the original makes one of its own at the live edge.
+    own = [time for time in times if time not in keyframes and time < DISTURBANCE and cell.path == "transcoded"]
+    yield from _compare(times, owed, keyframes + own[:1])
 
 
 def _replay(feed: Feed, offered: list[float], session: Session) -> Iterator[str]:

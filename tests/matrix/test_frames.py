@@ -11,14 +11,14 @@ KEYFRAMES = list(range(2, 25, 2))
 REPLAYED = [number / 10 for number in range(20, 240)]
 
 
-def faults(output, times, **attributes):
+def faults(output, times, path="plain", **attributes):
     session = Session(joined=3, file=None)
     session.replayed = (3, 24)
     for time in times:
         session.add_picture(time, time, 96)
     session.tones = [Tone(time, time) for time in times]
     vars(session).update(attributes)
-    return frames.faults(Cell("steady", "plain", output, "owner", "first"), [session])
+    return frames.faults(Cell("steady", path, output, "owner", "first"), [session])
 
 
 class Keyframes(unittest.TestCase):
@@ -32,6 +32,12 @@ class Keyframes(unittest.TestCase):
 
     def test_other_frame(self):
         self.assertEqual(faults("mp4-key", sorted([*KEYFRAMES, 4.1])), ["frames were not asked for [1: 4.1]"])
+
+    def test_first_keyframe_of_a_transcoder(self):
+        self.assertEqual(faults("mp4-key", sorted([*KEYFRAMES, 3]), "transcoded"), [])
+        self.assertEqual(
+            faults("mp4-key", sorted([*KEYFRAMES, 3, 3.1]), "transcoded"), ["frames were not asked for [1: 3.1]"]
+        )
 
     def test_timestamps(self):
         pictures = [Picture(min(time, 20), time, 96, False) for time in KEYFRAMES]
