@@ -84,6 +84,7 @@ impl Fabric {
         let directory = Arc::new(Directory {
             video_demands: Default::default(),
             seats: Default::default(),
+            shows: Default::default(),
             ownership: config.claimant,
             relays: OnceLock::new(),
             clock: config.clock,

@@ -121,10 +121,12 @@ impl Fabric {
         self.inner.directory.find(path).map(|shared| shared.stream.clone())
     }
 
-    /// The names of all paths that are live or have viewers, in order and without companions.
+    /// The names of all paths that are live, have viewers, or have had some in the running show. In order and without
+    /// companions.
     pub fn names(&self) -> Vec<PathName> {
         let mut names = self.inner.directory.seats.paths();
         names.extend(self.inner.directory.paths.read().keys().filter(|path| !path.is_companion()).cloned());
+        names.extend(self.inner.directory.shows.dropped_paths().into_iter().filter(|path| self.sent_earlier(path) > 0));
         names.sort();
         names.dedup();
         names

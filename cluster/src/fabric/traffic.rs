@@ -1,10 +1,11 @@
-//! The totals of all paths, for the node's load.
+//! Totals of traffic: of all paths, for the node's load, and of one path's show.
 
 use std::sync::atomic::Ordering;
 
 use weft_proto::id::PathName;
 
 use super::Fabric;
+use crate::path::NodeReadings;
 
 /// The traffic of this node's live paths.
 #[derive(Clone, Debug, Default)]
@@ -23,6 +24,18 @@ impl Fabric {
     /// The number of viewers, including those that are waiting for a stream. Takes constant time.
     pub fn viewers(&self) -> usize {
         self.inner.registry.viewers.get()
+    }
+
+    /// The bytes that this node has sent of a show that goes on at another node, and is no longer live here.
+    pub fn sent_earlier(&self, path: &PathName) -> u64 {
+        let directory = &self.inner.directory;
+        if directory.is_elsewhere(path) { directory.shows.sent_earlier(path, &*directory.ownership) } else { 0 }
+    }
+
+    /// Adds up the bytes that a show has received and sent on all nodes, so that neither goes back. `None` without a show.
+    pub fn show_totals(&self, path: &PathName, readings: &NodeReadings<'_>) -> Option<(u64, u64)> {
+        let directory = Some(&self.inner.directory).filter(|directory| directory.is_clustered())?;
+        directory.shows.with(path, &*directory.ownership, |show| show.add_up(readings))
     }
 
     /// Measures the traffic since the last call.

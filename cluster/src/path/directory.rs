@@ -1,6 +1,7 @@
 //! The live paths of a node, and the interfaces for their configuration and observers.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -150,6 +151,7 @@ pub(crate) trait RelayControl: Send + Sync {
 pub(crate) struct Directory {
     pub(crate) video_demands: super::VideoDemands,
     pub(crate) seats: super::ViewerSeats,
+    pub(crate) shows: super::ShowTotals,
     /// Claims and releases paths for this node.
     pub(crate) ownership: Arc<dyn OwnershipClient>,
     /// Controls relays; unset on a standalone node.
@@ -194,6 +196,15 @@ impl Directory {
         // A relay outlives its owner's claim while its readers are held.
         let is_fed = is_relayed.is_some_and(|is_relayed| !is_relayed || self.is_elsewhere(shared.stream.path()));
         is_fed && shared.stream.tracks().is_some()
+    }
+
+    /// Removes a path that is no longer used here. Its show may go on at other nodes.
+    pub(super) fn remove(&self, shared: &PathShared) {
+        let (path, sent) = (shared.stream.path(), shared.stream.counters().outbound_bytes.load(Ordering::Relaxed));
+        if sent > 0 && self.is_clustered() && !path.is_companion() {
+            self.shows.with(path, &*self.ownership, |show| show.sent_earlier = sent);
+        }
+        self.paths.write().remove(path);
     }
 
     pub(crate) fn find(&self, path: &PathName) -> Option<Arc<PathShared>> {

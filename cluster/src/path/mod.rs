@@ -14,6 +14,7 @@ mod registry_core;
 mod registry_handle;
 mod seats;
 mod shared;
+mod show_totals;
 mod source_move;
 mod stall_detector;
 mod standby_switch;
@@ -33,6 +34,7 @@ pub use input_health::{InputFault, InputHealth, StandbyFault, VIDEO_PATIENCE, Vi
 pub use refusal::{OutputFailure, PublishError, SubscribeError};
 pub use registry::STANDBY_RANK;
 pub use shared::{EndReason, LocalFeed, PublisherEvent, SessionInfo};
+pub use show_totals::NodeReadings;
 pub use watchers::Watchers;
 
 pub(crate) use actor::AcceptedPublisher;
@@ -46,4 +48,5 @@ pub(crate) use registry_core::{CHECK_INTERVAL, PathView, RETURN_AFTER, RegistryC
 pub(crate) use registry_handle::RegistryHandle;
 pub(crate) use seats::{ViewerSeat, ViewerSeats};
 pub(crate) use shared::{PathShared, PublisherSlot, ReaderSlot};
+pub(crate) use show_totals::ShowTotals;
 pub(crate) use viewer_count::CountedViewer;

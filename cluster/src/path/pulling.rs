@@ -112,7 +112,7 @@ impl Registry {
         shared.pulled.store(false, Ordering::Release);
         if shared.is_unused() {
             self.directory.report_publisher(&shared);
-            self.directory.paths.write().remove(path);
+            self.directory.remove(&shared);
             self.actors.remove(path);
         }
     }

@@ -160,6 +160,7 @@ impl Registry {
         let origin = self.origin(path).unwrap_or_else(|| TimeOrigin::new(clock.now(), clock.wall()));
         let stream = Stream::new(path.clone(), Epoch::default(), origin, &policy.stream, &self.directory.budget);
         stream.set_restarts(self.directory.ownership.restarts());
+        stream.counters().continue_sending(self.directory.shows.sent_earlier(path, &*self.directory.ownership));
         self.configure(&stream);
         let shared = Arc::new(PathShared::new(stream, policy, self.directory.video_demands.of(path)));
         paths.insert(path.clone(), shared.clone());
@@ -555,7 +556,7 @@ impl Handler<PathClosed> for Registry {
         }
         self.feed(&closed.path, RegistryEvent::Closed, ctx);
         if shared.is_unused() {
-            self.directory.paths.write().remove(&closed.path);
+            self.directory.remove(&shared);
             self.actors.remove(&closed.path);
         }
     }

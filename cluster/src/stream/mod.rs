@@ -100,6 +100,14 @@ pub struct Counters {
     pub(crate) metered_bytes: AtomicU64,
 }
 
+impl Counters {
+    /// Starts from the bytes that an earlier stream has sent of the same show, which are no load now.
+    pub(crate) fn continue_sending(&self, bytes: u64) {
+        self.outbound_bytes.store(bytes, Ordering::Relaxed);
+        self.metered_bytes.store(bytes, Ordering::Relaxed);
+    }
+}
+
 /// The live media of one path on this node.
 #[derive(Debug)]
 pub struct Stream {

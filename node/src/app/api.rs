@@ -13,6 +13,7 @@ use weft_admin::api::{
 use weft_cluster::fitness::{Task, Unfit};
 use weft_cluster::membership::{Cluster, MemberStatus};
 use weft_cluster::ownership::NodeId;
+use weft_cluster::path::NodeReadings;
 use weft_cluster::stream::MessageRate;
 use weft_cluster::{Fabric, PathDescription, Policy as _, SessionDescription, StandbyDescription};
 use weft_config::PathSource;
@@ -223,7 +224,7 @@ impl NodeApi {
             takeover_reason: None,
             data: Vec::new(),
             inbound_bytes: 0,
-            outbound_bytes: 0,
+            outbound_bytes: self.fabric.sent_earlier(name),
             inbound_frames_in_error: 0,
             trouble: self.failure(name),
             record_state: self.recording.recorder(name),
@@ -306,9 +307,16 @@ impl ApiSource for NodeApi {
 
     fn path(&self, name: PathName) -> ApiFuture<'_, Option<PathInfo>> {
         let described = self.fabric.describe(&name).map(|path| self.path_info(&path));
-        let is_known =
-            || self.policy.config.load().paths.has_name(&name) || !self.fabric.seated_viewers(&name).is_empty();
+        let is_known = || {
+            self.policy.config.load().paths.has_name(&name)
+                || !self.fabric.seated_viewers(&name).is_empty()
+                || self.fabric.sent_earlier(&name) > 0
+        };
         ready(Ok(described.or_else(|| is_known().then(|| self.idle(&name))))).boxed()
+    }
+
+    fn show_totals(&self, name: &PathName, readings: &NodeReadings<'_>) -> Option<(u64, u64)> {
+        self.fabric.show_totals(name, readings)
     }
 
     fn unused_path(&self, name: &PathName) -> Option<PathInfo> {

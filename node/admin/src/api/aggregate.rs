@@ -7,7 +7,9 @@ use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
 use serde_json::{Value, json};
+use tokio::time::Instant;
 use weft_cluster::ownership::NodeId;
+use weft_cluster::path::NodeReadings;
 use weft_proto::id::PathName;
 use weft_serve::session::registry::{CollectionKind, KickScope};
 
@@ -84,7 +86,7 @@ impl Aggregator {
         local: bool,
         PathSelection { search, mut recorded }: PathSelection,
     ) -> Result<MergedPage, ApiError> {
-        let mut fan_out = FanOut::begin(self.queries);
+        let (mut fan_out, asked) = (FanOut::begin(self.queries), (!local).then(Instant::now));
         let node = self.source.info().node;
         let mut own = rows::own(&*self.source, kind.name).await?;
         if kind == PATHS {
@@ -110,12 +112,17 @@ impl Aggregator {
         }
         let mut items = Vec::with_capacity(page.len());
         for (_, parts) in page {
-            items.extend(self.item(kind, parts).await?);
+            items.extend(self.item(kind, parts, asked).await?);
         }
         Ok(MergedPage { count, items, missing: fan_out.missing })
     }
 
-    async fn item(&self, kind: CollectionKind, parts: Vec<(String, RowLocation)>) -> Result<Option<Value>, ApiError> {
+    async fn item(
+        &self,
+        kind: CollectionKind,
+        parts: Vec<(String, RowLocation)>,
+        asked: Option<Instant>,
+    ) -> Result<Option<Value>, ApiError> {
         let mut values = Vec::with_capacity(parts.len());
         for (node, found) in parts {
             let value = match found {
@@ -125,16 +132,36 @@ impl Aggregator {
             };
             values.extend(value.map(|value| (node, value)));
         }
-        Ok(self.merged(kind, values))
+        Ok(self.merged(kind, values, asked))
     }
 
-    fn merged(&self, kind: CollectionKind, parts: Vec<(String, Value)>) -> Option<Value> {
+    /// `asked` is when a request to all nodes began.
+    fn merged(&self, kind: CollectionKind, parts: Vec<(String, Value)>, asked: Option<Instant>) -> Option<Value> {
+        let totals = asked.filter(|_| kind == PATHS).and_then(|asked| self.show_totals(&parts, asked));
         let mut item = merge_views(kind, parts)?;
         if kind == PATHS && item.is_object() {
+            if let Some((inbound, outbound)) = totals {
+                for (key, bytes) in [
+                    ("inboundBytes", inbound),
+                    ("bytesReceived", inbound),
+                    ("outboundBytes", outbound),
+                    ("bytesSent", outbound),
+                ] {
+                    item[key] = bytes.into();
+                }
+            }
             let readers = item["readers"].as_array().map_or(0, Vec::len) as u64;
             item["readerCount"] = (readers + item["readersOmitted"].as_u64().unwrap_or(0)).into();
         }
         Some(item)
+    }
+
+    fn show_totals(&self, parts: &[(String, Value)], asked: Instant) -> Option<(u64, u64)> {
+        let name = PathName::new(parts.first()?.1["name"].as_str()?).ok()?;
+        let owner = parts.iter().find(|(node, value)| value["node"] == node.as_str());
+        let inbound = owner.and_then(|(_, value)| value["inboundBytes"].as_u64());
+        let sent = parts.iter().filter_map(|(node, value)| Some((node.as_str(), value["outboundBytes"].as_u64()?)));
+        self.source.show_totals(&name, &NodeReadings { asked, inbound, outbound: sent.collect() })
     }
 
     /// Returns one item by name or id.
@@ -144,6 +171,7 @@ impl Aggregator {
         name: &str,
         local: bool,
     ) -> Result<(Value, MissingNodes), ApiError> {
+        let asked = Some(Instant::now());
         let own = rows::get(&*self.source, kind.name, name, self.queries).await?;
         let mut fan_out = FanOut::begin(self.queries);
         let others = self.others.as_ref().filter(|_| !local);
@@ -162,7 +190,7 @@ impl Aggregator {
         parts.sort_by(|a, b| a.0.cmp(&b.0));
         // A path that is only configured here may be live on a node that did not respond.
         let is_found = |value: &Value| kind != PATHS || value["node"] != "";
-        match self.merged(kind, parts) {
+        match self.merged(kind, parts, asked) {
             Some(value) if is_found(&value) => Ok((value, fan_out.missing)),
             _ if self.may_be_missing(kind, name, &fan_out.missing) => {
                 Err(maybe_on_missing_node(kind.noun, &fan_out.missing))
@@ -174,6 +202,7 @@ impl Aggregator {
 
     /// Returns those of the named paths that are active or configured by name.
     pub(super) async fn paths(&self, names: Vec<String>) -> Result<HashMap<String, Value>, ApiError> {
+        let asked = Some(Instant::now());
         let mut parts: HashMap<String, Vec<(String, Value)>> = HashMap::new();
         for name in &names {
             let own = rows::get(&*self.source, PATHS.name, name, self.queries).await?;
@@ -188,7 +217,7 @@ impl Aggregator {
                 }
             }
         }
-        Ok(parts.into_iter().filter_map(|(name, parts)| Some((name, self.merged(PATHS, parts)?))).collect())
+        Ok(parts.into_iter().filter_map(|(name, parts)| Some((name, self.merged(PATHS, parts, asked)?))).collect())
     }
 
     /// Whether the item could be on a missing node. For a path, only its committed owner counts.

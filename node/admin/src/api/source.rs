@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use axum::http::StatusCode;
 use futures_util::future::BoxFuture;
+use weft_cluster::path::NodeReadings;
 use weft_media::transcode::EncoderStatus;
 use weft_proto::id::PathName;
 use weft_serve::forward::ForwardView;
@@ -93,6 +94,11 @@ pub trait ApiSource: Send + Sync {
 
     /// Describes an active or configured path. A path that is only configured has no node.
     fn path(&self, name: PathName) -> ApiFuture<'_, Option<PathInfo>>;
+
+    /// The bytes that a path's show has received and sent on all nodes, if it has one.
+    fn show_totals(&self, _name: &PathName, _readings: &NodeReadings<'_>) -> Option<(u64, u64)> {
+        None
+    }
 
     /// Describes a path's destinations from its configuration, for when no node forwards it.
     fn idle_forwards(&self, _path: &PathName) -> Vec<ForwardView> {
