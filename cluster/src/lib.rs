@@ -66,7 +66,7 @@ pub use fabric::{
 };
 pub use log_throttle::LogThrottle;
 pub use path::{Assignment, PathPolicy, Policy, PublishError, PulledSource, SubscribeError};
-pub use publication::Publication;
+pub use publication::{PayloadCounter, Publication};
 /// Generates a random id for a new cluster.
 pub fn draw_cluster_id() -> weft_proto::wire::hello::ClusterId {
     weft_proto::wire::hello::ClusterId(rand::random())

@@ -34,6 +34,13 @@ pub struct Publication {
     arrivals: ArrivalEstimator,
     first_frame: Option<FirstFrame>,
     events: mpsc::Receiver<PublisherEvent>,
+    counter: Option<Arc<dyn PayloadCounter>>,
+}
+
+/// Learns how much a publication pushes.
+pub trait PayloadCounter: std::fmt::Debug + Send + Sync {
+    /// Counts the payload of a batch.
+    fn count(&self, bytes: u64);
 }
 
 impl Publication {
@@ -61,6 +68,7 @@ impl Publication {
             clock_repair,
             first_frame: key.map(FirstFrame::after),
             events,
+            counter: None,
         };
         let opened = registry.open(request, handle).await.unwrap_or(Err(PublishError::Unavailable));
         match &opened {
@@ -116,6 +124,11 @@ impl Publication {
         target.stream.keep_timestamps(target.generation);
     }
 
+    /// Reports all further payload to `counter`, also that of a standby.
+    pub fn count_with(&mut self, counter: Arc<dyn PayloadCounter>) {
+        self.counter = Some(counter);
+    }
+
     /// Declares that the arrival of the units says nothing about their clock, so that they are never rescaled.
     pub fn trust_clock(&mut self) {
         self.clock_repair = None;
@@ -158,6 +171,9 @@ impl Publication {
     pub fn flush_arrived(&mut self, at: Now) -> Result<(), Replaced> {
         if self.staged.is_empty() {
             return Ok(());
+        }
+        if let Some(counter) = &self.counter {
+            counter.count(self.staged.iter().map(|unit| unit.payload.len() as u64).sum());
         }
         if let Some(wait) = self.first_frame.take() {
             wait.finish("first frame", self.path());

@@ -12,7 +12,7 @@ use weft_proto::id::{Epoch, PathName};
 
 use super::assignments::Assignments;
 use super::core::PathSettings;
-use super::shared::{PathShared, SessionInfo};
+use super::shared::{EndReason, PathShared, SessionInfo};
 use crate::clock::Clock;
 use crate::ownership::{OwnedBy, OwnershipClient, SourceRule};
 use crate::stream::{Budget, History, StartLimits, StreamSettings};
@@ -72,6 +72,9 @@ impl PathPolicy {
 pub trait PublisherObserver: Send + Sync + 'static {
     /// The path's publisher has changed or left. Called in order on the control thread; must not block.
     fn publisher_changed(&self, _path: &PathName, _publisher: Option<&SessionInfo>) {}
+
+    /// The fabric has ended the path's publisher. [`Self::publisher_changed`] follows at once.
+    fn publisher_ended(&self, _path: &PathName, _reason: EndReason) {}
 
     /// Like [`Self::publisher_changed`], but also when a filler starts or ends. See [`crate::Fabric::local_feed`].
     fn feed_changed(&self, _path: &PathName) {}
@@ -171,9 +174,12 @@ impl Directory {
     /// Notifies the observers if the path's publisher or filler has changed since the last report.
     pub(super) fn report_publisher(&self, shared: &PathShared) {
         let active = shared.active();
-        let id = active.as_ref().map(|slot| slot.id);
-        if std::mem::replace(&mut *shared.reported.lock(), id) != id {
+        let earlier = std::mem::replace(&mut *shared.reported.lock(), active.clone());
+        if earlier.as_ref().map(|slot| slot.id) != active.as_ref().map(|slot| slot.id) {
             for observer in self.observers.read().iter() {
+                if let Some(reason) = earlier.as_ref().and_then(|slot| slot.ended.get()) {
+                    observer.publisher_ended(shared.stream.path(), *reason);
+                }
                 observer.publisher_changed(shared.stream.path(), active.as_ref().map(|slot| &slot.info));
             }
         }

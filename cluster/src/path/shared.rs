@@ -191,7 +191,7 @@ pub(crate) struct PathShared {
     policy: Mutex<Arc<PathPolicy>>,
     pub(crate) publisher: Mutex<Option<Arc<PublisherSlot>>>,
     /// The publisher last reported to the observers.
-    pub(super) reported: Mutex<Option<SessionId>>,
+    pub(super) reported: Mutex<Option<Arc<PublisherSlot>>>,
     /// The publisher or filler last reported to them.
     pub(super) reported_feed: Mutex<Option<SessionId>>,
     /// Where the stream ended when a publisher last left without a successor, here or at the owner.
