@@ -3,8 +3,8 @@
 //! Start with [`server`]: a protocol implements its `ProtocolServer`, and builds its sessions from the parts in
 //! [`session`]. [`view`] decides what a reader gets, [`replay`] brings it recordings, [`http`] serves players, [`pull`]
 //! runs sources, [`forward`] sends streams to other servers, and [`ptz`] moves cameras. They rest on [`io`] (workers,
-//! sockets, logs), [`camera`], [`data`], [`auth`], [`logins`], [`audit`] and [`hooks`], which on an edge use its
-//! [`uplink`].
+//! sockets, logs), [`camera`], [`data`], [`auth`], [`logins`], [`usage`], [`audit`] and [`hooks`], which on an edge use
+//! its [`uplink`].
 
 pub mod audit;
 pub mod auth;
@@ -23,4 +23,5 @@ mod retry;
 pub mod server;
 pub mod session;
 pub mod uplink;
+pub mod usage;
 pub mod view;

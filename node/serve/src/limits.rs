@@ -102,6 +102,9 @@ pub(crate) const COMMANDS_WAITING_MAX: usize = 4096;
 /// Events that wait for one webhook, usually 400 bytes each. More are dropped and counted.
 pub(crate) const WEBHOOK_QUEUE_MAX: usize = 4096;
 
+/// Paths whose usage is remembered after their end, about 200 bytes each. Older ones begin new totals when they return.
+pub(crate) const ENDED_ACCOUNTS_MAX: usize = 100_000;
+
 /// Maximum size of a webhook's response, which is read only to keep the connection.
 pub(crate) const WEBHOOK_RESPONSE_BYTES_MAX: usize = 1 << 20;
 

@@ -118,6 +118,7 @@ fn with_source<T>(config: &Config, path: PathName, work: impl AsyncFnOnce(&LoneS
             authenticator: services.authenticator.clone(),
             stop,
             record,
+            usage: services.hooks.usage.clone(),
         };
         Ok(work(&LoneSource { services, client, pull }).await)
     })

@@ -232,7 +232,18 @@ impl SourceTasks {
                 url = SourceConfig::with_query(&url, &hooks.reader_query(&path).await);
             }
             let record = registry.record(&path, &url);
-            PullContext { path, url, config, read_timeout, udp_read_buffer_size, fabric, authenticator, stop, record }
+            PullContext {
+                path,
+                url,
+                config,
+                read_timeout,
+                udp_read_buffer_size,
+                fabric,
+                authenticator,
+                stop,
+                record,
+                usage: hooks.usage.clone(),
+            }
         }
     }
 

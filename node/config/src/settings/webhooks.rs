@@ -38,6 +38,9 @@ pub const PROBLEM_END: &str = "problemEnd";
 /// The event of an entry in the audit trail. Only endpoints that name it get it.
 pub const AUDIT: &str = "audit";
 
+/// The event with a path's totals on one node. Only endpoints that name it get it.
+pub const USAGE: &str = "usage";
+
 /// An endpoint that receives events.
 #[derive(Clone, PartialEq, Eq)]
 pub struct WebhookConfig {
@@ -58,7 +61,7 @@ impl WebhookConfig {
 
     /// Whether the endpoint gets events of this type.
     pub fn wants(&self, event: &str) -> bool {
-        self.events.is_empty() && ![AUDIT, LABELLED_EVENT].contains(&event) || self.events.contains(&event)
+        self.events.is_empty() && ![AUDIT, LABELLED_EVENT, USAGE].contains(&event) || self.events.contains(&event)
     }
 
     /// Whether this node is an edge, which needs a core node to sign the events.
@@ -118,7 +121,7 @@ pub(crate) fn check(layers: &mut Layers) {
 
 fn events(list: &Json) -> Result<Vec<&'static str>, String> {
     let names = HookKind::ALL.into_iter().flat_map(|kind| [Some(kind.start()), kind.end()]).flatten();
-    let others = [RECORD_STOP, RECORD_RESUME, CAMERA_EVENT, LABELLED_EVENT, PROBLEM_START, PROBLEM_END, AUDIT];
+    let others = [RECORD_STOP, RECORD_RESUME, CAMERA_EVENT, LABELLED_EVENT, PROBLEM_START, PROBLEM_END, AUDIT, USAGE];
     let known: Vec<&str> = names.map(|name| name.event).chain(others).collect();
     let events = match list {
         Json::Null => Some(Vec::new()),

@@ -30,6 +30,7 @@ use crate::io::worker::tcp::WriteQueue;
 use crate::pull::Dialer;
 use crate::session::Services;
 use crate::session::reading::Reading;
+use crate::usage::{PathAccount, TrafficKind};
 
 /// The video in one batch. A slow destination skips frames only between batches.
 const BATCH_VIDEO_BYTES: usize = 128 << 10;
@@ -58,6 +59,7 @@ pub struct ForwardContext {
     pub(super) services: Arc<Services>,
     pub(super) stop: CancellationToken,
     pub(super) status: Arc<ForwardStatus>,
+    pub(super) account: Arc<PathAccount>,
     pub(super) client: Arc<dyn ForwardClient>,
     /// The audio that the path asks for.
     pub(super) audio: AudioChoice,
@@ -170,6 +172,7 @@ impl ForwardContext {
     /// Counts bytes that were sent other than by [`Self::flush`].
     pub fn count_sent(&self, bytes: usize) {
         self.status.count_sent(bytes);
+        self.account.add(TrafficKind::Forwards, bytes as u64);
     }
 
     /// Leaves out the video before the first keyframe, which a stream that has just moved here may have.

@@ -140,6 +140,7 @@ impl ForwardTask {
             services: self.services.clone(),
             stop: self.stop.clone(),
             status: self.status.clone(),
+            account: self.services.hooks.usage.account(&self.status.path),
             client: self.client.clone(),
             audio,
             audio_index,

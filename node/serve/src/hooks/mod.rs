@@ -12,6 +12,7 @@
 //! | `command_line`, `runner` | Build the arguments; start, restart and stop the processes |
 //! | `access` | Lets a command publish without credentials |
 //! | `webhooks`, `webhook_target` | Queue events; sign and deliver one |
+//! | `usage_outbox` | Repeats each path's newest record of usage until it is acknowledged |
 
 mod access;
 mod clients;
@@ -24,6 +25,7 @@ mod segments;
 mod subject;
 #[cfg(test)]
 mod tests;
+mod usage_outbox;
 mod webhook_target;
 mod webhooks;
 
@@ -37,8 +39,9 @@ use arc_swap::ArcSwap;
 use parking_lot::Mutex;
 use serde_json::Value;
 use tokio::sync::Notify;
-use tokio::time::Instant;
+use tokio::time::{Instant, MissedTickBehavior};
 use uuid::Uuid;
+use weft_cluster::path::EndReason;
 use weft_config::Config;
 use weft_config::hooks::{HookConfig, HookKind};
 
@@ -53,9 +56,12 @@ use self::runner::{CommandHandle, CommandRunner};
 use self::subject::HookSubject;
 use self::webhook_target::EdgeScopes;
 use self::webhooks::Webhooks;
+use crate::usage::UsageLedger;
 
 /// The hooks of one node.
 pub struct Hooks {
+    /// What each path has used, for the event `usage`.
+    pub usage: Arc<UsageLedger>,
     config: Arc<ArcSwap<Config>>,
     reconfigured: Notify,
     runner: Arc<CommandRunner>,
@@ -76,10 +82,14 @@ pub struct ActiveHook {
     command: Option<CommandHandle>,
     /// When the command was last started.
     started_at: Instant,
+    /// Why the fabric has ended its publisher, if it has.
+    end_cause: Option<EndReason>,
 }
 
 /// How long a stopping node waits for its last commands and deliveries.
 const FINISH_TIMEOUT: Duration = Duration::from_secs(3);
+
+const USAGE_INTERVAL: Duration = Duration::from_mins(1);
 
 impl Hooks {
     /// Creates hooks that run on `thread`, which they may block briefly. `node` is the node's label.
@@ -90,8 +100,13 @@ impl Hooks {
         peers: Option<Box<dyn HookPeers>>,
     ) -> Arc<Self> {
         let hooks = Arc::new(Self {
+            usage: Arc::default(),
             runner: Arc::new(CommandRunner::new(config.clone(), thread.clone())),
-            webhooks: Webhooks::new(node, thread, peers.as_ref().map(|peers| peers.uplink()).unwrap_or_default()),
+            webhooks: Webhooks::new(
+                node,
+                thread.clone(),
+                peers.as_ref().map(|peers| peers.uplink()).unwrap_or_default(),
+            ),
             config,
             reconfigured: Notify::new(),
             peers,
@@ -101,6 +116,16 @@ impl Hooks {
             paths: Mutex::default(),
         });
         hooks.reconfigure();
+        let weak = Arc::downgrade(&hooks);
+        thread.spawn(async move {
+            let mut minutes = tokio::time::interval_at(Instant::now() + USAGE_INTERVAL, USAGE_INTERVAL);
+            minutes.set_missed_tick_behavior(MissedTickBehavior::Skip);
+            loop {
+                minutes.tick().await;
+                let Some(hooks) = weak.upgrade() else { return };
+                hooks.webhooks.send_usage(&hooks.usage);
+            }
+        });
         hooks
     }
 
@@ -137,6 +162,7 @@ impl Hooks {
 
     /// Waits briefly for the last commands and deliveries after all sessions have ended. The reaper kills the rest.
     pub async fn finish(&self) {
+        self.webhooks.send_usage(&self.usage);
         let deadline = Instant::now() + FINISH_TIMEOUT;
         while !(self.runner.is_idle() && self.webhooks.is_idle()) && Instant::now() < deadline {
             tokio::time::sleep(Duration::from_millis(10)).await;
@@ -148,13 +174,14 @@ impl Hooks {
         let node_config = self.config.load();
         subject.match_groups(&node_config);
         let config = subject.hook(&node_config).cloned().unwrap_or_default();
-        self.webhooks.send(subject.kind.start().event, &subject);
+        self.webhooks.send(subject.kind.start().event, subject.kind, || subject.to_json());
         let mut hook = ActiveHook {
             hooks: self.clone(),
             subject: Arc::new(subject),
             config,
             command: None,
             started_at: Instant::now(),
+            end_cause: None,
         };
         hook.start_command();
         hook
@@ -196,7 +223,7 @@ impl Drop for ActiveHook {
     fn drop(&mut self) {
         self.command = None;
         if let Some(name) = self.subject.kind.end() {
-            self.hooks.webhooks.send(name.event, &self.subject);
+            self.hooks.webhooks.send(name.event, self.subject.kind, || self.subject.to_closing_json(self.end_cause));
             self.hooks.runner.run_once(&self.subject, name.key, &self.config.end_command);
         }
     }

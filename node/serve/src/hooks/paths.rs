@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 use weft_cluster::Fabric;
-use weft_cluster::path::{PublisherObserver, SessionInfo};
+use weft_cluster::path::{EndReason, PublisherObserver, SessionInfo};
 use weft_cluster::task::spawn_local;
 use weft_config::Config;
 use weft_config::hooks::HookKind;
@@ -73,7 +73,9 @@ impl Hooks {
 
     /// Ends the hooks of all paths at shutdown.
     pub fn stop_paths(&self) {
-        *self.paths.lock() = PathStates { is_stopped: true, ..PathStates::default() };
+        let mut paths = self.paths.lock();
+        paths.published.values_mut().flatten().for_each(|hook| hook.end_cause = Some(EndReason::Shutdown));
+        *paths = PathStates { is_stopped: true, ..PathStates::default() };
     }
 
     /// The commands that may publish to a path.
@@ -154,6 +156,11 @@ impl PathStates {
 }
 
 impl PublisherObserver for PublisherHooks {
+    fn publisher_ended(&self, path: &PathName, reason: EndReason) {
+        let Self(hooks) = self;
+        hooks.paths.lock().published.get_mut(path).into_iter().flatten().for_each(|hook| hook.end_cause = Some(reason));
+    }
+
     fn publisher_changed(&self, path: &PathName, publisher: Option<&SessionInfo>) {
         let Self(hooks) = self;
         let mut paths = hooks.paths.lock();

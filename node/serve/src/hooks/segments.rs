@@ -46,7 +46,7 @@ impl Hooks {
         subject.match_groups(&config);
         let hook = subject.hook(&config).cloned().unwrap_or_default();
         let (name, command) = end.map_or((KIND.start(), hook.command), |name| (name, hook.end_command));
-        self.webhooks.send(name.event, &subject);
+        self.webhooks.send(name.event, subject.kind, || subject.to_json());
         self.runner.run_once(&Arc::new(subject), name.key, &command);
     }
 }

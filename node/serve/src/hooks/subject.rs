@@ -2,15 +2,19 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::time::Duration;
 
 use serde_json::{Value, json};
 use weft_base::text::redact_query;
+use weft_cluster::path::EndReason;
 use weft_config::Config;
 use weft_config::hooks::{HookConfig, HookKind};
 use weft_proto::id::PathName;
 
 use super::command_line::escape_query;
+use crate::session::SessionEnd;
+use crate::usage::SessionMeter;
 
 /// The connection, reader or publisher that causes an event. Unknown fields are empty.
 #[derive(Clone, Default)]
@@ -25,6 +29,8 @@ pub struct HookClient {
     pub user: String,
     /// The URL's query, which may contain credentials.
     pub query: String,
+    /// The meter of its session. A source has none.
+    pub(crate) meter: Option<Arc<SessionMeter>>,
 }
 
 /// A recorded file.
@@ -92,7 +98,7 @@ impl HookSubject {
 
     /// The `data` of a webhook's event.
     pub(super) fn to_json(&self) -> Value {
-        let HookClient { kind, id, peer, user, query } = &self.client;
+        let HookClient { kind, id, peer, user, query, .. } = &self.client;
         let mut data = match &self.path {
             Some(path) => json!({"path": path.as_str(), "groups": self.groups, "query": redact_query(query)}),
             None => json!({}),
@@ -103,6 +109,25 @@ impl HookSubject {
         if let Some(HookSegment { file, duration }) = &self.segment {
             data["segment"] = json!({"path": file, "duration": duration.map(|duration| duration.as_secs_f64())});
         }
+        data
+    }
+
+    /// The `data` of the event that ends the state, which sums its session up. `cause` is set if the fabric has ended it.
+    pub(super) fn to_closing_json(&self, cause: Option<EndReason>) -> Value {
+        let mut data = self.to_json();
+        let Some(meter) = &self.client.meter else { return data };
+        let (received, sent) = meter.bytes();
+        let bytes = match self.kind {
+            HookKind::Read => sent,
+            HookKind::Connect => received + sent,
+            _ => received,
+        };
+        // A session that the fabric ends learns of that only later, and one that pauses or says goodbye is not ended at all.
+        let reason = cause.map(|cause| cause.as_str().to_owned()).or_else(|| meter.end());
+        data["reason"] = reason.unwrap_or_else(|| SessionEnd::Closed.to_string()).into();
+        data["bytes"] = bytes.into();
+        data["seconds"] = (meter.age().as_millis() as f64 / 1000.0).into();
+        data["protocol"] = meter.protocol.into();
         data
     }
 

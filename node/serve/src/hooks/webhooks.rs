@@ -14,12 +14,14 @@ use tokio::sync::mpsc;
 use tracing::{info, warn};
 use uuid::Uuid;
 use weft_base::clock::rfc3339_millis;
-use weft_config::webhooks::WebhookConfig;
+use weft_config::hooks::HookKind;
+use weft_config::webhooks::{USAGE, WebhookConfig};
 
-use super::subject::HookSubject;
+use super::usage_outbox::UsageOutbox;
 use super::webhook_target::{WebhookEvent, WebhookName, WebhookTarget};
 use crate::limits::WEBHOOK_QUEUE_MAX;
 use crate::uplink::Uplink;
+use crate::usage::UsageLedger;
 
 /// Seconds between the attempts for one event. In total they outlast a server restart.
 const RETRY_SECONDS: [u64; 6] = [1, 2, 4, 8, 16, 32];
@@ -46,6 +48,7 @@ struct WebhookEndpoint {
     target: ArcSwap<WebhookTarget>,
     uplink: Uplink,
     counters: Mutex<WebhookCounters>,
+    usage: UsageOutbox,
 }
 
 #[derive(Default, Serialize)]
@@ -85,21 +88,36 @@ impl Webhooks {
                 target: target.into(),
                 uplink: self.uplink.clone(),
                 counters: Mutex::default(),
+                usage: UsageOutbox::default(),
             });
             let (events, receiver) = mpsc::channel(WEBHOOK_QUEUE_MAX);
-            self.thread.spawn(endpoint.clone().run(receiver));
+            let delivering = endpoint.clone();
+            self.thread.spawn_fn(move || drop(actix_rt::spawn(delivering.run(receiver))));
             queues.push(WebhookQueue { endpoint, events });
         }
         for WebhookQueue { endpoint, .. } in old {
-            if let events @ 1.. = endpoint.counters.lock().pending {
+            if let events @ 1.. = endpoint.pending() {
                 warn!(endpoint = endpoint.origin, events, "webhook closed with undelivered events");
             }
         }
     }
 
     /// Queues an event for the endpoints that want it.
-    pub(super) fn send(&self, name: &str, subject: &HookSubject) {
-        self.send_data(name, if subject.kind.is_per_client() { RESERVED_FOR_PATHS } else { 0 }, || subject.to_json());
+    pub(super) fn send(&self, name: &str, kind: HookKind, data: impl Fn() -> Value) {
+        self.send_data(name, if kind.is_per_client() { RESERVED_FOR_PATHS } else { 0 }, data);
+    }
+
+    /// Sends the totals of the active paths to the endpoints that name `usage`.
+    pub(super) fn send_usage(&self, ledger: &UsageLedger) {
+        let all: Vec<_> = self.queues.read().iter().map(|queue| queue.endpoint.clone()).collect();
+        let endpoints: Vec<_> = all.iter().filter(|endpoint| endpoint.target.load().config.wants(USAGE)).collect();
+        if endpoints.is_empty() {
+            return ledger.forget_inactive();
+        }
+        let records =
+            ledger.report().into_iter().map(|record| (record.path.clone(), self.event(USAGE, &json!(record))));
+        let records: Vec<_> = records.collect();
+        endpoints.iter().for_each(|endpoint| endpoint.usage.add(&records));
     }
 
     /// Queues an event wherever more than `reserve` places are free.
@@ -115,15 +133,19 @@ impl Webhooks {
         self.queues.read().iter().map(|queue| queue.endpoint.target.load_full()).find(|target| target.name == *name)
     }
 
-    /// Whether no working endpoint has events left.
+    /// Whether no working endpoint has events left. The last totals are worth a try at one that has failed before.
     pub(super) fn is_idle(&self) -> bool {
         let is_idle = |counters: &WebhookCounters| counters.pending == 0 || counters.error.is_some();
-        self.queues.read().iter().all(|queue| is_idle(&queue.endpoint.counters.lock()))
+        self.queues
+            .read()
+            .iter()
+            .all(|queue| queue.endpoint.usage.len() == 0 && is_idle(&queue.endpoint.counters.lock()))
     }
 
     pub(super) fn status(&self) -> Vec<(Uuid, Value)> {
         let status = |queue: &WebhookQueue| {
             let mut status = json!(*queue.endpoint.counters.lock());
+            status["pending"] = queue.endpoint.pending().into();
             status["endpoint"] = queue.endpoint.origin.as_str().into();
             (queue.endpoint.id, status)
         };
@@ -156,7 +178,26 @@ impl WebhookQueue {
 }
 
 impl WebhookEndpoint {
-    async fn run(self: Arc<Self>, mut events: mpsc::Receiver<WebhookEvent>) {
+    /// Runs until the endpoint is removed.
+    async fn run(self: Arc<Self>, events: mpsc::Receiver<WebhookEvent>) {
+        let deliver_usage = async |event: WebhookEvent, is_retried: bool| {
+            let result = self.target.load_full().deliver(&event, &self.uplink).await;
+            let is_acknowledged = result.as_ref().is_ok_and(StatusCode::is_success);
+            self.count(result, is_retried);
+            is_acknowledged
+        };
+        tokio::select! {
+            () = self.deliver_in_order(events) => {}
+            () = self.usage.run(deliver_usage) => {}
+        }
+    }
+
+    /// The events and the records of usage that are waiting or being sent.
+    fn pending(&self) -> u64 {
+        self.counters.lock().pending + self.usage.len() as u64
+    }
+
+    async fn deliver_in_order(&self, mut events: mpsc::Receiver<WebhookEvent>) {
         while let Some(event) = events.recv().await {
             let mut pauses = RETRY_SECONDS.into_iter();
             while !events.is_closed() {
@@ -166,6 +207,7 @@ impl WebhookEndpoint {
                 let Some(seconds) = pause else { break };
                 tokio::time::sleep(Duration::from_secs(seconds)).await;
             }
+            self.counters.lock().pending -= 1;
         }
     }
 
@@ -189,7 +231,6 @@ impl WebhookEndpoint {
                 }
             }
         }
-        counters.pending -= u64::from(!is_retried);
         counters.error = error;
     }
 }

@@ -29,6 +29,7 @@ use weft_proto::media::Tracks;
 
 use crate::auth::Authenticator;
 use crate::logins::LoginHold;
+use crate::usage::UsageLedger;
 
 pub use activity::SOURCES_BY_PATH;
 pub use connection::Dialer;
@@ -56,6 +57,8 @@ pub struct PullContext {
     pub stop: CancellationToken,
     /// Status that persists across attempts.
     pub record: Arc<SourceStatus>,
+    /// Counts the media that arrives.
+    pub usage: Arc<UsageLedger>,
 }
 
 /// The reason a source stopped delivering media.
@@ -141,7 +144,8 @@ impl PullContext {
     pub async fn claim(&self, tracks: Tracks) -> Result<Publication, SourceEnd> {
         let labels = labels(&tracks);
         let claimed = self.fabric.publish_source(self.path.clone(), self.info(), tracks).await;
-        let publication = claimed.map_err(SourceEnd::Refused)?;
+        let mut publication = claimed.map_err(SourceEnd::Refused)?;
+        publication.count_with(self.usage.account(&self.path));
         self.record.started();
         // A server that accepts the session but sends nothing would log this on every retry. Recovery is logged separately.
         if !self.record.is_failing() {

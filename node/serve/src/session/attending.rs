@@ -32,6 +32,7 @@ impl Attending {
     /// See [`ReaderHandle::set_counted_elsewhere`].
     pub fn set_counted_elsewhere(&self, is_elsewhere: bool) {
         self.handle.set_counted_elsewhere(is_elsewhere);
+        self.record.with_meter(|meter| meter.set_counted_elsewhere(is_elsewhere));
     }
 
     /// Why the viewer was ended, if it was.

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use weft_admin::api::{ConfigError, WriteRequest};
 use weft_cluster::limits::AMENDMENT_BYTES_MAX;
 use weft_cluster::ownership::{Amendment, Entry, State};
-use weft_config::webhooks::LABELLED_EVENT;
+use weft_config::webhooks::{LABELLED_EVENT, USAGE};
 use weft_config::{AcceptedEdit, Config, Document, Draft, Edit, EditError, EffectiveConfig, RevisionInfo};
 
 /// A requested change.
@@ -82,6 +82,8 @@ impl PlanBasis {
             "a `forward` through a tunnel needs".to_owned()
         } else if begins(|config| config.webhooks.iter().any(|webhook| webhook.wants(LABELLED_EVENT))) {
             format!("the event `{LABELLED_EVENT}` needs")
+        } else if begins(|config| config.webhooks.iter().any(|webhook| webhook.wants(USAGE))) {
+            format!("the event `{USAGE}` needs")
         } else {
             return Ok(());
         };

@@ -9,10 +9,11 @@ use serde_json::{Map, Value, json};
 use utoipa::ToSchema;
 use weft_config::hooks::HookKind;
 use weft_config::webhooks::{
-    AUDIT, CAMERA_EVENT, LABELLED_EVENT, PROBLEM_END, PROBLEM_START, RECORD_RESUME, RECORD_STOP,
+    AUDIT, CAMERA_EVENT, LABELLED_EVENT, PROBLEM_END, PROBLEM_START, RECORD_RESUME, RECORD_STOP, USAGE,
 };
 use weft_recording::archive::EventView;
 use weft_serve::audit::AuditEntry;
+use weft_serve::usage::UsageRecord;
 
 use super::Schema;
 use super::schema::scalar;
@@ -30,6 +31,14 @@ struct HookData {
     source: Option<WebhookClient>,
     reader: Option<WebhookClient>,
     segment: Option<WebhookSegment>,
+    /// At a session's end: what a reader has got, a publisher has sent, or a connection has carried in both directions.
+    bytes: Option<u64>,
+    /// At its end: how long it has lasted.
+    seconds: Option<f64>,
+    /// At its end: its protocol, as the log names it.
+    protocol: Option<String>,
+    /// Why it has ended, in the words of the log.
+    reason: Option<String>,
 }
 
 #[derive(Serialize, ToSchema)]
@@ -81,6 +90,7 @@ pub(super) fn describe(components: &mut Map<String, Value>) -> Map<String, Value
         (PROBLEM_START, Schema::of::<ProblemEntry>()),
         (PROBLEM_END, Schema::of::<ProblemEntry>()),
         (AUDIT, Schema::of::<AuditEntry>()),
+        (USAGE, Schema::of::<UsageRecord>()),
     ];
     let all = of_hooks.map(|name| (name.event, Schema::of::<HookData>())).chain(others);
     all.map(|(event, data)| (event.to_owned(), request(event, &data, components))).collect()

@@ -200,8 +200,9 @@ impl<D: ?Sized> SessionRecord<D> {
         RefusedClient { who, protocol: self.kind.protocol, path, peer: self.peer }.log(why);
     }
 
-    /// Logs that the client stops reading or publishing, or that an idle one has gone.
+    /// Logs that the client stops reading or publishing, or that an idle one has gone. Webhooks get the same reason.
     pub fn log_end(&self, end: impl Display) {
+        self.with_meter(|meter| meter.set_end(end.to_string()));
         let (SessionStatus { role, path, .. }, peer, protocol) = (self.status(), self.peer, self.kind.protocol);
         match role {
             Some(Role::Reader) => {

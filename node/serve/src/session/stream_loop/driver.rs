@@ -89,7 +89,12 @@ impl<S: StreamSession, R: AsyncRead + Unpin, W: AsyncWrite + Unpin> StreamLoop<S
 
     /// Runs until the session ends, and logs why it did.
     pub async fn run(mut self) -> SessionEnd {
-        let end = poll_fn(|cx| self.poll_turn(cx)).await;
+        let turn = |cx: &mut Context<'_>| {
+            let outcome = self.poll_turn(cx);
+            self.count_bytes();
+            outcome
+        };
+        let end = poll_fn(turn).await;
         self.session.connection().record.log_end(&end);
         if end.needs_goodbye() {
             self.session.on_close();
@@ -178,7 +183,7 @@ impl<S: StreamSession, R: AsyncRead + Unpin, W: AsyncWrite + Unpin> StreamLoop<S
         }
         self.session.on_timeout(now)?;
         if self.timer.take_tick(now) {
-            self.count();
+            self.report_skips();
             // Done here, so that a reader's start is never delayed, and a reload applies.
             let merge_write = self.session.connection().services.config.load().merge_write;
             if let Some(reading) = self.session.reading() {
@@ -336,15 +341,19 @@ impl<S: StreamSession, R: AsyncRead + Unpin, W: AsyncWrite + Unpin> StreamLoop<S
         Ok(())
     }
 
-    /// Brings the record's counters up to date.
-    fn count(&mut self) {
+    /// Brings the record's counters up to date. Any later turn may end the session's role, which bills these bytes.
+    fn count_bytes(&mut self) {
         let connection = self.session.connection();
-        let (record, read, written) =
-            (connection.record.clone(), connection.read_bytes, connection.write_queue.written());
-        record.counters.inbound_bytes.fetch_add(read - self.counted.0, Ordering::Relaxed);
-        record.counters.outbound_bytes.fetch_add(written - self.counted.1, Ordering::Relaxed);
+        let (counters, read, written) =
+            (&connection.record.counters, connection.read_bytes, connection.write_queue.written());
+        counters.inbound_bytes.fetch_add(read - self.counted.0, Ordering::Relaxed);
+        counters.outbound_bytes.fetch_add(written - self.counted.1, Ordering::Relaxed);
         self.counted = (read, written);
-        let services = self.session.connection().services.clone();
+    }
+
+    fn report_skips(&mut self) {
+        let connection = self.session.connection();
+        let (record, services) = (connection.record.clone(), connection.services.clone());
         if let Some(reading) = self.session.reading() {
             reading.report_skips(&record, &services.capacity);
         }
