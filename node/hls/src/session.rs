@@ -25,6 +25,7 @@ use weft_serve::auth::Grant;
 use weft_serve::session::attending::Attending;
 use weft_serve::session::registry::{SessionCounters, SessionKind, SessionRecord, StopReason};
 use weft_serve::session::{Services, SessionEnd};
+use weft_serve::usage::{PathAccount, TrafficKind};
 use weft_serve::view::ReadTarget;
 
 use crate::extension::SessionJwt;
@@ -67,7 +68,7 @@ pub(super) struct Session {
 enum Presence {
     Reading(Attending),
     /// The path has no stream, and the viewer asks for what it had last. Such a session lasts for one request.
-    AfterTheEnd(Arc<Stream>),
+    AfterTheEnd(Arc<Stream>, Arc<PathAccount>),
 }
 
 /// One slot of an address's quota of viewers that have not fetched media yet.
@@ -104,14 +105,19 @@ impl Session {
     }
 
     /// Creates the session for one request of a known viewer, whose path has only this empty stream.
-    pub(super) fn after_the_end(record: Arc<SessionRecord<Details>>, stream: Arc<Stream>) -> Arc<Self> {
-        Arc::new(Self::new(record, Presence::AfterTheEnd(stream)))
+    pub(super) fn after_the_end(
+        record: Arc<SessionRecord<Details>>,
+        stream: Arc<Stream>,
+        services: &Services,
+    ) -> Arc<Self> {
+        let account = services.hooks.usage.account(stream.path());
+        Arc::new(Self::new(record, Presence::AfterTheEnd(stream, account)))
     }
 
     fn ended(&self) -> Option<SessionEnd> {
         match &self.presence {
             Presence::Reading(attending) => attending.ended(),
-            Presence::AfterTheEnd(_) => Some(SessionEnd::Fabric(EndReason::PublisherGone)),
+            Presence::AfterTheEnd(..) => Some(SessionEnd::Fabric(EndReason::PublisherGone)),
         }
     }
 
@@ -124,7 +130,7 @@ impl Session {
     pub(super) fn stream(&self) -> &Stream {
         match &self.presence {
             Presence::Reading(attending) => attending.stream(),
-            Presence::AfterTheEnd(stream) => stream,
+            Presence::AfterTheEnd(stream, _) => stream,
         }
     }
 
@@ -194,9 +200,13 @@ impl Session {
         }
     }
 
-    /// Counts bytes sent.
+    /// Counts the bytes of a response.
     pub(super) fn count_sent(&self, bytes: usize) {
+        if let Presence::AfterTheEnd(_, account) = &self.presence {
+            account.add(TrafficKind::Viewers, bytes as u64);
+        }
         SessionCounters::add(&self.record.counters.outbound_bytes, bytes);
+        self.record.note_request();
     }
 }
 

@@ -205,7 +205,7 @@ impl RequestHead {
                     let stream = server.services.fabric.empty_stream(target.path()).ok_or(error)?;
                     let mut record = SessionRecord::new(&KIND, self.peer, Details { is_cdn, is_resumed: !is_cdn });
                     record.id = id;
-                    Ok(Session::after_the_end(Arc::new(record), stream))
+                    Ok(Session::after_the_end(Arc::new(record), stream, &server.services))
                 }
                 attended => attended,
             }
@@ -240,6 +240,7 @@ impl RequestHead {
         let handle = server.services.viewer(&permit, record.info()).attend_shared(&target).await.map_err(refusal)?;
         let attending = Attending::at(handle, record.clone());
         record.attach_hooks(&server.services);
+        record.note_request();
         Ok(server.sessions.add(record, attending, permit.grant()))
     }
 
@@ -331,7 +332,9 @@ impl HlsViewer {
 
     /// Like [`Self::playlist`], for the multivariant playlist of a group, which belongs to no muxer.
     pub(super) fn group_playlist(&self, playlist: &PlaylistTemplate) -> HttpResponse {
-        self.respond(playlist, self.playlist_cache(), || gzip(&playlist.fill(&self.uri_query)).ok())
+        let response = self.respond(playlist, self.playlist_cache(), || gzip(&playlist.fill(&self.uri_query)).ok());
+        self.session.count_sent(response.body().len() as usize);
+        response
     }
 
     fn respond(

@@ -17,6 +17,7 @@ use weft_serve::audit::{AuditAct, AuditEvent};
 use weft_serve::http::{Body, ErrorCode};
 use weft_serve::session::Services;
 use weft_serve::session::permit::{Permit, Refusal};
+use weft_serve::usage::TrafficKind;
 
 /// Only the client may cache a snapshot, and it must revalidate it.
 const CACHE: &str = "private, no-cache";
@@ -73,11 +74,14 @@ pub async fn answer(
         Ok(request) => request,
         Err(error) => return Ok(failure(&error)),
     };
-    let snapshot = take_snapshot(services, &permit, request).await?;
-    if snapshot.is_ok() {
-        services.audit.record(&AuditEvent::viewing(AuditAct::Snapshot, &permit.user, client, permit.path.as_str()));
-    }
-    Ok(snapshot.map_or_else(|error| failure(&error), |snapshot| success(snapshot, request.format, if_none_match)))
+    let snapshot = match take_snapshot(services, &permit, request).await? {
+        Ok(snapshot) => snapshot,
+        Err(error) => return Ok(failure(&error)),
+    };
+    services.audit.record(&AuditEvent::viewing(AuditAct::Snapshot, &permit.user, client, permit.path.as_str()));
+    let response = success(snapshot, request.format, if_none_match);
+    services.hooks.usage.account(&permit.path).add(TrafficKind::Viewers, response.body().len());
+    Ok(response)
 }
 
 async fn take_snapshot(

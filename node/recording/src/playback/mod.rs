@@ -6,7 +6,7 @@
 //! | File | Job |
 //! |---|---|
 //! | `request` | Routes a request and checks its permission |
-//! | `audit` | Describes it to the audit trail |
+//! | `audit`, `usage` | Describe it to the audit trail; count its bytes |
 //! | `state` | The limits and caches that requests share |
 //! | `pages` | Serves the timeline of the HLS page and the console, on their ports |
 //! | `rewind` | Serves the present show to readers, on those ports too |
@@ -58,6 +58,7 @@ mod state;
 mod thread;
 mod timeline;
 mod tracks;
+mod usage;
 
 use weft_serve::server::ThreadedServer;
 

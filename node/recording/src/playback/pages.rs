@@ -33,6 +33,7 @@ use super::request::PlaybackRequest;
 use super::rewind::RewindRequest;
 use super::session::PlaylistSession;
 use super::thread::run_on;
+use super::usage::counted;
 use super::{PlaybackHandler, PlaybackServer};
 
 /// Runs the requests of pages on the playback server's thread, where they delay neither media nor the API.
@@ -71,7 +72,7 @@ impl PagePlayback for PageServer {
         respond_on(thread, async move || {
             let mut response = request.finish(answer(&handler, &request).await);
             LoginPrompt::Form.apply(&mut response);
-            response
+            counted(response, &handler.services.hooks.usage, &request)
         })
     }
 
@@ -97,7 +98,7 @@ impl PagePlayback for PageServer {
             let rewind = RewindRequest { handler: &handler, request: &request, rule };
             let mut response = request.response_of(rewind.answer(route(&request)).await);
             response.headers_mut().insert(ACCESS_CONTROL_EXPOSE_HEADERS, HeaderValue::from_static("Weft-Languages"));
-            response
+            counted(response, &handler.services.hooks.usage, &request)
         })
     }
 }

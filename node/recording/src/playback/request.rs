@@ -38,6 +38,7 @@ use super::session::PlaylistSession;
 use super::state::PlaybackState;
 use super::timeline::{EXPOSED_HEADERS, PathTimeline, date, interval_headers, name_missing};
 use super::tracks::WantedTracks;
+use super::usage::counted;
 use super::{audit, data, fragmented, list, plain, query, snapshot};
 use crate::archive::{Archive, ArchiveError, LocatedSegment};
 use crate::holder::OverlapQuery;
@@ -93,7 +94,8 @@ impl HttpHandler for PlaybackHandler {
         let arrival = Arrival::at_media_port(trust, peer, &request);
         let head = request.into_parts().0;
         let request = PlaybackRequest { head, arrival, action: Action::Playback, needs_login: false, secure, config };
-        request.finish(self.route(&request, request.head.uri.path()).await)
+        let response = request.finish(self.route(&request, request.head.uri.path()).await);
+        counted(response, &self.services.hooks.usage, &request)
     }
 }
 

@@ -165,6 +165,7 @@ impl Session {
         };
         let Some(mut player) = player else { return Outcome::refused(StatusCode::UNSUPPORTED_TRANSPORT) };
         player.seek(first);
+        self.record.begin_replay();
         let from = rfc3339(from_unix_micros(position.dates.start));
         let peer = self.record.peer;
         let mut event =
