@@ -20,6 +20,7 @@ pub mod cluster;
 pub mod compare;
 pub mod compose;
 mod continuity;
+pub mod counting_proxy;
 pub mod crowd;
 pub mod dated;
 pub mod deadline;

@@ -75,6 +75,13 @@ impl Aiortc {
         self.process.signal(Signal::Terminate);
         self.process.wait(10);
     }
+
+    /// Like [`Self::leave`]. Returns the bytes that it has sent and received, by its own statistics.
+    pub fn leave_counted(self) -> [u64; 2] {
+        self.process.signal(Signal::Terminate);
+        let last = self.wait_for("its totals", 20, |said| said["bytesSent"].is_u64());
+        ["bytesSent", "bytesReceived"].map(|name| last[name].as_u64().unwrap())
+    }
 }
 
 /// ffmpeg 9 publishes 25 frames a second of H.264 and Opus to a WHIP endpoint until dropped.

@@ -239,6 +239,8 @@ async def main():
         except asyncio.TimeoutError:
             pass
     await asyncio.to_thread(ask, "DELETE", session)
+    links = {it.id: it for it in (await pc.getStats()).values() if it.type == "transport"}.values()
+    say(bytesSent=sum(it.bytesSent for it in links), bytesReceived=sum(it.bytesReceived for it in links))
     await pc.close()
     return 0 if over.is_set() else 1
 

@@ -189,9 +189,11 @@ fn long_key_is_refused_beside_the_last_release() {
         let refusal = add(&cluster, &keys);
         assert!(refusal.status == 400 && refusal.body.contains("upgrade c"), "{}", refusal.body);
     }
-    let hooks = json!({"webhooks": [{"url": "http://127.0.0.1:1/", "secret": "hunter2", "events": ["labelledEvent"]}]});
-    let refusal = cluster.nodes[0].send_as_owner("PATCH", "/v3/config/global/patch", &hooks);
-    assert!(refusal.status == 400 && refusal.body.contains("upgrade c"), "{}", refusal.body);
+    for event in ["labelledEvent", "usage"] {
+        let hooks = json!({"webhooks": [{"url": "http://127.0.0.1:1/", "secret": "hunter2", "events": [event]}]});
+        let refusal = cluster.nodes[0].send_as_owner("PATCH", "/v3/config/global/patch", &hooks);
+        assert!(refusal.status == 400 && refusal.body.contains("upgrade c"), "{}", refusal.body);
+    }
     upgrade(&mut cluster, 2);
     let both = json!({"data": ["boxes"], "record": true, "readerRewind": "1h"});
     cluster.wait("the keys to be accepted", |cluster| add(cluster, &both).status == 200);

@@ -7,4 +7,6 @@ mod fillers;
 mod path_state;
 mod redirects;
 pub(crate) mod scripts;
+mod usage;
+mod usage_cluster;
 pub(crate) mod webhooks;

@@ -22,7 +22,7 @@ use weft_tests::{http, tools, wait};
 pub(crate) struct MoqPorts {
     /// The pages and WebTransport.
     web: u16,
-    quic: u16,
+    pub(crate) quic: u16,
 }
 
 impl MoqPorts {
@@ -75,7 +75,7 @@ fn peer_script() -> String {
 }
 
 /// Reads with moq-rs, which prints a line for each frame.
-fn read(url: &str, name: &str) -> Process {
+pub(crate) fn read(url: &str, name: &str) -> Process {
     let mut command = Command::new(tools::python());
     command.args([&peer_script(), "read", url, name]);
     Process::start("moq-rs", command)
