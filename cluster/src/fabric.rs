@@ -69,6 +69,7 @@ struct Inner {
     registry: Arc<RegistryHandle>,
     relays: OnceLock<Relays>,
     draining: AtomicBool,
+    is_shut_down: AtomicBool,
     quorum: watch::Sender<bool>,
 }
 
@@ -101,6 +102,7 @@ impl Fabric {
             registry: RegistryHandle::start(directory),
             relays: OnceLock::new(),
             draining: AtomicBool::new(false),
+            is_shut_down: AtomicBool::new(false),
             quorum: watch::Sender::default(),
         });
         Self { inner }
@@ -399,10 +401,16 @@ impl Fabric {
 
     /// Ends every session because the node is shutting down.
     pub fn shut_down(&self) {
+        self.inner.is_shut_down.store(true, Ordering::Release);
         self.inner.draining.store(true, Ordering::Release);
         for shared in self.inner.directory.paths.read().values() {
             shared.end_all(EndReason::Shutdown);
         }
+    }
+
+    /// Whether [`Self::shut_down`] has been called.
+    pub fn is_shut_down(&self) -> bool {
+        self.inner.is_shut_down.load(Ordering::Acquire)
     }
 
     /// The node's label.

@@ -129,7 +129,7 @@ impl ProtocolServer for HlsServer {
         spawn_local(async move {
             loop {
                 tokio::time::sleep(SWEEP_INTERVAL).await;
-                self.sessions.sweep();
+                self.sessions.sweep(self.services.fabric.is_shut_down());
                 self.muxers.sweep();
             }
         });

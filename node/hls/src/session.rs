@@ -344,15 +344,16 @@ impl Sessions {
         drop(gone);
     }
 
-    /// Removes viewers that are idle or whose path has ended.
-    pub(super) fn sweep(&self) {
+    /// Removes viewers that are idle or whose path has ended, and all of a node that stops.
+    pub(super) fn sweep(&self, is_stopping: bool) {
         let now = self.clock.now();
         let mut gone = Vec::new();
         let mut inner = self.inner.lock();
         for session in inner.by_id.values() {
             let ended = session.ended();
             // A viewer that keeps polling after the publisher left resumes when the publisher returns.
-            if !matches!(ended, None | Some(SessionEnd::Fabric(EndReason::PublisherGone))) || session.is_idle(now) {
+            let may_go_on = matches!(ended, None | Some(SessionEnd::Fabric(EndReason::PublisherGone)));
+            if !may_go_on || is_stopping || session.is_idle(now) {
                 gone.push((session.clone(), session.is_banned()));
             }
         }
