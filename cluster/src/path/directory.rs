@@ -73,7 +73,7 @@ pub trait PublisherObserver: Send + Sync + 'static {
     /// The path's publisher has changed or left. Called in order on the control thread; must not block.
     fn publisher_changed(&self, _path: &PathName, _publisher: Option<&SessionInfo>) {}
 
-    /// The fabric has ended the path's publisher. [`Self::publisher_changed`] follows at once.
+    /// The fabric has ended or demoted the path's publisher. [`Self::publisher_changed`] follows at once.
     fn publisher_ended(&self, _path: &PathName, _reason: EndReason) {}
 
     /// Like [`Self::publisher_changed`], but also when a filler starts or ends. See [`crate::Fabric::local_feed`].
@@ -176,9 +176,14 @@ impl Directory {
         let active = shared.active();
         let earlier = std::mem::replace(&mut *shared.reported.lock(), active.clone());
         if earlier.as_ref().map(|slot| slot.id) != active.as_ref().map(|slot| slot.id) {
+            let reason = earlier.and_then(|earlier| {
+                // A publisher that a standby has replaced stays connected, as a standby itself.
+                let is_demoted = shared.standbys.lock().iter().any(|slot| slot.id == earlier.id);
+                earlier.ended.get().copied().or(is_demoted.then_some(EndReason::Replaced))
+            });
             for observer in self.observers.read().iter() {
-                if let Some(reason) = earlier.as_ref().and_then(|slot| slot.ended.get()) {
-                    observer.publisher_ended(shared.stream.path(), *reason);
+                if let Some(reason) = reason {
+                    observer.publisher_ended(shared.stream.path(), reason);
                 }
                 observer.publisher_changed(shared.stream.path(), active.as_ref().map(|slot| &slot.info));
             }

@@ -13,7 +13,6 @@ use weft_config::hooks::{HookConfig, HookKind};
 use weft_proto::id::PathName;
 
 use super::command_line::escape_query;
-use crate::session::SessionEnd;
 use crate::usage::SessionMeter;
 
 /// The connection, reader or publisher that causes an event. Unknown fields are empty.
@@ -124,7 +123,7 @@ impl HookSubject {
         };
         // A session that the fabric ends learns of that only later, and one that pauses or says goodbye is not ended at all.
         let reason = cause.map(|cause| cause.as_str().to_owned()).or_else(|| meter.end());
-        data["reason"] = reason.unwrap_or_else(|| SessionEnd::Closed.to_string()).into();
+        data["reason"] = reason.unwrap_or_else(|| "stopped by the client".to_owned()).into();
         data["bytes"] = bytes.into();
         data["seconds"] = (meter.age().as_millis() as f64 / 1000.0).into();
         data["protocol"] = meter.protocol.into();

@@ -63,7 +63,7 @@ impl SessionMeter {
         self.state.lock().last_request = Some(Instant::now());
     }
 
-    /// Sets whether another node counts the time of the same viewer.
+    /// Sets whether another session, here or on another node, counts the time of the same viewer.
     pub(crate) fn set_counted_elsewhere(&self, is_elsewhere: bool) {
         let mut state = self.state.lock();
         // The time since the last booking is when both nodes had the viewer without knowing it.
@@ -105,7 +105,8 @@ impl SessionMeter {
         account.add(*kind, bytes);
         if let Some(until) = &mut state.watched_until {
             let time = seen - std::mem::replace(until, seen.max(*until));
-            if !state.is_counted_elsewhere {
+            // A WebRTC client that cannot connect is a reader too, until it times out.
+            if !state.is_counted_elsewhere && state.booked.1 > 0 {
                 account.add_viewing(time);
             }
         }

@@ -68,6 +68,9 @@ async fn play(steps: Vec<Step>) -> [[[u64; 5]; 3]; 2] {
                 let earlier = clients.remove(&client).map(|client| (client.meter, client.counters));
                 let (meter, counters) = earlier.unwrap_or_else(|| {
                     let counters = Arc::<SessionCounters>::default();
+                    // The handshake.
+                    SessionCounters::add(&counters.outbound_bytes, 9);
+                    counted[path][kind] += if kind == 0 { 0 } else { 9 };
                     (ledger.meter("test", counters.clone()), counters)
                 });
                 meter.set_activity(Some((&name(path), KINDS[kind])));
@@ -131,7 +134,9 @@ proptest! {
 #[tokio::test(start_paused = true)]
 async fn polling_viewer_counts_on_one_node_until_its_last_request() {
     let ledgers = [(); 2].map(|()| Arc::<UsageLedger>::default());
-    let meters = ledgers.each_ref().map(|ledger| ledger.meter("HLS", Arc::default()));
+    let meters = ledgers.each_ref().map(|ledger| {
+        ledger.meter("HLS", Arc::new(SessionCounters { outbound_bytes: 9.into(), ..SessionCounters::default() }))
+    });
     meters.iter().for_each(|meter| meter.set_activity(Some((&name(0), TrafficKind::Viewers))));
     for _ in 0..20 {
         advance(Duration::from_secs(1)).await;
@@ -141,6 +146,15 @@ async fn polling_viewer_counts_on_one_node_until_its_last_request() {
     advance(Duration::from_secs(30)).await;
     assert_eq!(meters[0].age(), Duration::from_secs(20));
     assert_eq!(ledgers.map(|ledger| totals(&ledger.report()[0])[4]), [20, 0]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn viewer_who_gets_nothing_is_not_timed() {
+    let ledger = Arc::<UsageLedger>::default();
+    let meter = ledger.meter("WebRTC", Arc::default());
+    meter.set_activity(Some((&name(0), TrafficKind::Viewers)));
+    advance(Duration::from_secs(10)).await;
+    assert_eq!(totals(&ledger.report()[0]), [0; 5]);
 }
 
 #[tokio::test(start_paused = true)]

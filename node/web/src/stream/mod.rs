@@ -115,6 +115,9 @@ async fn open(
         let record = services.http_streams.add(record);
         record.set_role(Some(Role::Reader));
         record.attach_hooks(services);
+        if !matches!(format, StreamFormat::Media(_)) {
+            record.set_untimed();
+        }
         spawn_local(StreamReader::new(port.clone(), record, subscription, format, writer).run(sender));
     }
     Ok(OpenStream { batches, left_out, languages })

@@ -60,6 +60,11 @@ impl<D: ?Sized> SessionRecord<D> {
         self.with_meter(SessionMeter::note_request);
     }
 
+    /// Declares that the session only accompanies a viewer's media, so that its time is not counted again.
+    pub fn set_untimed(&self) {
+        self.with_meter(|meter| meter.set_counted_elsewhere(true));
+    }
+
     pub(in crate::session) fn with_meter(&self, action: impl FnOnce(&SessionMeter)) {
         if let Some(observers) = &*self.hooks.lock() {
             action(&observers.meter);
