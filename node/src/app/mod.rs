@@ -269,6 +269,10 @@ impl Node {
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
         self.fabric.close_relays().await;
+        // An edge's last events need a core node to sign them.
+        if self.cluster.is_edge() {
+            self.hooks.finish().await;
+        }
         self.cluster.leave().await;
         self.pool.stop();
         self.recording.finish().await;

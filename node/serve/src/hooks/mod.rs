@@ -89,6 +89,9 @@ pub struct ActiveHook {
 /// How long a stopping node waits for its last commands and deliveries.
 const FINISH_TIMEOUT: Duration = Duration::from_secs(3);
 
+/// It waits longer while its last totals are being acknowledged, but not until Docker kills it after 10 s.
+const FINISH_TIME_MAX: Duration = Duration::from_secs(8);
+
 const USAGE_INTERVAL: Duration = Duration::from_mins(1);
 
 impl Hooks {
@@ -131,7 +134,12 @@ impl Hooks {
 
     /// Applies the current configuration.
     pub fn reconfigure(&self) {
+        let billing = self.webhooks.billing_endpoints();
         self.webhooks.configure(&self.config.load().webhooks);
+        // The new endpoint may replace one that has never acknowledged anything.
+        if !self.webhooks.billing_endpoints().iter().all(|new| billing.iter().any(|old| Arc::ptr_eq(old, new))) {
+            self.usage.repeat_all();
+        }
         self.reconfigured.notify_one();
     }
 
@@ -163,9 +171,13 @@ impl Hooks {
     /// Waits briefly for the last commands and deliveries after all sessions have ended. The reaper kills the rest.
     pub async fn finish(&self) {
         self.webhooks.send_usage(&self.usage);
-        let deadline = Instant::now() + FINISH_TIMEOUT;
-        while !(self.runner.is_idle() && self.webhooks.is_idle()) && Instant::now() < deadline {
+        let begun = Instant::now();
+        let (mut deadline, mut records) = (begun + FINISH_TIMEOUT, self.webhooks.waiting_records());
+        while !(self.runner.is_idle() && self.webhooks.is_idle() && records == 0) && Instant::now() < deadline {
             tokio::time::sleep(Duration::from_millis(10)).await;
+            if std::mem::replace(&mut records, self.webhooks.waiting_records()) > records {
+                deadline = (Instant::now() + FINISH_TIMEOUT).min(begun + FINISH_TIME_MAX);
+            }
         }
         self.webhooks.configure(&[]);
     }

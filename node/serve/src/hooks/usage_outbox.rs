@@ -9,7 +9,7 @@ use std::time::Duration;
 use futures_util::{StreamExt as _, stream};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, sleep};
 use weft_proto::id::PathName;
 
 use super::webhook_target::WebhookEvent;
@@ -26,16 +26,26 @@ const REQUESTS_MAX: usize = 16;
 
 #[derive(Default)]
 pub(super) struct UsageOutbox {
-    /// Each record, and when it is given up.
-    waiting: Mutex<BTreeMap<PathName, (WebhookEvent, Instant)>>,
+    waiting: Mutex<BTreeMap<PathName, WaitingRecord>>,
     added: Notify,
+}
+
+struct WaitingRecord {
+    event: WebhookEvent,
+    /// When it is given up.
+    deadline: Instant,
+    /// When the path was last tried, or else when it began to wait.
+    tried_at: Instant,
 }
 
 impl UsageOutbox {
     /// Adds records in place of the earlier ones of their paths.
     pub(super) fn add(&self, records: &[(PathName, WebhookEvent)]) {
-        let deadline = Instant::now() + PATIENCE;
-        self.waiting.lock().extend(records.iter().map(|(path, event)| (path.clone(), (event.clone(), deadline))));
+        let (mut waiting, now) = (self.waiting.lock(), Instant::now());
+        for (path, event) in records {
+            let tried_at = waiting.get(path).map_or(now, |earlier| earlier.tried_at);
+            waiting.insert(path.clone(), WaitingRecord { event: event.clone(), deadline: now + PATIENCE, tried_at });
+        }
         self.added.notify_one();
     }
 
@@ -48,26 +58,44 @@ impl UsageOutbox {
     pub(super) async fn run(&self, deliver: impl AsyncFn(WebhookEvent, bool) -> bool) {
         let mut pause = PAUSE_MIN;
         loop {
-            // Each round tries all paths, so that a record which the endpoint cannot take holds up no other.
-            let paths: Vec<PathName> = self.waiting.lock().keys().cloned().collect();
-            let attempts = stream::iter(paths).for_each_concurrent(REQUESTS_MAX, |path| self.attempt(path, &deliver));
-            attempts.await;
-            if self.len() == 0 {
-                pause = PAUSE_MIN;
-                self.added.notified().await;
-            } else if timeout(pause, self.added.notified()).await.is_err() {
+            let round = async {
+                self.attempt_all(&deliver).await;
+                if self.len() == 0 {
+                    pause = PAUSE_MIN;
+                    std::future::pending::<()>().await;
+                }
+                sleep(pause).await;
                 pause = (2 * pause).min(PAUSE_MAX);
+            };
+            // New records begin a new round, because the last ones of a stopping node cannot wait for a request that hangs.
+            tokio::select! {
+                biased;
+                () = self.added.notified() => {}
+                () = round => {}
             }
         }
     }
 
+    /// Tries every path, so that a record which the endpoint cannot take holds up no other.
+    async fn attempt_all(&self, deliver: &impl AsyncFn(WebhookEvent, bool) -> bool) {
+        let mut paths =
+            Vec::from_iter(self.waiting.lock().iter().map(|(path, record)| (record.tried_at, path.clone())));
+        // A round may be cut short, and that must not always hit the same paths.
+        paths.sort();
+        stream::iter(paths).for_each_concurrent(REQUESTS_MAX, |(_, path)| self.attempt(path, deliver)).await;
+    }
+
     async fn attempt(&self, path: PathName, deliver: &impl AsyncFn(WebhookEvent, bool) -> bool) {
-        let Some((event, deadline)) = self.waiting.lock().get(&path).cloned() else { return };
-        let (id, is_retried) = (event.id, Instant::now() < deadline);
+        let take = |record: &mut WaitingRecord| {
+            record.tried_at = Instant::now();
+            (record.event.clone(), record.tried_at < record.deadline)
+        };
+        let Some((event, is_retried)) = self.waiting.lock().get_mut(&path).map(take) else { return };
+        let id = event.id;
         if deliver(event, is_retried).await || !is_retried {
             let mut waiting = self.waiting.lock();
-            // A newer record may have come meanwhile.
-            if waiting.get(&path).is_some_and(|(newest, _)| newest.id == id) {
+            // Another thread may have added a newer record meanwhile.
+            if waiting.get(&path).is_some_and(|newest| newest.event.id == id) {
                 waiting.remove(&path);
             }
         }
@@ -78,7 +106,6 @@ impl UsageOutbox {
 mod tests {
     use std::cell::RefCell;
 
-    use tokio::time::sleep;
     use uuid::Uuid;
 
     use super::*;
@@ -127,8 +154,8 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn acknowledgement_does_not_cover_a_newer_record() {
+    async fn newer_record_does_not_wait_for_a_slow_request() {
         let seen = attempts(&[(0, "a", "slow"), (2, "a", "newer")], |_, _| true).await;
-        assert_eq!(seen, [(0, "slow".to_owned()), (5, "newer".to_owned())]);
+        assert_eq!(seen, [(0, "slow".to_owned()), (2, "newer".to_owned())]);
     }
 }

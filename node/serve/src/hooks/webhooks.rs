@@ -42,7 +42,7 @@ struct WebhookQueue {
     events: mpsc::Sender<WebhookEvent>,
 }
 
-struct WebhookEndpoint {
+pub(super) struct WebhookEndpoint {
     id: Uuid,
     origin: String,
     target: ArcSwap<WebhookTarget>,
@@ -109,8 +109,7 @@ impl Webhooks {
 
     /// Sends the totals of the active paths to the endpoints that name `usage`.
     pub(super) fn send_usage(&self, ledger: &UsageLedger) {
-        let all: Vec<_> = self.queues.read().iter().map(|queue| queue.endpoint.clone()).collect();
-        let endpoints: Vec<_> = all.iter().filter(|endpoint| endpoint.target.load().config.wants(USAGE)).collect();
+        let endpoints = self.billing_endpoints();
         if endpoints.is_empty() {
             return ledger.forget_inactive();
         }
@@ -133,13 +132,22 @@ impl Webhooks {
         self.queues.read().iter().map(|queue| queue.endpoint.target.load_full()).find(|target| target.name == *name)
     }
 
-    /// Whether no working endpoint has events left. The last totals are worth a try at one that has failed before.
+    /// The endpoints that name `usage`.
+    pub(super) fn billing_endpoints(&self) -> Vec<Arc<WebhookEndpoint>> {
+        let queues = self.queues.read();
+        let all = queues.iter().map(|queue| &queue.endpoint);
+        all.filter(|endpoint| endpoint.target.load().config.wants(USAGE)).cloned().collect()
+    }
+
+    /// The records of usage that have not been acknowledged.
+    pub(super) fn waiting_records(&self) -> usize {
+        self.queues.read().iter().map(|queue| queue.endpoint.usage.len()).sum()
+    }
+
+    /// Whether no working endpoint has events left in its queue.
     pub(super) fn is_idle(&self) -> bool {
         let is_idle = |counters: &WebhookCounters| counters.pending == 0 || counters.error.is_some();
-        self.queues
-            .read()
-            .iter()
-            .all(|queue| queue.endpoint.usage.len() == 0 && is_idle(&queue.endpoint.counters.lock()))
+        self.queues.read().iter().all(|queue| is_idle(&queue.endpoint.counters.lock()))
     }
 
     pub(super) fn status(&self) -> Vec<(Uuid, Value)> {

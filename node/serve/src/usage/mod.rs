@@ -91,6 +91,11 @@ impl UsageLedger {
         self.accounts.lock().entry(path.original()).or_insert_with(open).account.clone()
     }
 
+    /// Makes the next report have the ended paths too.
+    pub(crate) fn repeat_all(&self) {
+        self.accounts.lock().values_mut().for_each(|entry| entry.reported.0 = [0; 5]);
+    }
+
     /// Returns a record for each path that is active, or has been since its last record.
     pub(crate) fn report(&self) -> Vec<UsageRecord> {
         let meters: Vec<_> = self.meters.lock().values().filter_map(Weak::upgrade).collect();
