@@ -32,6 +32,8 @@ pub enum AuthBehaviour {
     Status(u16),
     /// Responds to every request with 200 and this body.
     Body(&'static str),
+    /// Responds with this status and body if the token is [`PASSWORD`], and otherwise refuses.
+    ForToken(u16, &'static str),
     /// Like `Normal`, and lists these paths to a client with the right password.
     Paths(&'static [&'static str]),
     /// It admits everybody after this time.
@@ -121,12 +123,14 @@ impl State {
     fn answer(&mut self, route: &str, request: Value) -> Option<(u16, String)> {
         let is_allowed = request["user"] == request["action"] && request["password"] == PASSWORD;
         let has_password = request["password"] == PASSWORD;
+        let has_token = request["token"] == PASSWORD;
         self.requests.push(request);
         Some(match (self.behaviour, route) {
             (AuthBehaviour::Hang, _) => return None,
             (AuthBehaviour::Late(_), _) => (200, String::new()),
             (AuthBehaviour::Status(status), _) => (status, String::new()),
             (AuthBehaviour::Body(body), _) => (200, body.to_owned()),
+            (AuthBehaviour::ForToken(status, body), _) if has_token => (status, body.to_owned()),
             (AuthBehaviour::Paths(paths), _) if !is_allowed => {
                 (401, json!({"paths": if has_password { paths } else { &[] }}).to_string())
             }

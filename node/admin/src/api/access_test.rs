@@ -23,7 +23,7 @@ impl Authenticator for PasswordOrTokenUser {
     async fn check(&self, request: &AuthRequest<'_>) -> AuthDecision {
         match request.credentials {
             Some(Credentials::Password { user: "joe", .. } | Credentials::Token("joe")) => {
-                AuthDecision::Allow { user: Some("joe".into()), lease: None, path: None }
+                AuthDecision::Allow { user: Some("joe".into()), lease: None, path: None, bitrate_max: None }
             }
             _ => AuthDecision::Refuse(AuthError::NoCredentials),
         }

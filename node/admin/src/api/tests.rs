@@ -308,7 +308,7 @@ impl Authenticator for PasswordUser {
     async fn check(&self, request: &AuthRequest<'_>) -> AuthDecision {
         match request.credentials {
             Some(Credentials::Password { user: "joe", password: "secret" }) => {
-                AuthDecision::Allow { user: None, lease: None, path: None }
+                AuthDecision::Allow { user: None, lease: None, path: None, bitrate_max: None }
             }
             Some(_) => AuthDecision::Refuse(AuthError::ApiClosed),
             None => AuthDecision::Refuse(AuthError::NoCredentials),

@@ -20,7 +20,7 @@ use super::endpoint::{AuthEndpoint, EndpointRequest};
 use super::listed_paths::ListedPaths;
 use super::policy::Verifier;
 use super::users::UserLookup;
-use super::{Access, Action, AuthError, AuthManager, Credentials};
+use super::{Access, Action, AuthError, AuthManager, Credentials, reply};
 use crate::limits::AUTH_SERVER_TIMEOUT;
 use crate::uplink::{NO_CORE, Uplink};
 
@@ -169,6 +169,7 @@ impl AuthManager {
                     Err(AuthError::Denied)
                 }
                 status if status.is_success() && is_stream_key => Ok(response),
+                status if status.is_success() => Ok(response.map(|body| reply::for_edge(&body).into())),
                 status => bare(status),
             }
         };

@@ -11,11 +11,11 @@ use tokio::sync::Semaphore;
 use tokio::time::Instant;
 use uuid::Uuid;
 use weft_config::auth::{EndpointConfig, StoredSecret};
-use weft_proto::id::PathName;
 
 use super::client::AuthServerClient;
 use super::delegation::CallAuthEndpoint;
 use super::listed_paths::ListedPaths;
+use super::reply::EndpointReply;
 use super::{Action, AuthError, AuthRequest, Credentials, RecentMap};
 use crate::io::worker::admission::Admission;
 use crate::limits::AUTH_RECHECKS_MAX;
@@ -37,17 +37,10 @@ pub struct EndpointRequest {
     user_agent: String,
 }
 
-/// The path and user that the endpoint returns for an accepted publisher, with `authHTTPStreamKeys`.
-#[derive(Clone, Debug, Default, PartialEq)]
-pub(super) struct StreamKeyOwner {
-    pub(super) path: Option<PathName>,
-    pub(super) user: Option<Arc<str>>,
-}
-
 /// The endpoint's decision on one request.
 #[derive(Clone, Debug, PartialEq)]
 enum Verdict {
-    Allow(StreamKeyOwner),
+    Allow(EndpointReply),
     Deny(Option<Arc<ListedPaths>>),
     /// The status reports a server problem, not a decision about the client.
     ServerError,
@@ -166,13 +159,26 @@ impl AuthEndpoint {
         Ok(if let Verdict::Deny(paths) = self.recent_verdict(request, admission).await? { paths } else { None })
     }
 
+    /// The user that the endpoint names for this request, when it accepts it or lists paths.
+    pub(super) async fn user_of(
+        &self,
+        request: &EndpointRequest,
+        admission: &Arc<Admission>,
+    ) -> Result<Option<Arc<str>>, AuthError> {
+        Ok(match self.recent_verdict(request, admission).await? {
+            Verdict::Allow(reply) => reply.user,
+            Verdict::Deny(Some(listed)) => listed.user(),
+            Verdict::Deny(None) | Verdict::ServerError => None,
+        })
+    }
+
     /// Authenticates a new client; `None` means refused.
     pub(super) async fn admit(
         &self,
         request: &EndpointRequest,
         admission: &Arc<Admission>,
-    ) -> Result<Option<StreamKeyOwner>, AuthError> {
-        Ok(if let Verdict::Allow(owner) = self.verdict(request, admission).await? { Some(owner) } else { None })
+    ) -> Result<Option<EndpointReply>, AuthError> {
+        Ok(if let Verdict::Allow(reply) = self.verdict(request, admission).await? { Some(reply) } else { None })
     }
 
     async fn recent_verdict(
@@ -235,15 +241,14 @@ impl AuthEndpoint {
         }
         let path = (!is_stream_key).then_some(&request.path);
         tracing::debug!(%status, action = request.action, path, "the authentication server answered");
-        let verdict = match (status.is_success(), is_stream_key) {
-            (false, _) if request.action == Action::Api.as_str() => {
-                Verdict::Deny(ListedPaths::parse(response.body()).map(Arc::new))
-            }
-            (false, _) => Verdict::Deny(None),
-            (true, false) => Verdict::Allow(StreamKeyOwner::default()),
-            (true, true) => {
-                Verdict::Allow(StreamKeyOwner::parse(response.body()).ok_or_else(|| self.client.failed(NO_PATH))?)
-            }
+        let verdict = if status.is_success() {
+            let is_publisher = request.action == Action::Publish.as_str();
+            let reply = EndpointReply::parse(response.body(), is_publisher, is_stream_key);
+            Verdict::Allow(reply.map_err(|why| self.client.failed(why))?)
+        } else if request.action == Action::Api.as_str() {
+            Verdict::Deny(ListedPaths::parse(response.body()).map(Arc::new))
+        } else {
+            Verdict::Deny(None)
         };
         if !self.cache_duration.is_zero() {
             let (key, caches) = (request.cache_key(), (&self.allowed, &self.denied));
@@ -254,18 +259,3 @@ impl AuthEndpoint {
         Ok(verdict)
     }
 }
-
-impl StreamKeyOwner {
-    /// `path` is required: without it, the stream would be listed under its secret key.
-    fn parse(body: &[u8]) -> Option<Self> {
-        let answer: serde_json::Value = serde_json::from_slice(body).ok()?;
-        let user = answer["user"].as_str().filter(|user| !user.is_empty());
-        let user = user.map(|user| user[..user.floor_char_boundary(USER_BYTES_MAX)].into());
-        Some(Self { path: Some(PathName::new(answer["path"].as_str()?).ok()?), user })
-    }
-}
-
-/// A longer `user` is truncated.
-const USER_BYTES_MAX: usize = 256;
-
-const NO_PATH: &str = r#"with `authHTTPStreamKeys`, the response for a publisher must look like {"path": "live/ann"}"#;

@@ -26,7 +26,7 @@ impl AuthManager {
     async fn verify_administrator(&self, policy: &AuthPolicy, request: &AuthRequest<'_>) -> Option<Verified> {
         let request = AuthRequest { action: Action::Api, path: None, protocol: "", id: None, ..request.clone() };
         if self.has_local_token(&request) {
-            return Some(Verified { user: Some(local_token::USER.into()), grant: Grant::LocalToken, path: None });
+            return Some(Verified::new(Some(local_token::USER.into()), Grant::LocalToken));
         }
         self.verify(policy, &request, false).await.ok().filter(|verified| verified.user.is_some())
     }

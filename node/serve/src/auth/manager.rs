@@ -15,8 +15,9 @@ use weft_config::auth::{Access, AuthConfig, JoinPrecaution, UserConfig};
 use weft_config::network::{IpRange, PRIVATE_CLIENT, is_private};
 use weft_proto::id::PathName;
 
-use super::endpoint::{AuthEndpoint, EndpointRequest, StreamKeyOwner};
+use super::endpoint::{AuthEndpoint, EndpointRequest};
 use super::policy::{AuthPolicy, Verifier, lease};
+use super::reply::EndpointReply;
 use super::throttle::Throttle;
 use super::users::{Argon2Pool, UserLookup};
 use super::{
@@ -65,7 +66,15 @@ pub(super) struct Verified {
     pub(super) user: Option<Arc<str>>,
     pub(super) grant: Grant,
     /// The public path of a stream key.
-    pub(super) path: Option<PathName>,
+    path: Option<PathName>,
+    /// The endpoint's `maxPublishBitrate`.
+    bitrate_max: Option<u64>,
+}
+
+impl Verified {
+    pub(super) const fn new(user: Option<Arc<str>>, grant: Grant) -> Self {
+        Self { user, grant, path: None, bitrate_max: None }
+    }
 }
 
 pub(super) type VerifyResult = Result<Verified, AuthError>;
@@ -153,7 +162,7 @@ impl AuthManager {
         let verified = self.verify(&policy, request, is_open).await;
         self.count(&verified);
         if is_open {
-            return verified.or(Ok(Verified { user: None, grant: Grant::Anonymous, path: None }));
+            return verified.or(Ok(Verified::new(None, Grant::Anonymous)));
         }
         note_outsider(&policy, request, &verified);
         verified
@@ -165,7 +174,7 @@ impl AuthManager {
         // A link's token is too long to guess, and is never passed to another server.
         if let Some(id) = request.link() {
             let link = policy.config.link(id).ok_or(AuthError::LinkOver)?;
-            let verified = Verified { user: Some(link_user(id)), grant: Grant::Link(id), path: None };
+            let verified = Verified::new(Some(link_user(id)), Grant::Link(id));
             return link.allows(&access).then_some(verified).ok_or(AuthError::Forbidden);
         }
         if let Some(id) = request.saved_login() {
@@ -173,7 +182,7 @@ impl AuthManager {
             if !entries.iter().any(|user| user.rule.allows(&access)) {
                 return Err(AuthError::Forbidden);
             }
-            return Ok(Verified { user: Some(login.user.as_str().into()), grant: Grant::Login(id), path: None });
+            return Ok(Verified::new(Some(login.user.as_str().into()), Grant::Login(id)));
         }
         // Users are checked even for open actions: the name appears in lists, and may have more rights in the API.
         if (!is_open || users.iter().any(|user| user.rule.allows(&access)))
@@ -188,7 +197,7 @@ impl AuthManager {
             Verifier::Jwt(issuers) if !is_open => {
                 let token = request.token().ok_or(AuthError::NoCredentials)?;
                 let (user, grant) = jwt::verify(issuers, &token, &access, &self.admission).await?;
-                Ok(Verified { user: Some(user), grant, path: None })
+                Ok(Verified::new(Some(user), grant))
             }
             _ => Err(AuthError::NoCredentials),
         }
@@ -215,14 +224,17 @@ impl AuthManager {
         // The API exposes user names, so a name alone proves nothing there.
         let is_proven = user.password.is_some() || request.action != Action::Api;
         let name = is_proven.then(|| credentials.user().into());
-        Ok(Some(Verified { user: name, grant: Grant::User(user.revision), path: None }))
+        Ok(Some(Verified::new(name, Grant::User(user.revision))))
     }
 
     async fn ask_endpoint(&self, endpoint: &AuthEndpoint, request: &AuthRequest<'_>) -> VerifyResult {
         let body = Arc::new(EndpointRequest::new(request));
         let ask = async |user: Option<Arc<str>>, refusal: AuthError| {
-            let StreamKeyOwner { path, user: owner } = endpoint.admit(&body, &self.admission).await?.ok_or(refusal)?;
-            Ok(Verified { user: owner.or(user), grant: Grant::Endpoint(Some(body.clone())), path })
+            let EndpointReply { path, user: named, bitrate_max } =
+                endpoint.admit(&body, &self.admission).await?.ok_or(refusal)?;
+            // For the API and the metrics, a user lifts the guards against other sites. A name must not do that alone.
+            let user = if request.action.has_path() || user.is_some() { named.or(user) } else { None };
+            Ok(Verified { user, grant: Grant::Endpoint(Some(body.clone())), path, bitrate_max })
         };
         let credentials = request.credentials.as_ref().filter(|_| body.has_credentials());
         if let Some(key) = request.path.filter(|_| credentials.is_none() && endpoint.is_stream_key(&body)) {
@@ -280,7 +292,12 @@ pub(crate) fn link_user(id: uuid::Uuid) -> Arc<str> {
 impl Authenticator for AuthManager {
     async fn check(&self, request: &AuthRequest<'_>) -> AuthDecision {
         if self.has_local_token(request) {
-            return AuthDecision::Allow { user: Some(local_token::USER.into()), lease: None, path: None };
+            return AuthDecision::Allow {
+                user: Some(local_token::USER.into()),
+                lease: None,
+                path: None,
+                bitrate_max: None,
+            };
         }
         let begun = Instant::now();
         let decision = self.decide(request).await;
@@ -289,10 +306,10 @@ impl Authenticator for AuthManager {
             self.durations.observe(begun.elapsed());
         }
         match decision {
-            Ok(Verified { user, grant, path }) => {
+            Ok(Verified { user, grant, path, bitrate_max }) => {
                 let policies = self.policy.subscribe();
                 let lease = lease(policies, grant, &request.access(), request.needs_login, Some(Instant::now()));
-                AuthDecision::Allow { user, lease: Some(lease), path }
+                AuthDecision::Allow { user, lease: Some(lease), path, bitrate_max }
             }
             Err(error) => AuthDecision::Refuse(error),
         }

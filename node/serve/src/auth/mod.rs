@@ -23,6 +23,7 @@ mod manager;
 mod outsiders;
 mod policy;
 mod recent;
+mod reply;
 mod rights;
 mod throttle;
 mod users;
@@ -195,6 +196,8 @@ pub enum AuthDecision {
         lease: Option<Lease>,
         /// The public path, if the requested one is a stream key.
         path: Option<PathName>,
+        /// Replaces the path's `maxPublishBitrate`; 0 is no limit.
+        bitrate_max: Option<u64>,
     },
     /// Access is refused.
     Refuse(AuthError),

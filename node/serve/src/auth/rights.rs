@@ -65,6 +65,12 @@ impl AuthManager {
         if matches!(rights.basis, RightsBasis::Endpoint(_)) && !rights.holds(Action::Api, None).await? {
             rights.user = rights.user.filter(|_| !rights.is_administrator);
         }
+        if let (RightsBasis::Endpoint(request), Verifier::Endpoint(endpoint)) = (&rights.basis, &rights.policy.verifier)
+            && rights.user.is_some()
+            && let Some(named) = endpoint.user_of(request, &self.admission).await?
+        {
+            rights.user = Some(named);
+        }
         match (&rights.user, rights.is_administrator) {
             (None, false) if !matches!(rights.basis, RightsBasis::Users(_)) => Err(AuthError::NoCredentials),
             _ => Ok(rights),

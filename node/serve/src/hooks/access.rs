@@ -51,7 +51,7 @@ impl HookAuthenticator {
 impl Authenticator for HookAuthenticator {
     async fn check(&self, request: &AuthRequest<'_>) -> AuthDecision {
         if self.is_from_hook(request).await {
-            return AuthDecision::Allow { user: None, lease: None, path: None };
+            return AuthDecision::Allow { user: None, lease: None, path: None, bitrate_max: None };
         }
         self.others.check(request).await
     }

@@ -168,10 +168,11 @@ impl Services {
             AuthRequest { action, path: Some(&path), query, protocol, peer, credentials, id, user_agent, needs_login };
         let decision = tokio::time::timeout(PERMIT_TIMEOUT, self.authenticator.check(&request)).await;
         match decision.map_err(|_| AuthError::Unavailable)? {
-            AuthDecision::Allow { user, lease, path: public_path } => {
+            AuthDecision::Allow { user, lease, path: public_path, bitrate_max } => {
                 let permit =
                     self.unchecked_permit(public_path.unwrap_or(path), query, user.as_deref().unwrap_or_default());
-                let limit = || self.config.load().path(&permit.path)?.1.max_publish_bitrate;
+                let of_path = || self.config.load().path(&permit.path)?.1.max_publish_bitrate;
+                let limit = || bitrate_max.or_else(of_path).filter(|bitrate| *bitrate > 0);
                 Ok(Permit { lease, bitrate_max: (action == Action::Publish).then(limit).flatten(), ..permit })
             }
             AuthDecision::Refuse(error) => {

@@ -171,7 +171,7 @@ impl Authenticator for TestBackend {
         };
         let mut revoked = self.revoker.subscribe();
         let lease = Lease::new(Grant::Anonymous, async move { revoked.changed().await.unwrap_or(()) });
-        AuthDecision::Allow { user: user.map(Arc::from), lease: Some(lease), path: None }
+        AuthDecision::Allow { user: user.map(Arc::from), lease: Some(lease), path: None, bitrate_max: None }
     }
 }
 

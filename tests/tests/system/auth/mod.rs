@@ -7,6 +7,7 @@ mod browser_login;
 mod brute_force;
 mod defaults;
 mod endpoint;
+mod endpoint_replies;
 mod endpoint_sessions;
 mod jwt;
 mod jwt_extension;
