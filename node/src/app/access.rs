@@ -41,6 +41,7 @@ pub(crate) fn summary(config: &Config) -> String {
     let (others, has_api_users) = match &auth.method {
         AuthMethod::Internal(users) => ("configured users", users.iter().any(|user| user.rule.mentions(Action::Api))),
         _ if !auth.first_users.is_empty() => ("configured users and authenticated clients", true),
+        _ if !auth.first_issuers.is_empty() => ("clients with a JWT or the authentication server's consent", true),
         AuthMethod::Http(_) => ("clients that the authentication server accepts", true),
         AuthMethod::Jwt(_) => ("clients with a JWT", true),
     };
@@ -63,6 +64,7 @@ pub(crate) fn summary(config: &Config) -> String {
         auth.anonymous.iter().filter(|rule| rule.mentions(Action::Api)).flat_map(|rule| &rule.networks);
     let is_closed = matches!(auth.method, AuthMethod::Http(_))
         && !auth.is_api_explicit
+        && auth.first_issuers.is_empty()
         && !auth.users().iter().any(|user| user.rule.mentions(Action::Api));
     let api = if !config.api.enabled {
         "the API is off".to_owned()

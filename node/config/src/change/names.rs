@@ -124,7 +124,7 @@ pub(crate) fn end_links_to_other_sources(before: &SharedConfig, after: &mut Cont
     });
 }
 
-/// Edits the lists of permissions: those of the users, and those that need no credentials.
+/// Edits the lists of permissions: those of the users and roles, and those that need no credentials.
 fn edit_permissions(
     contents: &mut Contents,
     may_edit: impl Fn(&str) -> bool,
@@ -132,6 +132,10 @@ fn edit_permissions(
 ) -> Result<(), EditError> {
     for key in ["authHTTPExclude", "authJWTExclude"].into_iter().filter(|key| may_edit(key)) {
         contents.shared.global.get_mut(key).and_then(Json::as_array_mut).into_iter().for_each(&mut edit);
+    }
+    if may_edit("authJWTRoles") {
+        let roles = contents.shared.global.get_mut("authJWTRoles").and_then(Json::as_array_mut).into_iter().flatten();
+        roles.filter_map(|role| role.get_mut("permissions")?.as_array_mut()).for_each(&mut edit);
     }
     if may_edit(USERS) { users::edit_permissions(contents, edit) } else { Ok(()) }
 }

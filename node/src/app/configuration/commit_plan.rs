@@ -74,6 +74,12 @@ impl PlanBasis {
             "the key and the action `data` need".to_owned()
         } else if begins(Config::uses_rewind) {
             "the key `readerRewind` needs".to_owned()
+        } else if begins(|config| !config.auth.roles.is_empty()) {
+            "the key `authJWTRoles` needs".to_owned()
+        } else if begins(|config| config.auth.token_header.is_some()) {
+            "the key `authJWTHeader` needs".to_owned()
+        } else if begins(|config| !config.auth.first_issuers.is_empty()) {
+            "the key `authJWTFirst` needs".to_owned()
         } else if begins(Config::uses_local_camera) {
             "`source: rpiCamera` needs".to_owned()
         } else if begins(|config| config.uses_scheme("moqt")) {

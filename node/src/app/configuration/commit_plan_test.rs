@@ -93,6 +93,31 @@ fn older_node_keeps_cameras_and_tunnels_out() {
 }
 
 #[test]
+fn older_node_keeps_single_sign_on_out() {
+    let replica = Replica::new();
+    let plan = |more: &serde_json::Value| {
+        let mut keys = json!({
+            "authMethod": "jwt", "authHTTPAddress": "http://host/", "authJWTJWKS": "http://host/",
+            "authJWTIssuer": "a", "authJWTAudience": "weft",
+        });
+        more.as_object().unwrap().iter().for_each(|(key, value)| keys[key] = value.clone());
+        let request = WriteRequest { is_privileged: true, ..WriteRequest::default() };
+        let change = Arc::new(RequestedChange { edit: Edit::Global(serde_json::from_value(keys).unwrap()), request });
+        let basis = PlanBasis::new(replica.config.clone(), true, &replica.state, std::iter::empty());
+        let basis = PlanBasis { older_node: Some("old".into()), ..basis };
+        basis.plan(&[change], ("id", RevisionInfo::default()), |_| Ok(())).map(|plan| plan.entry.is_some())
+    };
+    for (key, more) in [
+        ("authJWTRoles", json!({"authJWTRoles": [{"claim": "groups", "value": "guards"}]})),
+        ("authJWTHeader", json!({"authJWTHeader": "X-Token"})),
+        ("authJWTFirst", json!({"authMethod": "http", "authJWTFirst": true})),
+    ] {
+        assert_eq!(plan(&more), Err(invalid(format!("the key `{key}` needs Weft 0.6.0 on all nodes: upgrade old"))));
+    }
+    assert_eq!(plan(&json!({})), Ok(true));
+}
+
+#[test]
 fn entry_carries_only_the_changed_path() {
     let mut replica = Replica::new();
     replica.commit(&[add("a"), add("b")]);

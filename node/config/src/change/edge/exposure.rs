@@ -19,6 +19,8 @@ pub(super) enum KeyExposure {
     Password,
     /// The users of its paths, with slow hashes.
     Users,
+    /// The roles that concern its paths, with only those permissions.
+    Roles,
     /// The entries that concern its paths.
     Permissions,
     /// The URL if it is on the edge's own machine, or else a placeholder.
@@ -38,6 +40,7 @@ const PUBLIC: &[&str] = &[
     "authHTTPFingerprint",
     "authJWTAudience",
     "authJWTClaimKey",
+    "authJWTHeader",
     "authJWTIssuer",
     "authJWTJWKSFingerprint",
     "data",
@@ -78,6 +81,7 @@ impl KeyExposure {
             "publishPass" | "readPass" => Self::Password,
             "authInternalUsers" => Self::Users,
             "authHTTPExclude" | "authJWTExclude" => Self::Permissions,
+            "authJWTRoles" => Self::Roles,
             "authHTTPAddress" => Self::Endpoint,
             "authJWTJWKS" => Self::Jwks,
             "authJWTIssuers" => Self::Issuers,

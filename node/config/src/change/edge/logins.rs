@@ -38,14 +38,18 @@ impl EdgeProjection<'_> {
     pub(super) fn users(&self) -> Option<Json> {
         let is_first = self.shared.global.get("authInternalUsersFirst").is_some_and(|value| value == true);
         let user = |record: &Json| {
-            let permissions: Vec<_> = permissions(record).filter(|it| self.is_relevant(it)).cloned().collect();
+            let relevant = self.with_relevant_permissions(record)?;
             let (name, password) = (text(&record["user"]), text(&record["pass"]));
-            (!permissions.is_empty() && (name == "any" || !self.site.scope.is_empty())).then(|| {
-                let record = with_field(record, "permissions", permissions.into());
-                with_field(&record, "pass", self.password(name, password).into())
-            })
+            (name == "any" || !self.site.scope.is_empty())
+                .then(|| with_field(&relevant, "pass", self.password(name, password).into()))
         };
         (self.is_internal() || is_first).then(|| self.records().filter_map(user).collect())
+    }
+
+    /// Returns a user or role without the permissions for other sites, or `None` if none is left.
+    pub(super) fn with_relevant_permissions(&self, record: &Json) -> Option<Json> {
+        let relevant: Vec<_> = permissions(record).filter(|it| self.is_relevant(it)).cloned().collect();
+        (!relevant.is_empty()).then(|| with_field(record, "permissions", relevant.into()))
     }
 
     /// Whether a permission may apply on the edge.

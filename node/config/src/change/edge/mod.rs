@@ -87,6 +87,7 @@ impl EdgeProjection<'_> {
         match KeyExposure::of(&GLOBAL, key)? {
             KeyExposure::Public => Some(value.clone()),
             KeyExposure::Users => self.users(),
+            KeyExposure::Roles => Some(records().filter_map(|role| self.with_relevant_permissions(role)).collect()),
             KeyExposure::Permissions => Some(records().filter(|it| self.is_relevant(it)).cloned().collect()),
             KeyExposure::Endpoint => Some(self.server(value, is_local)),
             KeyExposure::Jwks => Some(self.server(value, is_public)),

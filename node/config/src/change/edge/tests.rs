@@ -145,6 +145,22 @@ webhooks:
 }
 
 #[test]
+fn roles_of_other_sites_are_withheld() {
+    let yaml = "authMethod: jwt
+authJWTJWKS: https://id.example/keys
+authJWTIssuer: a
+authJWTAudience: weft
+authJWTHeader: X-Token
+authJWTRoles:
+- {claim: groups, value: secret-bank, permissions: [{action: read, path: vault}]}
+- {claim: groups, value: secret-shop, permissions: [{action: read, path: shop/door}, {action: read, path: secret-safe}]}";
+    let shared = derive(yaml, &["shop/*"], &[]);
+    assert_eq!(secrets(&shared), "shop");
+    let auth = applied(shared).auth;
+    assert_eq!((auth.roles.len(), auth.token_header.is_some()), (1, true));
+}
+
+#[test]
 fn guards_of_other_sites_are_withheld() {
     let yaml = "authInternalUsers:
 - {user: secret-bank, permissions: [{action: ptz, path: vault}, {action: talk, path: vault}]}

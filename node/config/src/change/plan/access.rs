@@ -18,10 +18,17 @@ use crate::syntax::network::PRIVATE_NETWORKS;
 
 const ANYBODY: &str = "any";
 
-/// One permission of one user.
+/// Whom a permission is for.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+enum Grantee {
+    User(String),
+    Role { claim: String, value: String, issuer: String },
+}
+
+/// One permission of one user or role.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 struct UserPermission {
-    user: String,
+    grantee: Grantee,
     /// Empty for all paths; `None` if the action has no path.
     path: Option<String>,
     networks: UserNetworks,
@@ -39,8 +46,8 @@ struct UserNetworks {
 
 pub(super) fn effects(before: &SharedConfig, after: &SharedConfig, edit: Option<&Edit>) -> Vec<ChangeEffect> {
     let entries = [before, after].map(|shared| entries_in_effect(&shared.global));
-    let [old, new] = [(before, &entries[0]), (after, &entries[1])]
-        .map(|(shared, entries)| permissions(entries, compatibility::is_stated(&shared.global)));
+    let old = permissions(&entries[0], &before.global);
+    let new = permissions(&entries[1], &after.global);
     let is_rollback = matches!(edit, Some(Edit::Rollback(..)));
     let without_password = if compatibility::is_stated(&after.global) {
         "is admitted with any password"
@@ -117,9 +124,24 @@ fn text(value: &Json) -> &str {
     value.as_str().unwrap_or_default()
 }
 
-fn permissions(entries: &[Json], is_like_mediamtx: bool) -> BTreeSet<UserPermission> {
+/// The entries of `authJWTRoles`, if they count with the configured method.
+fn roles_in_effect(global: &KeyValues) -> impl Iterator<Item = (Grantee, &Json)> {
+    let accepts_jwts = match global.get("authMethod").and_then(Json::as_str) {
+        Some("http") => global.get("authJWTFirst").is_some_and(|value| value == true),
+        method => method == Some("jwt"),
+    };
+    let roles = if accepts_jwts { global.get("authJWTRoles").and_then(Json::as_array) } else { None };
+    roles.into_iter().flatten().map(|role| {
+        let [claim, value, issuer] = ["claim", "value", "issuer"].map(|field| text(&role[field]).to_owned());
+        (Grantee::Role { claim, value, issuer }, role)
+    })
+}
+
+fn permissions(entries: &[Json], global: &KeyValues) -> BTreeSet<UserPermission> {
+    let is_like_mediamtx = compatibility::is_stated(global);
+    let users = entries.iter().map(|entry| (Grantee::User(name_of(entry).to_owned()), entry));
     let mut all = BTreeSet::new();
-    for entry in entries {
+    for (grantee, entry) in users.chain(roles_in_effect(global)) {
         for permission in entry["permissions"].as_array().into_iter().flatten() {
             let action = text(&permission["action"]).to_owned();
             let path =
@@ -128,7 +150,7 @@ fn permissions(entries: &[Json], is_like_mediamtx: bool) -> BTreeSet<UserPermiss
             if path.is_none() && !text(&permission["path"]).is_empty() && !is_like_mediamtx {
                 continue;
             }
-            all.insert(UserPermission { user: name_of(entry).to_owned(), path, networks: networks(entry), action });
+            all.insert(UserPermission { grantee: grantee.clone(), path, networks: networks(entry), action });
         }
     }
     all
@@ -168,11 +190,11 @@ fn user_effects(before: &[Json], after: &[Json], is_rollback: bool, without_pass
 /// Makes one effect of all actions that a user has on a path.
 fn describe(kind: EffectKind, permissions: BTreeSet<UserPermission>) -> Vec<ChangeEffect> {
     let mut groups = BTreeMap::<_, Vec<String>>::new();
-    for UserPermission { user, path, networks, action } in permissions {
-        groups.entry((user, path, networks)).or_default().push(action);
+    for UserPermission { grantee, path, networks, action } in permissions {
+        groups.entry((grantee, path, networks)).or_default().push(action);
     }
     let mut effects = Vec::new();
-    for ((user, path, networks), actions) in groups {
+    for ((grantee, path, networks), actions) in groups {
         let target = match path.as_deref() {
             None => String::new(),
             Some("") => " on all paths".to_owned(),
@@ -196,7 +218,13 @@ fn describe(kind: EffectKind, permissions: BTreeSet<UserPermission>) -> Vec<Chan
             EffectKind::PathUncovered => format!("loses {access}, by a pattern that matches only the old name"),
             _ => format!("loses {access}"),
         };
-        effects.push(ChangeEffect { actions, path, ips, ..about(&user, kind, &sanitize(&predicate)) });
+        let effect = match grantee {
+            Grantee::User(user) => about(&user, kind, &sanitize(&predicate)),
+            Grantee::Role { claim, value, .. } => {
+                ChangeEffect::new(kind, sanitize(&format!("the role `{value}` in `{claim}` {predicate}")))
+            }
+        };
+        effects.push(ChangeEffect { actions, path, ips, ..effect });
     }
     effects
 }

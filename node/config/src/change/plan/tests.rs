@@ -272,6 +272,19 @@ fn list_of_an_earlier_release_stays() {
 }
 
 #[test]
+fn roles_follow_a_rename() {
+    let mut node = TestNode::new(&json!({
+        "authMethod": "jwt", "authJWTJWKS": "http://host/", "authJWTIssuer": "a", "authJWTAudience": "weft",
+        "authJWTRoles": [{"claim": "groups", "value": "guards", "permissions": [{"action": "read", "path": "door"}]}],
+        "paths": {"door": {}},
+    }));
+    assert_eq!(
+        texts(node.apply(&Edit::RenamePath("door".into(), "gate".into())).unwrap()),
+        ["the role `guards` in `groups` gains read on `gate`", "the role `guards` in `groups` loses read on `door`"]
+    );
+}
+
+#[test]
 fn file_still_revokes_after_a_rename() {
     let file = |password, paths: &[&str]| {
         let permissions: Vec<_> = paths.iter().map(|path| (Action::Read, *path)).collect();

@@ -52,10 +52,23 @@ pub(crate) static AUTH: &[Key] = &[
         "Ask the server about `ptz`, `talk` and `data`, instead of refusing them.",
     )
     .served(),
+    shared(
+        "authJWTFirst",
+        Bool,
+        "no",
+        "With `http`, check the JWTs of the configured issuers without asking the server.",
+    ),
     shared("authJWTJWKS", Text, "", "URL of the JWKS, for `jwt`."),
     shared("authJWTJWKSFingerprint", Text, "", "Fingerprint of that server's certificate."),
     shared("authJWTJWKSRefresh", Duration(1_000, DAY), "1h", "Fetch the keys again when they are this old."),
     shared("authJWTClaimKey", Text, "mediamtx_permissions", "The claim that holds the permissions."),
+    shared(
+        "authJWTRoles",
+        Records(&["claim", "value", "permissions", "issuer"]),
+        "[]",
+        "Permissions for the tokens in which a claim, such as `groups` or `realm_access.roles`, has a value.",
+    ),
+    shared("authJWTHeader", Text, "", "The header in which a proxy for single sign-on sends the user's token."),
     shared("authJWTExclude", PERMISSIONS, "[]", "Actions that need no token."),
     shared(
         "authJWTExpiry",

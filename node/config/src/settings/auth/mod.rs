@@ -3,6 +3,7 @@
 mod link;
 mod permission;
 mod read;
+mod role;
 mod rules;
 mod saved_login;
 mod secret;
@@ -11,12 +12,14 @@ mod tests;
 
 use std::time::Duration;
 
+use hyper::header::HeaderName;
 use url::Url;
 use weft_proto::id::PathName;
 
 pub use self::link::{AccessLink, LinkEdit};
 pub use self::permission::{Access, AccessRule, Action, IncompleteEntries, Permission, is_localhost};
 pub(crate) use self::read::{depends_on_paths, login_revision, parse_networks, read};
+pub use self::role::RoleConfig;
 pub(crate) use self::rules::check;
 pub use self::saved_login::{LoginEdit, SavedLogin};
 pub use self::secret::StoredSecret;
@@ -32,6 +35,12 @@ pub struct AuthConfig {
     pub method: AuthMethod,
     /// Users that are checked before an endpoint or JWTs: `authInternalUsersFirst`.
     pub first_users: Vec<UserConfig>,
+    /// Issuers whose tokens are checked before an endpoint: `authJWTFirst`.
+    pub first_issuers: Vec<IssuerConfig>,
+    /// `authJWTRoles`; empty unless JWTs are accepted.
+    pub roles: Vec<RoleConfig>,
+    /// `authJWTHeader`; `None` unless JWTs are accepted.
+    pub token_header: Option<HeaderName>,
     /// The links whose makers still have their permission. Some may have expired.
     pub links: Vec<AccessLink>,
     /// The saved logins whose users still have the same password.
@@ -157,9 +166,18 @@ impl AuthConfig {
         if let AuthMethod::Internal(users) = &self.method { users } else { &self.first_users }
     }
 
-    /// Whether both have the same users, method and anonymous access. Links and saved logins do not count.
+    /// The issuers of JWTs that are in effect, whatever the method.
+    pub fn issuers(&self) -> &[IssuerConfig] {
+        if let AuthMethod::Jwt(issuers) = &self.method { issuers } else { &self.first_issuers }
+    }
+
+    /// Whether both have the same users, roles, method and anonymous access. Links and saved logins do not count.
     pub fn admits_like(&self, other: &Self) -> bool {
-        self.anonymous == other.anonymous && self.method == other.method && self.first_users == other.first_users
+        self.anonymous == other.anonymous
+            && self.method == other.method
+            && self.first_users == other.first_users
+            && self.first_issuers == other.first_issuers
+            && self.roles == other.roles
     }
 
     /// Whether anybody can log in to the API, with a password or through another server.
@@ -175,8 +193,7 @@ impl AuthConfig {
 
     /// The issuers whose tokens are accepted for any `iss` and any `aud`.
     pub fn unchecked_issuers(&self) -> impl Iterator<Item = &IssuerConfig> {
-        let issuers = if let AuthMethod::Jwt(issuers) = &self.method { issuers.as_slice() } else { &[] };
-        issuers.iter().filter(|issuer| issuer.issuer.is_none() && issuer.audience.is_none())
+        self.issuers().iter().filter(|issuer| issuer.issuer.is_none() && issuer.audience.is_none())
     }
 
     /// The link with this id, unless it has ended.

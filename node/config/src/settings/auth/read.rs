@@ -5,6 +5,7 @@
 
 use std::sync::Arc;
 
+use hyper::header::HeaderName;
 use serde_json::{Value as Json, json};
 use url::Url;
 use weft_base::text::sanitize;
@@ -12,7 +13,7 @@ use weft_base::text::sanitize;
 use super::permission::PathPattern;
 use super::{
     AccessRule, Action, AuthConfig, AuthMethod, AuthServerConfig, EndpointConfig, IncompleteEntries, IssuerConfig,
-    Permission, StoredSecret, UserConfig,
+    Permission, RoleConfig, StoredSecret, UserConfig,
 };
 use crate::keys::catch_all::is_catch_all;
 use crate::keys::key_set::KeySet;
@@ -54,12 +55,20 @@ pub(crate) fn read(layers: &Layers, paths: &Paths) -> (AuthConfig, Vec<Problem>)
         // Sample files spell out the default entry, and the API stores it. It would admit clients before the method runs.
         anonymous.extend(rules.into_iter().filter(|rule| !rule.is_default_or_wider()));
     }
+    let has_first_issuers = reader.keys.bool("authJWTFirst") && matches!(method, AuthMethod::Http(_));
+    let first_issuers = if has_first_issuers { reader.issuers() } else { Vec::new() };
+    let issuers = if let AuthMethod::Jwt(issuers) = &method { issuers } else { &first_issuers };
+    let (roles, token_header) =
+        if issuers.is_empty() { (Vec::new(), None) } else { (reader.roles(issuers), reader.token_header()) };
     let ignored_paths = ignored_paths(&reader.keys, incomplete_entries);
     let proofs_at_core = layers.edge.as_ref().map(|edge| edge.accepts_proofs);
     let config = AuthConfig {
         anonymous,
         method,
         first_users,
+        first_issuers,
+        roles,
+        token_header,
         links: Vec::new(),
         logins: Vec::new(),
         is_api_explicit,
@@ -81,6 +90,7 @@ fn ignored_paths(keys: &KeySet, mode: IncompleteEntries) -> Vec<(&'static str, S
         ("authInternalUsers", method == "internal" || keys.bool("authInternalUsersFirst")),
         ("authHTTPExclude", method == "http"),
         ("authJWTExclude", method == "jwt"),
+        ("authJWTRoles", accepts_jwts(keys)),
     ];
     let mut found = Vec::new();
     for (key, _) in lists.into_iter().filter(|(_, is_used)| *is_used) {
@@ -96,6 +106,12 @@ fn ignored_paths(keys: &KeySet, mode: IncompleteEntries) -> Vec<(&'static str, S
     }
     found.dedup();
     found
+}
+
+/// Whether the keys for JWTs are in use.
+pub(super) fn accepts_jwts(keys: &KeySet) -> bool {
+    let method = keys.text("authMethod");
+    method == "jwt" || method == "http" && keys.bool("authJWTFirst")
 }
 
 /// Whether the access rules depend on `paths`, because some have deprecated credentials.
@@ -280,6 +296,25 @@ impl AuthReader<'_> {
         issuers
     }
 
+    fn roles(&mut self, issuers: &[IssuerConfig]) -> Vec<RoleConfig> {
+        let main_issuer = self.keys.text("authJWTIssuer");
+        let mut roles = self.each("authJWTRoles", |record| RoleConfig::parse(record, &main_issuer, issuers));
+        for role in &mut roles {
+            role.permissions.retain(|permission| permission.is_effective(self.incomplete_entries));
+        }
+        roles
+    }
+
+    fn token_header(&mut self) -> Option<HeaderName> {
+        let key = "authJWTHeader";
+        let name = non_empty(self.keys.text(key))?.parse().ok();
+        if name.is_none() {
+            let message = format!("`{key}` expects the name of one header, like `Cf-Access-Jwt-Assertion`");
+            self.problems.push(Problem::new(&rules::origin(self.layers, key), message));
+        }
+        name
+    }
+
     fn server(&mut self, keys: [&'static str; 2]) -> Option<AuthServerConfig> {
         let origin = rules::origin(self.layers, if self.keys.is_set(keys[0]) { keys[0] } else { "authMethod" });
         let read = server(keys, keys.map(|key| self.keys.text(key)));
@@ -299,12 +334,7 @@ impl AuthReader<'_> {
 
 impl UserEntry {
     fn parse(record: &Json) -> Result<Self, String> {
-        let permissions = match &record["permissions"] {
-            Json::Null => Vec::new(),
-            Json::Array(permissions) => permissions.iter().map(Permission::parse).collect::<Result<_, _>>()?,
-            _ => return Err("`permissions` expects a list like `[{action: read}]`".into()),
-        };
-        Self::with_permissions(record, permissions)
+        Self::with_permissions(record, parse_permissions(record)?)
     }
 
     fn with_permissions(record: &Json, permissions: Vec<Permission>) -> Result<Self, String> {
@@ -334,6 +364,14 @@ pub(crate) fn parse_networks(ips: &Json) -> Result<Vec<IpRange>, String> {
         Json::Array(ips) => ips.iter().map(|ip| parse(ip.as_str().unwrap_or_default())).collect(),
         Json::String(ips) => ips.split_terminator(',').map(parse).collect(),
         _ => Err(expected.into()),
+    }
+}
+
+pub(super) fn parse_permissions(record: &Json) -> Result<Vec<Permission>, String> {
+    match &record["permissions"] {
+        Json::Null => Ok(Vec::new()),
+        Json::Array(permissions) => permissions.iter().map(Permission::parse).collect(),
+        _ => Err("`permissions` expects a list like `[{action: read}]`".into()),
     }
 }
 
@@ -380,12 +418,12 @@ pub(crate) fn login_revision(record: &Json) -> Option<u64> {
     Some(revision(&[&text(record, "user").ok()?, &text(record, "pass").ok()?]))
 }
 
-fn revision(parts: &[&str]) -> u64 {
+pub(super) fn revision(parts: &[&str]) -> u64 {
     let hash = StoredSecret::sha256(&parts.join("\0"));
     u64::from_be_bytes(std::array::from_fn(|at| hash[at]))
 }
 
-fn text(record: &Json, field: &str) -> Result<String, String> {
+pub(super) fn text(record: &Json, field: &str) -> Result<String, String> {
     match &record[field] {
         Json::Null => Ok(String::new()),
         Json::String(text) => Ok(text.clone()),

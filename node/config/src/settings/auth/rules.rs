@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use weft_base::text::sanitize;
 
-use super::read::{ignored_users, path_credentials, read};
-use super::{Action, AuthMethod, IncompleteEntries, Permission};
+use super::read::{accepts_jwts, ignored_users, path_credentials, read};
+use super::{Action, AuthMethod, IncompleteEntries};
 use crate::keys;
 use crate::keys::key_set::KeySet;
 use crate::keys::layers::Layers;
@@ -54,11 +54,13 @@ pub(crate) fn check(layers: &mut Layers, config: &Config) {
 
 fn wildcard_names(layers: &mut Layers, config: &Config) {
     let rules = config.auth.users().iter().map(|user| &user.rule).chain(&config.auth.anonymous);
-    for name in rules.flat_map(|rule| &rule.permissions).filter_map(Permission::wildcard_name) {
-        let name = sanitize(name);
+    let of_rules = rules.flat_map(|rule| &rule.permissions).map(|one| (config.auth.anonymous_key(), one));
+    let of_roles = config.auth.roles.iter().flat_map(|role| &role.permissions).map(|one| ("authJWTRoles", one));
+    for (key, permission) in of_rules.chain(of_roles) {
+        let Some(name) = permission.wildcard_name().map(sanitize) else { continue };
         let pattern = name.replace('*', ".*");
         let message = format!("the permission for `{name}` matches no path: for a pattern, write `~^{pattern}$`");
-        warn(layers, config.auth.anonymous_key(), &message);
+        warn(layers, key, &message);
     }
 }
 
@@ -72,15 +74,24 @@ fn unused_fingerprints(layers: &mut Layers, keys: &KeySet) {
 
 fn keys_of_other_methods(layers: &mut Layers, keys: &KeySet) {
     let method = keys.text("authMethod");
-    for (key, needed) in [("authHTTPAddress", "http"), ("authJWTJWKS", "jwt")] {
-        if method != needed && !keys.text(key).is_empty() {
-            warn(layers, key, &format!("`{key}` has no effect without `authMethod: {needed}`"));
-        }
+    let of_endpoint = [
+        ("authHTTPAddress", !keys.text("authHTTPAddress").is_empty()),
+        ("authHTTPStreamKeys", keys.bool("authHTTPStreamKeys")),
+        ("authHTTPCameraActions", keys.bool("authHTTPCameraActions")),
+        ("authJWTFirst", method == "internal" && keys.bool("authJWTFirst")),
+    ];
+    let of_jwts = [
+        ("authJWTJWKS", !keys.text("authJWTJWKS").is_empty()),
+        ("authJWTRoles", !keys.records("authJWTRoles").is_empty()),
+        ("authJWTHeader", !keys.text("authJWTHeader").is_empty()),
+    ];
+    let both =
+        if method == "internal" { "" } else { "; to use both, write `authMethod: http` and `authJWTFirst: yes`" };
+    for (key, _) in of_endpoint.into_iter().filter(|(_, is_set)| *is_set && method != "http") {
+        warn(layers, key, &format!("`{key}` has no effect without `authMethod: http`{both}"));
     }
-    for key in ["authHTTPStreamKeys", "authHTTPCameraActions"] {
-        if method != "http" && keys.bool(key) {
-            warn(layers, key, &format!("`{key}` has no effect without `authMethod: http`"));
-        }
+    for (key, _) in of_jwts.into_iter().filter(|(_, is_set)| *is_set && !accepts_jwts(keys)) {
+        warn(layers, key, &format!("`{key}` has no effect without `authMethod: jwt`{both}"));
     }
     if let Some(message) = ignored_users(keys) {
         warn(layers, "authInternalUsers", message);

@@ -195,3 +195,38 @@ fn wildcard_in_a_permission_is_reported() {
     let warnings = load::text("weft.yml", file).unwrap().warnings;
     assert!(warnings.iter().any(|warning| warning.message.contains("`~^shop/.*$`")), "{warnings:?}");
 }
+
+#[test]
+fn roles_need_a_checked_issuer() {
+    let checked = "authJWTIssuer: a\nauthJWTAudience: weft";
+    for (keys, role, words) in [
+        ("", "claim: groups, value: x", "needs `authJWTIssuer` and `authJWTAudience`"),
+        ("authJWTIssuer: a", "claim: groups, value: x", "needs `authJWTIssuer` and `authJWTAudience`"),
+        ("authJWTAudience: weft", "claim: groups, value: x", "needs `authJWTIssuer` and `authJWTAudience`"),
+        (checked, "claim: groups, value: x, issuer: b", "`b` is in neither"),
+        (checked, "claim: groups", "needs `claim` and `value`"),
+        (checked, "claim: groups, value: x, permissions: [{action: read, paht: a}]", "not `paht`"),
+        ("authJWTHeader: 'X Token'", "claim: groups, value: x", "the name of one header"),
+    ] {
+        let text = format!("authMethod: jwt\nauthJWTJWKS: http://localhost/\n{keys}\nauthJWTRoles: [{{{role}}}]");
+        let errors = load::text("weft.yml", &text).err().map(|errors| errors.to_string()).unwrap_or_default();
+        assert!(errors.contains(words), "{text}: {errors}");
+    }
+}
+
+#[test]
+fn jwts_count_beside_an_endpoint_only_if_asked() {
+    let keys = "authHTTPAddress: http://localhost/\nauthHTTPStreamKeys: yes\nauthJWTJWKS: http://localhost/\n\
+                authJWTIssuer: a\nauthJWTAudience: weft\nauthJWTHeader: X-Token\n\
+                authJWTRoles: [{claim: groups, value: 7, permissions: [{action: read}]}]";
+    for (method, has_jwts, has_stream_keys) in
+        [("http", false, true), ("jwt", true, false), ("http\nauthJWTFirst: yes", true, true)]
+    {
+        let LoadedConfig { config, warnings, .. } = loaded(&format!("{keys}\nauthMethod: {method}"));
+        let auth = config.auth;
+        assert_eq!([!auth.issuers().is_empty(), !auth.roles.is_empty(), auth.token_header.is_some()], [has_jwts; 3]);
+        assert_eq!(auth.has_stream_keys(), has_stream_keys);
+        let is_warned = warnings.iter().any(|warning| warning.message.contains("`authJWTFirst: yes`"));
+        assert_eq!(is_warned, !(has_jwts && has_stream_keys), "{method}");
+    }
+}
