@@ -168,7 +168,8 @@ impl AuditEvent {
         // In a mistyped URL, the name runs on into the password.
         let user = credentials.and_then(|it| it.user().split(['?', '&', ';', ':', '=']).next()).unwrap_or_default();
         let link = request.link().map(link_user);
-        let user = link.as_deref().unwrap_or(user);
+        let in_token = if user.is_empty() { request.claimed_user() } else { None };
+        let user = link.as_deref().or(in_token.as_deref()).unwrap_or(user);
         let mut event = Self::new(AuditAct::Use(request.action), user, Some(request.peer.ip()), object);
         event.detail = request.protocol.to_owned();
         if !matches!(credentials, Some(Credentials::Proof { .. })) {

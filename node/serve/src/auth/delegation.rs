@@ -125,9 +125,9 @@ impl AuthManager {
         });
         router.add(self, async |auth, edge, FetchJwks(position)| {
             let policy = auth.policy.borrow().clone();
-            let Verifier::Jwt(issuers) = &policy.verifier else { return Some(Err(AuthError::Unavailable)) };
+            let Some(issuer) = policy.issuers.get(position) else { return Some(Err(AuthError::Unavailable)) };
             let _waiting = auth.admission.wait(address_of(&edge))?;
-            let response = issuers.get(position)?.keys.client.send(Method::GET, Bytes::new()).await;
+            let response = issuer.keys.client.send(Method::GET, Bytes::new()).await;
             Some(response.map(|response| encode(&response)))
         });
     }

@@ -1,4 +1,4 @@
-//! `authMethod: jwt`: a signed token (RFC 7519) lists the client's permissions.
+//! `authMethod: jwt`: a signed token (RFC 7519) lists the client's permissions, or has claims that give it roles.
 
 use std::net::IpAddr;
 use std::sync::{Arc, Once};
@@ -11,10 +11,11 @@ use jsonwebtoken::{Header, Validation};
 use parking_lot::Mutex;
 use serde_json::Value as Json;
 use tracing::warn;
-use weft_config::auth::{Access, IssuerConfig, Permission};
+use weft_config::auth::{Access, IssuerConfig, Permission, RoleConfig};
 
 use super::jwks::{Jwks, JwksCache};
-use super::{AuthError, Grant};
+use super::policy::AuthPolicy;
+use super::{AuthError, Grant, claims};
 use crate::io::worker::admission::Admission;
 use crate::uplink::Uplink;
 
@@ -30,36 +31,43 @@ pub(super) struct JwtIssuer {
 /// The contents of a valid token.
 pub(super) struct ValidJwt<'a> {
     issuer: &'a JwtIssuer,
-    pub(super) subject: Arc<str>,
+    pub(super) user: Arc<str>,
+    /// Those that the token lists itself.
     pub(super) permissions: Vec<Json>,
+    pub(super) roles: Vec<&'a RoleConfig>,
     expires: Option<u64>,
 }
 
-/// Verifies that the token allows the access, and returns its subject and grant.
+/// Verifies that the token allows the access, and returns its user and grant.
 pub(super) async fn verify(
-    issuers: &[JwtIssuer],
+    policy: &AuthPolicy,
     token: &str,
     access: &Access<'_>,
     admission: &Arc<Admission>,
 ) -> Result<(Arc<str>, Grant), AuthError> {
-    let ValidJwt { issuer, subject, permissions, expires } =
-        validate(issuers, token, access.address, admission).await?;
+    let ValidJwt { issuer, user, permissions, roles, expires } =
+        validate(policy, token, access.address, admission).await?;
     let mode = issuer.config.incomplete_entries;
     let matching: Vec<_> =
         permissions.iter().flat_map(Permission::parse).filter(|permission| permission.allows(access)).collect();
     if let Some(warning) = matching.iter().find_map(|permission| permission.ignored_path(mode)) {
         issuer.ignored_path_warning.call_once(|| warn!("a token's {warning}"));
     }
+    let mut role_ids = Vec::new();
     if !matching.iter().any(|permission| permission.is_effective(mode)) {
-        return Err(issuer.refusal(&permissions));
+        // The session then lasts only while the configuration gives one of these roles the permission.
+        role_ids.extend(roles.iter().filter(|role| role.allows(access)).map(|role| role.id));
+        if role_ids.is_empty() {
+            return Err(issuer.refusal(&permissions));
+        }
     }
     let expires = expires.filter(|_| issuer.config.expiry_ends_sessions);
-    Ok((subject, Grant::Jwt { issuer: issuer.config.revision, expires }))
+    Ok((user, Grant::Jwt { issuer: issuer.config.revision, expires, roles: role_ids }))
 }
 
 /// Checks a token's signature and times.
 pub(super) async fn validate<'a>(
-    issuers: &'a [JwtIssuer],
+    policy: &'a AuthPolicy,
     token: &str,
     address: IpAddr,
     admission: &Arc<Admission>,
@@ -69,23 +77,25 @@ pub(super) async fn validate<'a>(
         let error = refusal_of_unreadable(token);
         if error == AuthError::UnsupportedAlgorithm {
             // The fetch logs which key is the cause.
-            issuers.iter().for_each(|issuer| issuer.keys.fetch_in_background());
+            policy.issuers.iter().for_each(|issuer| issuer.keys.fetch_in_background());
         }
         return Err(error);
     };
     let mut error = AuthError::ForeignToken;
-    for issuer in issuers {
-        if issuer.config.issuer.as_ref().is_some_and(|name| unverified.claims["iss"] != **name) {
-            continue;
-        }
+    for issuer in policy.issuers.iter().filter(|issuer| issuer.is_named_in(&unverified.claims)) {
         let jwks = issuer.keys.get(&unverified.header, || admission.wait(address)).await;
         match jwks.and_then(|jwks| issuer.claims(token, &unverified.header, &jwks)) {
-            Ok(claims) => return issuer.read(&claims),
+            Ok(claims) => return issuer.read(&claims, &policy.config.roles),
             Err(first) if error == AuthError::ForeignToken => error = first,
             Err(_) => {}
         }
     }
     Err(error)
+}
+
+/// Whether a token is a JWT that claims to come from one of the issuers.
+pub(super) fn names_issuer(issuers: &[JwtIssuer], token: &str) -> bool {
+    claims::unverified(token).is_some_and(|claims| issuers.iter().any(|issuer| issuer.is_named_in(&claims)))
 }
 
 /// The library cannot even decode the header of a token that is signed with P-521.
@@ -109,6 +119,10 @@ impl JwtIssuer {
             ignored_path_warning: Once::new(),
             logged_mistake: Mutex::default(),
         }
+    }
+
+    fn is_named_in(&self, claims: &Json) -> bool {
+        self.config.issuer.as_ref().is_none_or(|name| claims["iss"] == **name)
     }
 
     /// The refusal for a token without a fitting permission.
@@ -145,7 +159,7 @@ impl JwtIssuer {
         Err(jwks.refusal(header))
     }
 
-    fn read(&self, claims: &Json) -> Result<ValidJwt<'_>, AuthError> {
+    fn read<'a>(&'a self, claims: &Json, roles: &'a [RoleConfig]) -> Result<ValidJwt<'a>, AuthError> {
         let (not_before, expires) = (numeric_date(&claims["nbf"])?, numeric_date(&claims["exp"])?);
         if expires.is_some_and(|at| time_until(at).is_zero())
             || not_before.is_some_and(|at| time_until(at) > CLOCK_SKEW)
@@ -157,8 +171,15 @@ impl JwtIssuer {
             Json::String(text) => serde_json::from_str(text).ok(),
             claim => claim.as_array().cloned(),
         };
-        let permissions = permissions.ok_or(AuthError::NoPermissionsClaim)?;
-        Ok(ValidJwt { issuer: self, subject: claims["sub"].as_str().unwrap_or_default().into(), permissions, expires })
+        let mut roles: Vec<_> = roles.iter().filter(|role| self.config.issuer.as_ref() == Some(&role.issuer)).collect();
+        let user = match &permissions {
+            Some(_) => claims::subject(claims),
+            None if roles.is_empty() => return Err(AuthError::NoPermissionsClaim),
+            // The token was not made for Weft, so its `sub` is the provider's internal id.
+            None => claims::person(claims),
+        };
+        roles.retain(|role| claims::has_value(claims, &role.claim, &role.value));
+        Ok(ValidJwt { issuer: self, user: user.into(), permissions: permissions.unwrap_or_default(), roles, expires })
     }
 }
 

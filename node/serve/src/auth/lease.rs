@@ -34,6 +34,9 @@ pub enum Grant {
         issuer: u64,
         /// The expiry as a Unix timestamp.
         expires: Option<u64>,
+        /// The [ids](weft_config::auth::RoleConfig::id) of the roles that allowed the access; empty if the token itself did.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        roles: Vec<u64>,
     },
     /// The client presented the token of this [link](weft_config::auth::AccessLink).
     Link(uuid::Uuid),
@@ -46,7 +49,8 @@ pub enum Grant {
 impl Grant {
     /// Whether both come from JWTs of one issuer, and this one expires later.
     pub fn outlasts(&self, other: &Self) -> bool {
-        let (Self::Jwt { issuer, expires }, Self::Jwt { issuer: other_issuer, expires: other_expires }) = (self, other)
+        let (Self::Jwt { issuer, expires, .. }, Self::Jwt { issuer: other_issuer, expires: other_expires, .. }) =
+            (self, other)
         else {
             return false;
         };
@@ -84,7 +88,7 @@ mod tests {
 
     #[test]
     fn only_later_jwt_of_same_issuer_outlasts() {
-        let jwt = |issuer, expires| Grant::Jwt { issuer, expires };
+        let jwt = |issuer, expires| Grant::Jwt { issuer, expires, roles: Vec::new() };
         let first = jwt(1, Some(100));
         assert!(jwt(1, Some(101)).outlasts(&first) && jwt(1, None).outlasts(&first));
         for other in [jwt(1, Some(100)), jwt(1, Some(99)), jwt(2, Some(101)), Grant::User(1), Grant::Anonymous] {

@@ -32,7 +32,7 @@ impl AuthManager {
     }
 
     async fn endpoint_admits_anybody(&self, policy: &AuthPolicy, request: &AuthRequest<'_>) -> Result<bool, AuthError> {
-        let Verifier::Endpoint(endpoint) = &policy.verifier else { return Ok(false) };
+        let Verifier::Endpoint(endpoint) = policy.verifier_for(request) else { return Ok(false) };
         if policy.config.withholds_from_endpoint(request.action) {
             return Ok(false);
         }

@@ -190,13 +190,13 @@ impl AuthManager {
         {
             return Ok(verified);
         }
-        match &policy.verifier {
+        match policy.verifier_for(request) {
             Verifier::Endpoint(_) if policy.config.needs_explicit_api(&access) => Err(AuthError::ApiClosed),
             Verifier::Endpoint(_) if policy.config.withholds_from_endpoint(access.action) => Err(AuthError::Forbidden),
             Verifier::Endpoint(endpoint) if !is_open => Box::pin(self.ask_endpoint(endpoint, request)).await,
-            Verifier::Jwt(issuers) if !is_open => {
+            Verifier::Jwt if !is_open => {
                 let token = request.token().ok_or(AuthError::NoCredentials)?;
-                let (user, grant) = jwt::verify(issuers, &token, &access, &self.admission).await?;
+                let (user, grant) = jwt::verify(policy, &token, &access, &self.admission).await?;
                 Ok(Verified::new(Some(user), grant))
             }
             _ => Err(AuthError::NoCredentials),

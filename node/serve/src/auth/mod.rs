@@ -8,6 +8,7 @@
 //! `jwt`. `policy` revokes a session's [`Lease`] when its permission is removed. `delegation` has the checks that an
 //! edge leaves to a core node, `login` those without anonymous access, and `rights` finds everything that a client may do.
 
+mod claims;
 mod client;
 mod delegation;
 mod endpoint;
@@ -82,6 +83,11 @@ impl AuthRequest<'_> {
     /// The id of the link whose token the client presents.
     pub(crate) fn link(&self) -> Option<Uuid> {
         weft_config::auth::AccessLink::id_of(&self.token()?)
+    }
+
+    /// The user that the client's JWT names. Like the name beside a password, it is not verified.
+    pub(crate) fn claimed_user(&self) -> Option<String> {
+        Some(claims::person(&claims::unverified(&self.token()?)?).to_owned())
     }
 
     /// The id of the saved login whose token the client presents.

@@ -12,15 +12,17 @@ use weft_config::auth::{Access, AuthConfig, AuthMethod};
 use weft_proto::id::PathName;
 
 use super::endpoint::AuthEndpoint;
-use super::jwt::{JwtIssuer, time_until};
+use super::jwt::{self, JwtIssuer, time_until};
 use super::outsiders::RefusedNetworks;
-use super::{Action, Grant, Lease};
+use super::{Action, AuthRequest, Grant, Lease};
 use crate::uplink::Uplink;
 
 /// A configuration with its caches and connections. Replaced whenever the configuration changes.
 pub(super) struct AuthPolicy {
     pub(super) config: AuthConfig,
     pub(super) verifier: Verifier,
+    /// Those of `authMethod: jwt`, or of `authJWTFirst`.
+    pub(super) issuers: Arc<[JwtIssuer]>,
     /// The new revisions of users and issuers, by those that they had before this edge gave up its secrets. Without them,
     /// upgrading the last core node would end the sessions here.
     successors: HashMap<u64, u64>,
@@ -33,7 +35,7 @@ pub(super) struct AuthPolicy {
 pub(super) enum Verifier {
     Users,
     Endpoint(Arc<AuthEndpoint>),
-    Jwt(Arc<[JwtIssuer]>),
+    Jwt,
 }
 
 /// Watches a session's grant until it is revoked.
@@ -53,17 +55,20 @@ impl Verifier {
         match method {
             AuthMethod::Internal(_) => Self::Users,
             AuthMethod::Http(endpoint) => Self::Endpoint(Arc::new(AuthEndpoint::new(endpoint, uplink))),
-            AuthMethod::Jwt(issuers) => {
-                Self::Jwt(issuers.iter().zip(0..).map(|(it, position)| JwtIssuer::new(it, position, uplink)).collect())
-            }
+            AuthMethod::Jwt(_) => Self::Jwt,
         }
     }
+}
+
+fn issuers(config: &AuthConfig, uplink: &Uplink) -> Arc<[JwtIssuer]> {
+    config.issuers().iter().zip(0..).map(|(issuer, position)| JwtIssuer::new(issuer, position, uplink)).collect()
 }
 
 impl AuthPolicy {
     pub(super) fn new(config: AuthConfig, uplink: &Uplink) -> Self {
         let verifier = Verifier::new(&config.method, uplink);
-        Self { config, verifier, successors: HashMap::new(), refused_networks: RefusedNetworks::default() }
+        let issuers = issuers(&config, uplink);
+        Self { config, verifier, issuers, successors: HashMap::new(), refused_networks: RefusedNetworks::default() }
     }
 
     /// Returns the same policy without the cached keys and responses.
@@ -79,14 +84,22 @@ impl AuthPolicy {
                 let new = config.users().iter().find(|new| (&new.name, &new.rule) == (&old.name, &old.rule));
                 successors.extend(new.map(|new| (old.revision, new.revision)));
             }
-            if let (AuthMethod::Jwt(old), AuthMethod::Jwt(new)) = (&self.config.method, &config.method) {
-                let same = old.iter().zip(new).filter(|(old, new)| old.issuer == new.issuer);
-                successors.extend(same.map(|(old, new)| (old.revision, new.revision)));
-            }
+            let same = self.config.issuers().iter().zip(config.issuers()).filter(|(old, new)| old.issuer == new.issuer);
+            successors.extend(same.map(|(old, new)| (old.revision, new.revision)));
         }
         let is_unchanged = self.config.method == config.method;
         let verifier = if is_unchanged { self.verifier.clone() } else { Verifier::new(&config.method, uplink) };
-        Arc::new(Self { config, verifier, successors, refused_networks: RefusedNetworks::default() })
+        let has_same_issuers = self.config.issuers() == config.issuers();
+        let issuers = if has_same_issuers { self.issuers.clone() } else { issuers(&config, uplink) };
+        Arc::new(Self { config, verifier, issuers, successors, refused_networks: RefusedNetworks::default() })
+    }
+
+    /// The method for a client that is no internal user.
+    pub(super) fn verifier_for(&self, request: &AuthRequest<'_>) -> &Verifier {
+        // Such a token never reaches the endpoint, not even when it is refused. Other tokens may be the endpoint's own.
+        let has_issuer = !self.config.first_issuers.is_empty()
+            && request.token().is_some_and(|token| jwt::names_issuer(&self.issuers, &token));
+        if has_issuer { &Verifier::Jwt } else { &self.verifier }
     }
 
     /// Whether a grant is still valid, as far as can be determined without contacting a server.
@@ -106,9 +119,11 @@ impl AuthPolicy {
             (Grant::Endpoint(request), Verifier::Endpoint(endpoint)) => {
                 request.is_some() || endpoint.recheck_interval.is_none()
             }
-            (Grant::Jwt { issuer, expires }, Verifier::Jwt(issuers)) => {
-                issuers.iter().any(|known| is_same(known.config.revision, issuer))
+            (Grant::Jwt { issuer, expires, roles }, _) => {
+                let has_role = || self.config.roles.iter().any(|role| roles.contains(&role.id) && role.allows(access));
+                self.issuers.iter().any(|known| is_same(known.config.revision, issuer))
                     && expires.is_none_or(|at| !time_until(at).is_zero())
+                    && (roles.is_empty() || has_role())
             }
             (Grant::Link(id), _) => self.config.link(*id).is_some_and(|link| link.allows(access)),
             (Grant::Login(id), _) => self

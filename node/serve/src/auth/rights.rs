@@ -107,19 +107,20 @@ impl AuthManager {
                 return Ok((is_proven.then(|| credentials.user().into()), RightsBasis::Users(entries)));
             }
         }
-        match &policy.verifier {
+        match policy.verifier_for(request) {
             Verifier::Users => Err(AuthError::NoCredentials),
             Verifier::Endpoint(_) if config.needs_explicit_api(&access) => Err(AuthError::ApiClosed),
             Verifier::Endpoint(_) => {
                 let user = request.credentials.as_ref().map(|credentials| credentials.user().into());
                 Ok((user, RightsBasis::Endpoint(EndpointRequest::new(&AuthRequest { query: "", ..request.clone() }))))
             }
-            Verifier::Jwt(issuers) => {
+            Verifier::Jwt => {
                 let token = request.token().ok_or(AuthError::NoCredentials)?;
-                let token = jwt::validate(issuers, &token, access.address, &self.admission).await?;
+                let token = jwt::validate(policy, &token, access.address, &self.admission).await?;
                 let mut permissions: Vec<_> = token.permissions.iter().flat_map(Permission::parse).collect();
                 permissions.retain(|permission| permission.is_effective(config.incomplete_entries));
-                Ok((Some(token.subject), RightsBasis::Jwt(permissions)))
+                permissions.extend(token.roles.iter().flat_map(|role| &role.permissions).cloned());
+                Ok((Some(token.user), RightsBasis::Jwt(permissions)))
             }
         }
     }

@@ -19,6 +19,7 @@ mod passwords;
 mod playback_access;
 mod private_networks;
 mod reload;
+mod roles;
 mod saved_logins;
 pub(crate) mod setup;
 mod shared_users;
