@@ -24,6 +24,7 @@ use weft_config::network::UNKNOWN_CLIENT;
 use weft_config::protocols::hls::SECTION;
 use weft_config::section::ProtocolSection;
 use weft_media::egress::ts::TsEgresses;
+use weft_serve::auth::proxy_token;
 use weft_serve::http::{self, HttpHandler, HttpOptions, PlayerProtocol};
 use weft_serve::io::worker::{Worker, WorkerPool};
 use weft_serve::pull::{PullContext, SourceEnd};
@@ -154,6 +155,11 @@ impl HttpHandler for LocalServer {
     const NAME: &'static str = "HLS";
 
     type Body = ResponseBody;
+
+    fn adopt_proxy_token(&self, request: &mut Request<Incoming>) -> bool {
+        let server = &self.server;
+        proxy_token::adopt(&server.services.config.load().auth, &server.settings.load().rules.allow_origins, request)
+    }
 
     fn answer(
         self: Rc<Self>,

@@ -19,10 +19,11 @@ use weft_base::state::files::API_ADDRESS;
 use weft_base::sys::machine;
 use weft_config::Config;
 use weft_recording::Recording;
-use weft_serve::auth::AuthManager;
+use weft_serve::auth::{AuthManager, proxy_token};
 use weft_serve::http::{self, HttpHandler, HttpOptions};
 use weft_serve::io::worker::admission::{Admission, PortAudience};
 use weft_serve::server::{Generation, ServerError, Sockets};
+use weft_serve::session::Services;
 
 use super::configuration::ConfigManager;
 use super::{api, cameras, cluster_api, faults, peer_queries, routing};
@@ -55,6 +56,8 @@ pub(super) struct ApiServer {
 /// Adapts the router to the HTTP server.
 struct ApiHandler {
     router: Router,
+    /// `None` while only the probes are served.
+    services: Option<Arc<Services>>,
 }
 
 impl HttpHandler for ApiHandler {
@@ -62,6 +65,12 @@ impl HttpHandler for ApiHandler {
     const AUDIENCE: PortAudience = PortAudience::Operator;
 
     type Body = Body;
+
+    fn adopt_proxy_token(&self, request: &mut Request<Incoming>) -> bool {
+        let Some(services) = &self.services else { return false };
+        let config = services.config.load();
+        proxy_token::adopt(&config.auth, &config.api.allow_origins, request)
+    }
 
     fn answer(
         self: Rc<Self>,
@@ -122,7 +131,7 @@ pub(super) fn serve_probes(
     reason: WaitReason,
 ) -> Result<Generation, ServerError> {
     let router = waiting(env!("CARGO_PKG_VERSION"), since, reason);
-    Ok(accept(router, admission, config, &mut bind(config, sockets)?))
+    Ok(accept(ApiHandler { router, services: None }, admission, config, &mut bind(config, sockets)?))
 }
 
 /// Returns this machine's host names.
@@ -156,14 +165,14 @@ fn serve(config: &Config, answers: &ApiBackends, console: &Arc<Console>, sockets
         trusted_proxies: sockets.trusted_proxies().to_vec(),
         listeners: config.listeners().iter().map(|listener| listener.key).chain(socket_key).collect(),
     };
-    let router = router(answers.node.clone(), access);
-    accept(router, answers.node.services.admission.clone(), config, sockets)
+    let services = &answers.node.services;
+    let handler = ApiHandler { router: router(answers.node.clone(), access), services: Some(services.clone()) };
+    accept(handler, services.admission.clone(), config, sockets)
 }
 
-fn accept(router: Router, admission: Arc<Admission>, config: &Config, sockets: &mut Sockets) -> Generation {
+fn accept(handler: ApiHandler, admission: Arc<Admission>, config: &Config, sockets: &mut Sockets) -> Generation {
     let generation = Generation::default();
     let mut listeners = sockets.take_listeners(&generation);
-    let handler = ApiHandler { router };
     let options = HttpOptions { admission, tls: listeners.tls().cloned(), write_timeout: config.write_timeout };
     match sockets.local_socket() {
         Some((_, listener)) => listeners.spawn(http::accept_local(Rc::new(handler), options, listener.clone())),

@@ -21,6 +21,7 @@ use weft_media::egress::rtp::{PacketRetention, RtpEgresses};
 use weft_media::egress::ts::TsEgresses;
 use weft_proto::webrtc::answer::Candidate;
 use weft_proto::webrtc::ice::{CandidatePair, LocalEndpoint};
+use weft_serve::auth::proxy_token;
 use weft_serve::forward::ForwardClient;
 use weft_serve::http::{self, HttpHandler, HttpOptions};
 use weft_serve::io::worker::udp::UdpPort;
@@ -212,6 +213,11 @@ impl HttpHandler for LocalServer {
     const NAME: &'static str = "WebRTC";
 
     type Body = ResponseBody;
+
+    fn adopt_proxy_token(&self, request: &mut Request<Incoming>) -> bool {
+        let server = &self.server;
+        proxy_token::adopt(&server.services.config.load().auth, &server.settings.load().rules.allow_origins, request)
+    }
 
     fn answer(
         self: Rc<Self>,

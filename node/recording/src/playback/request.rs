@@ -21,7 +21,7 @@ use weft_proto::id::PathName;
 use weft_proto::query::query_value;
 use weft_proto::recording::{GapPolicy, RecordingFormat, Span};
 use weft_serve::audit::AuditResult;
-use weft_serve::auth::{Action, AuthManager, Credentials};
+use weft_serve::auth::{Action, AuthManager, Credentials, proxy_token};
 use weft_serve::http::{self, Arrival, HttpHandler};
 use weft_serve::io::telemetry::refusals::RefusedClient;
 use weft_serve::io::worker::admission::Admission;
@@ -82,6 +82,11 @@ impl HttpHandler for PlaybackHandler {
     const NAME: &'static str = "playback";
 
     type Body = Body;
+
+    fn adopt_proxy_token(&self, request: &mut Request<Incoming>) -> bool {
+        let config = self.services.config.load();
+        proxy_token::adopt(&config.auth, &config.playback.allow_origins, request)
+    }
 
     async fn answer(self: Rc<Self>, request: Request<Incoming>, peer: SocketAddr, secure: bool) -> Response {
         if let Some(probe) = http::HealthProbe::at(request.uri().path()) {

@@ -7,6 +7,7 @@
 //! The node's authenticator is the [`AuthManager`]. It applies the `throttle` and delegates to `users`, `endpoint` or
 //! `jwt`. `policy` revokes a session's [`Lease`] when its permission is removed. `delegation` has the checks that an
 //! edge leaves to a core node, `login` those without anonymous access, and `rights` finds everything that a client may do.
+//! `proxy_token` turns the header of a proxy for single sign-on into credentials.
 
 mod claims;
 mod client;
@@ -23,6 +24,7 @@ mod login;
 mod manager;
 mod outsiders;
 mod policy;
+pub mod proxy_token;
 mod recent;
 mod reply;
 mod rights;

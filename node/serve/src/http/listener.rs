@@ -11,6 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hyper::body::Incoming;
+use hyper::header::{HeaderValue, VARY};
 use hyper::server::conn::{http1, http2};
 use hyper::service::service_fn;
 use hyper::{Request, Response};
@@ -45,6 +46,11 @@ pub trait HttpHandler: 'static {
 
     /// The response body type.
     type Body: http_body::Body<Data: Send, Error: Into<Box<dyn std::error::Error + Send + Sync>>> + 'static;
+
+    /// Prepares a request with [`adopt`](crate::auth::proxy_token::adopt), if the port serves people behind a proxy.
+    fn adopt_proxy_token(&self, _request: &mut Request<Incoming>) -> bool {
+        false
+    }
 
     /// Handles a request. `secure` is true if it arrived over TLS.
     fn answer(
@@ -237,11 +243,16 @@ fn answer<S: HttpHandler>(
 ) -> impl Future<Output = Result<Response<S::Body>, Infallible>> + use<S> {
     let pending = PendingRequest::new(connection.clone());
     request.extensions_mut().insert(connection.local);
+    let has_proxy_token = connection.handler.adopt_proxy_token(&mut request);
     let traceparent = request.headers().get("traceparent").cloned();
     let answer = connection.handler.clone().answer(request, connection.peer, connection.secure);
     let answer = trace::with_caller(traceparent.as_ref().and_then(|value| value.to_str().ok()), answer);
     async move {
-        let response = answer.await;
+        let mut response = answer.await;
+        if has_proxy_token {
+            // Under `*`, another page of the same site could otherwise read it from the browser's cache.
+            response.headers_mut().append(VARY, HeaderValue::from_static("Origin"));
+        }
         let connection = &pending.0;
         if !response.status().is_client_error() && !response.status().is_server_error() {
             connection.admitted.borrow_mut().establish();

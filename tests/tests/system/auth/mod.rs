@@ -18,6 +18,7 @@ pub(crate) mod nginx_proxy;
 mod passwords;
 mod playback_access;
 mod private_networks;
+mod proxy_token;
 mod reload;
 mod roles;
 mod saved_logins;
