@@ -2,7 +2,7 @@
 // Requests to the node. The viewer's credentials are sent in a header, never in a URL, so no other site can use them.
 // A password is kept until the tab closes. Only the token of a saved login is kept longer.
 
-/** @import { Frame } from '../types.js' */
+/** @import { Frame, Viewer } from '../types.js' */
 import { sentence } from './format.js';
 
 const CREDENTIALS = `weft-console ${location.pathname}`;
@@ -17,11 +17,14 @@ const REQUEST_TIMEOUT = 30000;
 const PROXY_REFUSAL = 'a proxy in front of Weft has refused this login. A browser can send only one, so switch the proxy’s own login off for Weft, '
   + 'or give both the same user and password';
 
+const PROXY_REDIRECT = 'a proxy in front of Weft has redirected the request: reload the page to log in again';
+
 /** An error response from the API, or input that a form refuses by itself. */
 export class ApiError extends Error {
-  constructor(/** @type {number} */ status, /** @type {string} */ message) {
+  constructor(/** @type {number} */ status, /** @type {string} */ message, code = '') {
     super(sentence(message));
     this.status = status;
+    this.code = code;
   }
 }
 
@@ -62,6 +65,9 @@ export function takeNewLogin() {
 }
 
 export const hasCredentials = () => authorization !== '';
+
+/** Whether the node knows the user without credentials from this page, as it does behind a proxy for single sign-on. */
+export const isProxyLogin = (/** @type {Viewer | null} */ viewer) => viewer !== null && viewer.user !== null && !hasCredentials();
 
 /** For `<weft-player>`. */
 export const authorizationHeader = () => authorization;
@@ -143,8 +149,11 @@ export async function* frames(query, signal) {
 /** @type {(path: string, options: RequestInit) => Promise<Response>} */
 async function request(path, options) {
   const headers = { ...credentials(), ...options.headers };
-  const response = await fetch(nodeUrl(path), { cache: 'no-store', signal: AbortSignal.timeout(REQUEST_TIMEOUT), ...options, headers });
+  // A redirect to an identity provider cannot be followed from here, and would look like a lost connection.
+  const redirect = authorization ? 'follow' : 'manual';
+  const response = await fetch(nodeUrl(path), { cache: 'no-store', redirect, signal: AbortSignal.timeout(REQUEST_TIMEOUT), ...options, headers });
   if (response.ok) return response;
-  const { hint, error } = await response.json().catch(() => ({}));
-  throw new ApiError(response.status, hint || error || (response.status === 401 ? PROXY_REFUSAL : `the response has status ${response.status}`));
+  if (response.type === 'opaqueredirect') throw new ApiError(401, PROXY_REDIRECT);
+  const { hint, error, code } = await response.json().catch(() => ({}));
+  throw new ApiError(response.status, hint || error || (response.status === 401 ? PROXY_REFUSAL : `the response has status ${response.status}`), code);
 }

@@ -2,7 +2,7 @@
 // Keeps the open view supplied: with the viewer's paths, and for administrators with the cluster's frames.
 
 /** @import { Frame, View, Viewer } from '../types.js' */
-import { frames, get, takeNewLogin } from './api.js';
+import { ApiError, frames, get, hasCredentials, isProxyLogin, takeNewLogin } from './api.js';
 import { rememberNodes } from './other-nodes.js';
 import { route, toQuery } from './route.js';
 
@@ -17,6 +17,15 @@ let memberCount = 0;
 
 /** Whether the last frame had several nodes. A lone node's pages leave out all that concerns clusters. */
 export const isCluster = () => memberCount > 1;
+
+/** The last response to a request without credentials. @type {Viewer | null} */
+let lastViewer = null;
+
+/** Only a navigation lets a proxy send its user to the login again. The new page has no last response, so it cannot loop. */
+function reloadIfProxyLoginEnded(/** @type {unknown} */ error) {
+  if (isProxyLogin(lastViewer) && error instanceof ApiError && [401, 403].includes(error.status)) location.reload();
+  throw error;
+}
 
 const sleep = (/** @type {number} */ milliseconds) => new Promise((done) => { setTimeout(done, milliseconds); });
 
@@ -33,8 +42,9 @@ export async function follow(view, signal, on) {
     const list = async (limit = both) => {
       const query = toQuery({ ...view.lists?.() ?? { itemsPerPage: 1 }, login: Number(takeNewLogin()) });
       /** @type {Viewer} */
-      const viewer = await get(`v3/viewer/paths${query}`, limit);
+      const viewer = await get(`v3/viewer/paths${query}`, limit).catch(reloadIfProxyLoginEnded);
       both.throwIfAborted();
+      lastViewer = hasCredentials() ? null : viewer;
       on.viewer(viewer);
       return viewer;
     };

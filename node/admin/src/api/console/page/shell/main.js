@@ -3,7 +3,7 @@
 
 /** @import { Frame, Viewer } from '../types.js' */
 import { toast } from './actions.js';
-import { ApiError, explain, hasCredentials, setCredentials, stored, usesSavedLogin } from './api.js';
+import { ApiError, explain, hasCredentials, isProxyLogin, setCredentials, stored, usesSavedLogin } from './api.js';
 import { mountCamera, togglePause } from '../cameras/camera.js';
 import { follow, isCluster } from './connection.js';
 import { byId, empty, h, patch } from './dom.js';
@@ -87,7 +87,9 @@ function connect() {
     failure(error) {
       if (error instanceof ApiError && [401, 429].includes(error.status)) {
         isSavedLoginRefused = usesSavedLogin();
-        return askForLogin(isSavedLoginRefused ? SAVED_LOGIN_REFUSED : hasCredentials() ? error.message : '');
+        // A proxy may have sent the token.
+        const reason = hasCredentials() || error.code === 'invalidToken' ? error.message : '';
+        return askForLogin(isSavedLoginRefused ? SAVED_LOGIN_REFUSED : reason);
       }
       failure = explain(error);
       return draw();
@@ -106,8 +108,8 @@ function logOut() {
 /** Clears the credentials and all data loaded with them, then shows the login form. */
 function askForLogin(refusal = '') {
   connection.abort();
-  // A viewer who was admitted by address can cancel.
-  login.cancel.hidden = viewer?.user !== null;
+  // A viewer who was admitted by address or through a proxy can cancel.
+  login.cancel.hidden = viewer?.user !== null && !isProxyLogin(viewer);
   setCredentials();
   expireTitles({ forgets: true });
   view.leave?.();
@@ -157,8 +159,14 @@ function header() {
       problemBadge(problemCount()),
       viewer && status && h('span.dot', { 'data-state': failure ? 'down' : 'up' }, status),
       h('button.theme', { onclick: switchTheme, 'aria-label': 'Switch between light and dark', title: 'Light or dark' }),
-      viewer && h('button.account', { onclick: logOut, title: viewer.user || false }, viewer.user === null ? 'Log in' : 'Log out')),
+      viewer && accountButton(viewer)),
   ];
+}
+
+function accountButton(/** @type {Viewer} */ shown) {
+  // Only the proxy can end its login.
+  if (isProxyLogin(shown)) return h('button.account', { onclick: logOut, title: 'Log in as somebody else' }, shown.user || 'Log in');
+  return h('button.account', { onclick: logOut, title: shown.user || false }, shown.user === null ? 'Log in' : 'Log out');
 }
 
 /** Alerts that the rest of the page may be out of date. */
