@@ -94,6 +94,11 @@ pub fn minio_client() -> PathBuf {
     named("WEFT_MINIO_CLIENT", "mc", "install micromamba and use tests/run, or conda-forge's minio-client")
 }
 
+/// A proxy for single sign-on.
+pub fn oauth2_proxy() -> PathBuf {
+    named("WEFT_OAUTH2_PROXY", "oauth2-proxy", "install micromamba and use tests/run, or conda-forge's oauth2-proxy")
+}
+
 /// libsrt's relay between SRT, UDP and files.
 pub fn srt_live_transmit() -> PathBuf {
     named("WEFT_SRT_LIVE_TRANSMIT", "srt-live-transmit", "apt-get install srt-tools")

@@ -24,5 +24,6 @@ mod roles;
 mod saved_logins;
 pub(crate) mod setup;
 mod shared_users;
+mod single_sign_on;
 mod viewers;
 mod viewing_trail;
