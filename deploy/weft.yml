@@ -165,6 +165,8 @@ authHTTPListedPaths: 100
 authHTTPStreamKeys: no
 # Ask the server about `ptz`, `talk` and `data`, instead of refusing them.
 authHTTPCameraActions: no
+# With `http`, check the JWTs of the configured issuers without asking the server.
+authJWTFirst: no
 # URL of the JWKS, for `jwt`.
 authJWTJWKS: ''
 # Fingerprint of that server's certificate.
@@ -173,6 +175,10 @@ authJWTJWKSFingerprint: ''
 authJWTJWKSRefresh: 1h
 # The claim that holds the permissions.
 authJWTClaimKey: mediamtx_permissions
+# Permissions for the tokens in which a claim, such as `groups` or `realm_access.roles`, has a value.
+authJWTRoles: []
+# The header in which a proxy for single sign-on sends the user's token.
+authJWTHeader: ''
 # Actions that need no token.
 authJWTExclude: []
 # What happens to a running session when its token expires.
