@@ -14,6 +14,7 @@ use weft_tests::rtsp::{Connection, Player};
 use weft_tests::tools;
 
 use super::edges::{administer, is_live, join_scoped, receive};
+use crate::auth::audit::summaries;
 
 const LOCAL_API: &str = "{user: any, ips: [127.0.0.1], permissions: [{action: api}]}";
 
@@ -87,6 +88,29 @@ fn core_checks_proofs_and_administrators() {
         assert!(Instant::now() < limit, "the old password still works");
     }
     assert_eq!(describe(&cluster.nodes[shop], "clerk:new@", ""), ok);
+}
+
+#[test]
+fn edge_applies_replies_and_roles() {
+    let _limit = Deadline::seconds(120);
+    let cameras = Cameras::start();
+    let [endpoint, issuer] = [(); 2].map(|()| AuthServer::start());
+    endpoint.behave(AuthBehaviour::ForToken(200, r#"{"user": "customer"}"#));
+    // The edge is not told URLs with a login, so it has to ask the core node.
+    let [address, jwks] = [endpoint.url("auth"), issuer.url("jwks")].map(|url| url.replace("//", "//weft:hidden@"));
+    let keys = format!(
+        "authMethod: http\nauthHTTPAddress: {address}\nauthInternalUsersFirst: yes\nauthInternalUsers: [{LOCAL_API}]\n\
+         authJWTFirst: yes\nauthJWTJWKS: {jwks}\nauthJWTIssuer: company\nauthJWTAudience: weft\n\
+         authJWTRoles: [{{claim: groups, value: guards, permissions: [{{action: read, path: shop/door}}]}}]"
+    );
+    let mut cluster = centre(&cameras, &keys);
+    let shop = join_shop(&mut cluster, "");
+    let claims = json!({"iss": "company", "aud": "weft", "sub": "guard", "groups": ["guards"]});
+    let address = cluster.nodes[shop].rtsp_address();
+    let _players = [PASSWORD, &issuer.token("metrics", &claims)]
+        .map(|token| Player::start(address, &format!("rtsp://{address}/shop/door?token={token}")));
+    let sessions = cluster.nodes[shop].ask("/v3/rtspsessions/list");
+    assert_eq!(summaries(&sessions, &["user"]), ["customer", "guard"]);
 }
 
 #[test]
