@@ -7,8 +7,9 @@ use std::time::{Duration, Instant};
 use serde_json::json;
 use weft_tests::cluster::{Cluster, Node, Setup};
 use weft_tests::deadline::Deadline;
+use weft_tests::haproxy::Haproxy;
 use weft_tests::publisher::claim;
-use weft_tests::{http, ports, tools, wait};
+use weft_tests::{ffmpeg, http, ports, rtmp, tools, wait};
 
 fn status(address: SocketAddr, method: &str, url: &str) -> u16 {
     http::fetch(address, method, url, "", 20).expect("a response").status
@@ -61,6 +62,30 @@ fn drain_fails_readiness_before_refusing_clients() {
     assert!(cluster.try_publish(0, "late").is_err());
     let again = b.send("POST", "/cluster/nodes/a/drain", &json!({})).json();
     assert!(again["delaySecondsLeft"].is_null() && cluster.try_publish(0, "late").is_err(), "{again}");
+}
+
+#[test]
+fn haproxy_balances_rtmp() {
+    let _limit = Deadline::seconds(120);
+    let keys = "rtmpTrustedProxies: [127.0.0.1]\nrtmpProxyHeader: required";
+    let mut cluster =
+        Cluster::with_real_timers(&["a", "b", "c"].map(|name| Setup::new(name).with_all_protocols().with(keys)));
+    let haproxy = Haproxy::before(&cluster.nodes);
+    let _publisher = ffmpeg::publish_rtmp_to(&format!("rtmp://{}/cam", haproxy.rtmp));
+    let owner = cluster.wait_owned("cam");
+    cluster.wait_readable("cam");
+    let mut players = [(); 2].map(|()| rtmp::Player::start(haproxy.rtmp, "cam"));
+    for player in &mut players {
+        player.video(30);
+    }
+    for at in (0..3).filter(|at| *at != owner) {
+        cluster.wait("a reader on each idle node", |cluster| cluster.nodes[at].log().contains("reader joined"));
+        cluster.nodes[at].kill();
+    }
+
+    // The running stream can still be read without a quorum.
+    haproxy.wait_log("'rtmp' has no server available");
+    rtmp::Player::start(haproxy.rtmp, "cam").video(30);
 }
 
 /// Starts an HLS session, and returns the URL of its media playlist.
