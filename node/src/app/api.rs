@@ -43,7 +43,7 @@ pub(super) struct NodeApi {
     pub(super) services: Arc<Services>,
     cluster: Cluster,
     sources: SourceRegistry,
-    forwards: ForwardRegistry,
+    pub(super) forwards: ForwardRegistry,
     policy: Arc<ConfigPolicy>,
     recording: Arc<Recording>,
     drain: Drain,

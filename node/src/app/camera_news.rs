@@ -181,7 +181,13 @@ async fn keep_history(
     }
 }
 
-fn send<T: Clone, Q: PeerQuery>(cluster: &Cluster, items: Vec<T>, path_of: fn(&T) -> &str, wrap: fn(Vec<T>) -> Q) {
+/// Sends each item to the nodes that may take its path over.
+pub(super) fn send<T: Clone, Q: PeerQuery>(
+    cluster: &Cluster,
+    items: Vec<T>,
+    path_of: fn(&T) -> &str,
+    wrap: fn(Vec<T>) -> Q,
+) {
     let mut by_node = BTreeMap::<NodeId, Vec<T>>::new();
     for item in items {
         for node in recipients(cluster, path_of(&item)) {

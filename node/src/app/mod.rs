@@ -32,6 +32,7 @@ mod reload_guard;
 mod routing;
 mod servers;
 mod service_drain;
+mod show_news;
 mod sites;
 mod sources;
 mod standby_sources;

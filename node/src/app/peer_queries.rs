@@ -13,7 +13,7 @@ use weft_cluster::query::{MeteredResponses, QueryResponses};
 use weft_proto::id::PathName;
 
 use super::control::ApiBackends;
-use super::{camera_news, hooks};
+use super::{camera_news, hooks, show_news};
 
 /// How long the console shows a metered edge's report before it asks for another.
 const METERED_REPORT_LIFETIME: Duration = Duration::from_secs(30);
@@ -76,6 +76,7 @@ pub(super) fn add_queries(backends: &ApiBackends, cluster: &Cluster, router: &mu
     services.snapshots.add_queries(router, &services.fabric);
     camera_news::add_queries(services, router);
     hooks::add_queries(&services.hooks, router);
+    show_news::add_queries(&backends.node.forwards, cluster, router);
     // An edge lacks the secrets for these itself.
     if !cluster.is_edge() {
         backends.auth.add_queries(router);

@@ -141,7 +141,7 @@ fn with_secrets_of_destination(records: &[Json], index: usize, before: &[Json]) 
         |all: &[Json]| all.iter().filter(|other| identity(other) == identity(&records[index])).cloned().collect();
     let [old, new, earlier]: [Vec<Json>; 3] = [before, records, &records[..index]].map(similar);
     let mut record = old.get(earlier.len()).filter(|_| old.len() == new.len())?.as_object()?.clone();
-    for name in ["audioTrack", "rendition", "disabled"] {
+    for name in ["audioTrack", "rendition", "fillerFor", "disabled"] {
         // Defaults are left out, so that equal entries have one stored form.
         match &records[index][name] {
             value if field(name, value) == field(name, &Json::Null) => record.remove(name),
@@ -198,7 +198,7 @@ pub(crate) fn of_node(node: &YamlNode) -> Json {
             // The API shows these defaults, and clients write them back. Storing them would count as a change.
             fields.retain(|(name, value)| match name.as_str() {
                 "disabled" => *value != false,
-                "audioTrack" | "rendition" | "name" => *value != "",
+                "audioTrack" | "rendition" | "fillerFor" | "name" => *value != "",
                 "track" | "profile" => *value != 0,
                 _ => true,
             });

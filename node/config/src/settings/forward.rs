@@ -3,6 +3,7 @@
 //! Mistakes are only warnings, because a stored configuration may have any entry. The API shows such an entry as failed.
 
 use std::fmt;
+use std::time::Duration;
 
 use serde_json::Value as Json;
 use weft_proto::media::Language;
@@ -19,6 +20,7 @@ use crate::limits::FORWARDS_PER_PATH_MAX;
 use crate::syntax::forward_url::{parse_template, redacted, without_tunnel};
 use crate::syntax::source_url;
 use crate::syntax::url_secrets::REDACTED;
+use crate::syntax::value::parse_duration;
 
 const YOUTUBE_HINT: &str = "will fail TLS, because YouTube's certificate does not cover its RTMP hosts: with `rtmps://`, \
      write `rtmps.youtube.com` instead of `rtmp.youtube.com`, as in `rtmps://a.rtmps.youtube.com/live2`";
@@ -30,6 +32,8 @@ pub struct ForwardConfig {
     pub destinations: Vec<Destination>,
     /// `forwardExclusive`: stop while the node is cut off from its cluster.
     pub is_exclusive: bool,
+    /// Whether an entry has `fillerFor`, even an invalid one.
+    has_filler_key: bool,
 }
 
 /// An entry of `forward`.
@@ -49,6 +53,8 @@ pub struct Destination {
     pub rendition: String,
     /// The entry of `renditions` that it names.
     pub video: Option<renditions::RenditionEntry>,
+    /// `fillerFor`: how long the filler is sent after a publisher. With `None`, it is always sent.
+    pub filler_for: Option<Duration>,
     /// `disabled`.
     pub is_disabled: bool,
     /// Why the entry cannot be used. It quotes no secret.
@@ -73,6 +79,11 @@ impl Config {
         destinations.any(|destination| destination.protocol() != destination.scheme())
     }
 
+    /// Whether a forward has `fillerFor`, which nodes of 0.5.0 cannot read.
+    pub fn uses_filler_limit(&self) -> bool {
+        self.paths.iter().any(|(_, path)| path.forward.has_filler_key)
+    }
+
     /// Whether a source or a forward has a URL with this scheme.
     pub fn uses_scheme(&self, scheme: &str) -> bool {
         self.paths.iter().any(|(_, path)| {
@@ -83,6 +94,11 @@ impl Config {
 }
 
 impl ForwardConfig {
+    /// The longest `fillerFor`, if any entry has one.
+    pub fn longest_filler(&self) -> Option<Duration> {
+        self.destinations.iter().filter_map(|destination| destination.filler_for).max()
+    }
+
     pub(crate) fn of(keys: &KeySet) -> Self {
         let mut destinations: Vec<Destination> = Vec::new();
         let records = if keys.is_set("forward") { keys.records("forward") } else { Vec::new() };
@@ -90,13 +106,20 @@ impl ForwardConfig {
         for record in records.iter().take(FORWARDS_PER_PATH_MAX + 1) {
             let mut destination = Destination::of(record);
             destination.mistake = destination.find_mistake(&destinations);
+            if destination.filler_for.is_none() && !record["fillerFor"].is_null() {
+                destination.mistake.get_or_insert_with(|| "`fillerFor` expects a duration such as `2m` or `0s`".into());
+            }
             match renditions::named_entry(keys, &destination.rendition) {
                 Ok(entry) => destination.video = entry,
                 Err(why) => _ = destination.mistake.get_or_insert(format!("`rendition` {why}")),
             }
             destinations.push(destination);
         }
-        Self { destinations, is_exclusive: !keys.is_set("forwardExclusive") || keys.bool("forwardExclusive") }
+        Self {
+            destinations,
+            is_exclusive: !keys.is_set("forwardExclusive") || keys.bool("forwardExclusive"),
+            has_filler_key: records.iter().any(|record| !record["fillerFor"].is_null()),
+        }
     }
 }
 
@@ -120,6 +143,11 @@ impl Destination {
     /// Whether the entry is usable and switched on.
     pub const fn is_active(&self) -> bool {
         self.mistake.is_none() && !self.is_disabled
+    }
+
+    /// Whether a connection can continue with the other entry. Only `fillerFor` may differ.
+    pub fn has_connection_of(&self, other: &Self) -> bool {
+        Self { filler_for: other.filler_for, ..self.clone() } == *other
     }
 
     /// The audio track that the entry names, if any.
@@ -159,6 +187,7 @@ impl Destination {
             audio_track: text("audioTrack"),
             rendition: text("rendition"),
             video: None,
+            filler_for: parse_duration(&text("fillerFor")),
             // A value that is no boolean must not start a broadcast.
             is_disabled: !matches!(record["disabled"], Json::Null | Json::Bool(false)),
             mistake: None,
@@ -249,6 +278,22 @@ mod tests {
             panic!("two entries")
         };
         assert_eq!((low.video.is_some(), low.is_active(), tiny.is_active()), (true, true, false));
+    }
+
+    #[test]
+    fn filler_limit_is_a_duration() {
+        for (value, seconds, is_active) in [
+            ("2m", Some(120), true),
+            ("0", Some(0), true),
+            ("''", None, true),
+            ("2", None, false),
+            ("[1s]", None, false),
+        ] {
+            let yaml = format!("paths: {{a: {{forward: [{{dest: 'rtmp://h/a', fillerFor: {value}}}]}}}}");
+            let config = crate::testing::config(&yaml);
+            let entry = &config.paths.iter().next().unwrap().1.forward.destinations[0];
+            assert_eq!((entry.filler_for, entry.is_active()), (seconds.map(Duration::from_secs), is_active), "{value}");
+        }
     }
 
     #[test]

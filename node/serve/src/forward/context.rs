@@ -58,6 +58,8 @@ pub struct ForwardContext {
     pub worker: Rc<Worker>,
     pub(super) services: Arc<Services>,
     pub(super) stop: CancellationToken,
+    /// Cancelled when `fillerFor` has run out.
+    pub(super) finish: CancellationToken,
     pub(super) status: Arc<ForwardStatus>,
     pub(super) account: Arc<PathAccount>,
     pub(super) client: Arc<dyn ForwardClient>,
@@ -133,9 +135,9 @@ impl ForwardContext {
         let fabric = &self.services.fabric;
         let config = self.services.config.load();
         let destinations = config.path(&self.path).map_or(&[][..], |(_, path)| &path.forward.destinations);
-        let is_wanted = destinations.contains(&self.destination);
+        let is_wanted = destinations.iter().any(|entry| entry.has_connection_of(&self.destination));
         match end {
-            ForwardEnd::Stopped | ForwardEnd::Fabric(_) if !is_wanted => true,
+            ForwardEnd::Stopped | ForwardEnd::Fabric(_) if !is_wanted || self.finish.is_cancelled() => true,
             // The path has moved, or this node is stopping or cut off. In a cluster, another one goes on.
             ForwardEnd::Stopped | ForwardEnd::Fabric(EndReason::Shutdown | EndReason::Drained) => {
                 !fabric.is_clustered()

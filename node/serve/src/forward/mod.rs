@@ -1,13 +1,14 @@
 //! Forwarding: a path's owner sends its stream to other servers.
 //!
-//! `supervisor` decides which forwards run on this node, and `fence` stops them while the node is cut off. `task` runs
-//! one of them on a worker: it subscribes and retries. Each protocol implements a single attempt as a
+//! `supervisor` decides which forwards run on this node, `fence` stops them while the node is cut off, and `shows` limits
+//! their filler. `task` runs one of them on a worker: it subscribes and retries. Each protocol implements an attempt as a
 //! [`ForwardClient`], with the help of a [`ForwardContext`]. `tracks` chooses what it sends. `status` and
 //! `health` hold what the API and the metrics show.
 
 mod context;
 mod fence;
 mod health;
+mod shows;
 mod status;
 mod supervisor;
 mod task;
@@ -19,6 +20,7 @@ use weft_proto::media::Codec;
 
 pub use self::context::ForwardContext;
 pub use self::health::LinkReport;
+pub use self::shows::ShowTimes;
 pub use self::status::{FORWARDS_BY_PATH, ForwardRegistry, ForwardView};
 pub use self::supervisor::Forwarder;
 use crate::pull::SourceEnd;

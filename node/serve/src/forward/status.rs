@@ -16,6 +16,7 @@ use weft_config::forward::Destination;
 use weft_proto::id::PathName;
 
 use super::health::{ForwardHealth, LinkReport};
+use super::shows::ShowTimes;
 use crate::pull::host_and_port;
 use crate::retry::RetryLogThrottle;
 use crate::session::registry::{Collection, CollectionKind, CollectionRow};
@@ -32,6 +33,7 @@ pub struct ForwardRegistry {
     node: Arc<str>,
     started: SystemTime,
     paths: Arc<Mutex<BTreeMap<PathName, Vec<Arc<ForwardStatus>>>>>,
+    shows: Arc<ShowTimes>,
 }
 
 /// A destination of a path.
@@ -119,7 +121,12 @@ enum ForwardState {
 impl ForwardRegistry {
     /// Creates an empty registry for the node with this label.
     pub fn new(node: &str) -> Self {
-        Self { node: node.into(), started: SystemTime::now(), paths: Arc::default() }
+        Self { node: node.into(), started: SystemTime::now(), paths: Arc::default(), shows: Arc::default() }
+    }
+
+    /// When paths last had a publisher, on any node.
+    pub fn shows(&self) -> &ShowTimes {
+        &self.shows
     }
 
     /// Describes the destinations of a path that no node forwards.

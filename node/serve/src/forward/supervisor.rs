@@ -2,6 +2,7 @@
 //!
 //! Only a path's owner has its publisher or filler, so a destination is served once in a cluster. While the publisher
 //! is away, a task keeps its connection for as long as readers are held, unless another node takes the path.
+//! A destination with `fillerFor` has a task only while there is a publisher, and for that long afterwards.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -18,10 +19,10 @@ use weft_config::forward::Destination;
 use weft_proto::id::PathName;
 use weft_proto::ts::MessageStreams;
 
-use super::ForwardClient;
 use super::fence::Fence;
 use super::status::{ForwardRegistry, ForwardStatus};
 use super::task::{ForwardTask, TEARDOWN_TIMEOUT};
+use super::{ForwardClient, ForwardEnd};
 use crate::io::worker::{Worker, WorkerPool};
 use crate::session::Services;
 
@@ -62,6 +63,10 @@ struct ForwardSupervisor {
 struct ForwardedPath {
     forwards: Vec<ForwardSlot>,
     is_exclusive: bool,
+    /// Whether it had a publisher here when it was last looked at.
+    was_online: bool,
+    /// When the next `fillerFor` runs out.
+    filler_ends_at: Option<Instant>,
 }
 
 struct ForwardSlot {
@@ -70,6 +75,8 @@ struct ForwardSlot {
     url: Option<String>,
     /// A connection cannot change these, so it restarts if they do.
     message_streams: Option<MessageStreams>,
+    /// `fillerFor`, if the path has a filler. It can change without a new connection.
+    filler_for: Option<Duration>,
     task: Option<ForwardTaskHandle>,
 }
 
@@ -77,6 +84,8 @@ struct ForwardTaskHandle {
     started: Instant,
     /// Dropping this stops the task.
     stopper: Option<DropGuard>,
+    /// Cancelling this stops the task, and ends the broadcast at its destination.
+    finish: CancellationToken,
     has_ended: Arc<AtomicBool>,
 }
 
@@ -167,7 +176,9 @@ impl ForwardSupervisor {
                 is_kept
             });
             let tasks = paths.values().flat_map(|path| &path.forwards).filter_map(|slot| slot.task.as_ref());
-            let due = tasks.filter_map(ForwardTaskHandle::restart_at).chain(fence.next_timeout()).min();
+            let filler_ends = paths.values().filter_map(|path| path.filler_ends_at);
+            let due =
+                tasks.filter_map(ForwardTaskHandle::restart_at).chain(filler_ends).chain(fence.next_timeout()).min();
             let changed: BTreeSet<PathName> = tokio::select! {
                 biased;
                 () = inbox.reconfigured.notified() => fabric.names().into_iter().chain(paths.keys().cloned()).collect(),
@@ -189,28 +200,33 @@ impl ForwardSupervisor {
     fn configure(&self, name: &PathName, old: Option<ForwardedPath>) -> Option<ForwardedPath> {
         let config = self.services.config.load();
         let (entry, path) = config.path(name).filter(|(_, path)| !path.forward.destinations.is_empty())?;
+        let was_online = old.as_ref().is_some_and(|old| old.was_online);
         let (mut old, groups) = (old.map(|old| old.forwards).unwrap_or_default(), config.paths.groups(entry, name));
         let slot = |destination: &Destination| {
             let url = destination.url_for(name.as_str(), &groups).filter(|_| destination.mistake.is_none());
             let client = destination.scheme().and_then(|scheme| self.clients.get(scheme));
             let is_transport_stream = client.is_some_and(|client| client.sends_transport_stream());
             let message_streams = is_transport_stream.then(|| MessageStreams::of_names(&path.data_names));
+            let filler_for = path.filler.as_ref().and(destination.filler_for);
             let is_same = |slot: &ForwardSlot| {
-                slot.status.destination == *destination && slot.url == url && slot.message_streams == message_streams
+                slot.status.destination.has_connection_of(destination)
+                    && slot.url == url
+                    && slot.message_streams == message_streams
             };
             match old.iter().position(is_same) {
-                Some(index) => old.swap_remove(index),
+                Some(index) => ForwardSlot { filler_for, ..old.swap_remove(index) },
                 None => ForwardSlot {
                     status: Arc::new(ForwardStatus::new(name, destination)),
                     url,
                     message_streams,
+                    filler_for,
                     task: None,
                 },
             }
         };
         let forwards: Vec<ForwardSlot> = path.forward.destinations.iter().map(slot).collect();
         self.registry.set(name, forwards.iter().map(|slot| slot.status.clone()).collect());
-        Some(ForwardedPath { forwards, is_exclusive: path.forward.is_exclusive })
+        Some(ForwardedPath { forwards, is_exclusive: path.forward.is_exclusive, was_online, filler_ends_at: None })
     }
 
     /// Starts and stops a path's tasks. Returns whether this node still forwards the path, or is about to.
@@ -219,11 +235,26 @@ impl ForwardSupervisor {
         let is_elsewhere = fabric.is_owned_elsewhere(name);
         let is_published = fabric.is_published_here(name);
         let is_cut_off = is_fenced && path.is_exclusive;
+        let now = Instant::now();
+        let is_online = fabric.is_online_here(name);
+        let was_online = std::mem::replace(&mut path.was_online, is_online);
+        if (is_online || was_online) && path.forwards.iter().any(|slot| slot.filler_for.is_some()) {
+            self.registry.shows().note(name, now);
+        }
+        path.filler_ends_at = None;
         for slot in path.forwards.iter_mut().filter(|slot| slot.status.destination.is_active()) {
-            slot.task.take_if(|task| task.restart_at().is_some_and(|at| at <= Instant::now()));
+            slot.task.take_if(|task| task.restart_at().is_some_and(|at| at <= now));
+            let mut is_show_over = false;
+            if !is_online && let Some(limit) = slot.filler_for {
+                let ends_at = self.registry.shows().time_left(name, limit, now).map(|left| now + left);
+                is_show_over = ends_at.is_none();
+                path.filler_ends_at = path.filler_ends_at.into_iter().chain(ends_at).min();
+            }
             match (&mut slot.task, &slot.url) {
                 (Some(task), _) if is_elsewhere || is_cut_off => task.stopper = None,
+                (Some(task), _) if is_show_over => task.finish.cancel(),
                 (Some(_), _) => {}
+                (None, _) if is_show_over => slot.status.stop(ForwardEnd::Stopped),
                 (None, _) if is_elsewhere || !is_published => {}
                 (None, None) => slot.status.fail(BAD_NAME),
                 (None, Some(_)) if is_cut_off => slot.status.fail(CUT_OFF),
@@ -237,14 +268,22 @@ impl ForwardSupervisor {
 
     fn spawn(&mut self, status: Arc<ForwardStatus>, url: String) -> Option<ForwardTaskHandle> {
         let client = self.clients.get(status.destination.scheme()?)?.clone();
-        let stop = CancellationToken::new();
+        let finish = CancellationToken::new();
+        let stop = finish.child_token();
         let has_ended = Arc::new(AtomicBool::new(false));
         let guard = ForwardTaskGuard {
             has_ended: has_ended.clone(),
             inbox: self.inbox.clone(),
             _running: self.running.subscribe(),
         };
-        let task = ForwardTask { services: self.services.clone(), client, status, url, stop: stop.clone() };
+        let task = ForwardTask {
+            services: self.services.clone(),
+            client,
+            status,
+            url,
+            stop: stop.clone(),
+            finish: finish.clone(),
+        };
         self.workers.rotate_left(1);
         self.workers.first()?.spawn_fn(move || {
             let Some(worker) = Worker::current() else { return };
@@ -253,6 +292,6 @@ impl ForwardSupervisor {
                 drop(guard);
             });
         });
-        Some(ForwardTaskHandle { started: Instant::now(), stopper: Some(stop.drop_guard()), has_ended })
+        Some(ForwardTaskHandle { started: Instant::now(), stopper: Some(stop.drop_guard()), finish, has_ended })
     }
 }

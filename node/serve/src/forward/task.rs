@@ -33,6 +33,9 @@ pub(super) const TEARDOWN_TIMEOUT: Duration = Duration::from_millis(400);
 /// Lets the destination notice that the old connection has ended, which may have been another node's.
 const RECONNECT_PAUSE: Duration = Duration::from_millis(250);
 
+/// How often a forward that waits for its publisher's first keyframe looks for it.
+const KEYFRAME_POLL: Duration = Duration::from_millis(20);
+
 /// The rate of the first group, which must fit into the buffers of a destination on UDP.
 const BURST_BYTES_PER_SECOND: u32 = 4 << 20;
 
@@ -49,6 +52,8 @@ pub(super) struct ForwardTask {
     pub(super) status: Arc<ForwardStatus>,
     pub(super) url: String,
     pub(super) stop: CancellationToken,
+    /// The parent of `stop`, which is cancelled when the show is over.
+    pub(super) finish: CancellationToken,
 }
 
 impl ForwardTask {
@@ -87,6 +92,10 @@ impl ForwardTask {
     }
 
     async fn attempt(&self, worker: &Rc<Worker>, refused_audio: &Rc<Cell<Option<&'static str>>>) -> ForwardEnd {
+        // A forward begins with the newest group, and would open the broadcast with a second of the filler.
+        while self.awaits_first_keyframe() {
+            sleep(KEYFRAME_POLL).await;
+        }
         let subscription = match self.subscribe(worker).await {
             Ok(subscription) => subscription,
             Err(SubscribeError::NoStream) if self.services.fabric.is_published_here(&self.status.path) => {
@@ -139,6 +148,7 @@ impl ForwardTask {
             worker: worker.clone(),
             services: self.services.clone(),
             stop: self.stop.clone(),
+            finish: self.finish.clone(),
             status: self.status.clone(),
             account: self.services.hooks.usage.account(&self.status.path),
             client: self.client.clone(),
@@ -150,6 +160,18 @@ impl ForwardTask {
             checked: RefCell::default(),
         };
         self.client.forward(&forward, subscription).await
+    }
+
+    /// Whether a path has a filler, and its newest group is older than its present publisher.
+    fn awaits_first_keyframe(&self) -> bool {
+        let Services { fabric, config, .. } = &*self.services;
+        let path = &self.status.path;
+        if config.load().path(path).is_none_or(|(_, path)| path.filler.is_none()) {
+            return false;
+        }
+        let Some((feed, stream)) = fabric.local_feed(path).zip(fabric.stream(path)) else { return false };
+        let newest = stream.read_log(|log| Some(log.get(log.entry_point()?.index)?.generation));
+        newest.is_some_and(|generation| generation != feed.generation)
     }
 
     /// Opens the subscription. A forward is no viewer: no limit applies to it, and it starts no source but its rendition's.

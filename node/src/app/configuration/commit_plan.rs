@@ -86,6 +86,8 @@ impl PlanBasis {
             "a source or a `forward` with `moqt://` needs".to_owned()
         } else if begins(Config::uses_forward_tunnel) {
             "a `forward` through a tunnel needs".to_owned()
+        } else if begins(Config::uses_filler_limit) {
+            "a `forward` with `fillerFor` needs".to_owned()
         } else if begins(|config| config.webhooks.iter().any(|webhook| webhook.wants(LABELLED_EVENT))) {
             format!("the event `{LABELLED_EVENT}` needs")
         } else if begins(|config| config.webhooks.iter().any(|webhook| webhook.wants(USAGE))) {

@@ -89,6 +89,11 @@ fn older_node_keeps_cameras_and_tunnels_out() {
     for keys in [json!({"source": "moqt://host/a"}), json!({"forward": [{"dest": "moqt://host/a"}]})] {
         assert_eq!(plan(keys), refusal("a source or a `forward` with `moqt://`"));
     }
+    let with_limit = |limit| json!({"forward": [{"dest": "rtmp://host/a", "fillerFor": limit}]});
+    for limit in ["1m", "invalid"] {
+        assert_eq!(plan(with_limit(limit)), refusal("a `forward` with `fillerFor`"));
+    }
+    assert_eq!(plan(with_limit("")), Ok(true));
     assert_eq!(plan(json!({"forward": [{"dest": "udp+mpegts://host:1"}]})), Ok(true));
 }
 

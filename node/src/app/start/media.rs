@@ -18,7 +18,7 @@ use crate::app::cameras::{self, CameraFinder};
 use crate::app::moves::SourceMoves;
 use crate::app::servers::PROTOCOLS;
 use crate::app::sources::SourceManager;
-use crate::app::{StartError, camera_news};
+use crate::app::{StartError, camera_news, show_news};
 
 /// The parts that receive, record and send streams.
 pub(super) struct MediaParts {
@@ -71,6 +71,7 @@ impl MediaParts {
         let finder = Arc::new(CameraFinder::new(cluster.clone(), clients()));
         let forward_registry = ForwardRegistry::new(fabric.node());
         let forward_clients = servers.iter().flat_map(RunningServer::forward_clients).collect();
+        spawn_local(show_news::share(services.clone(), forward_registry.clone(), cluster.clone()));
         let isolation = joined.host.isolation();
         let forwarder = Forwarder::start(services.clone(), pool, forward_clients, forward_registry.clone(), isolation);
         Ok(Self {

@@ -81,7 +81,7 @@ pub(crate) static SOURCE: &[Key] = &[
     key("transcodeNodes", Texts, "[]", "The nodes that may transcode the path; empty for any but edges.").shared().served(),
     key(
         "forward",
-        Records(&["dest", "destFingerprint", "whipBearerToken", "moqTransport", "audioTrack", "rendition", "disabled"]),
+        Records(&["dest", "destFingerprint", "whipBearerToken", "moqTransport", "audioTrack", "rendition", "fillerFor", "disabled"]),
         "[]",
         "Servers that the path's owner sends the stream to: `rtmp(s)://`, `rtsp(s)://`, `srt://`, `udp://`, `whip(s)://` or `moqt://`.",
     )
