@@ -5,6 +5,7 @@ mod converted;
 mod failover;
 mod platforms;
 mod receivers;
+mod shows;
 mod sink;
 
 use std::net::TcpStream;
