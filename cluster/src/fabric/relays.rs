@@ -42,6 +42,11 @@ impl Fabric {
         self.inner.directory.is_clustered()
     }
 
+    /// Whether the cluster has a node of release 0.5.0.
+    pub fn has_older_node(&self) -> bool {
+        !self.inner.directory.ownership.carries_messages()
+    }
+
     /// Returns the number of nodes that this node relays a path to.
     #[cfg(test)]
     pub(crate) fn relays_of(&self, path: &PathName) -> usize {

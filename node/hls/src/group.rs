@@ -1,9 +1,13 @@
-//! Answers a request for the multivariant playlist of a path with `renditions`.
+//! Answers a request for the multivariant playlist of a path with `renditions`, or with a filler and
+//! several languages.
 
 use axum::http::header::{HeaderName, HeaderValue};
 use weft_cluster::SubscribeError;
+use weft_cluster::stream::Stream;
 use weft_config::renditions::VideoRendition;
-use weft_proto::hls::{GroupFacts, GroupMember, MemberFacts, Rendition, Variant, group_playlist, with_subtitles};
+use weft_proto::hls::{
+    GroupFacts, GroupMember, MemberFacts, Rendition, Variant, group_playlist, with_caption_channel, with_subtitles,
+};
 use weft_proto::id::PathName;
 use weft_proto::media::VideoSet;
 use weft_proto::mp4::frame_size;
@@ -49,7 +53,14 @@ impl RequestHead {
                 Some(member_of(&path, rendition))
             }
             None if !renditions.is_empty() && chooses && variant != Variant::Mpegts => None,
-            None => return self.redirect_to_carried(server, viewer).await,
+            None => {
+                let redirect = self.redirect_to_carried(server, viewer).await?;
+                let has_languages = server.muxers.groups.is_needed_for_languages(session.stream(), variant);
+                if redirect.is_some() || !has_languages || offer == AudioOffer::None {
+                    return Ok(redirect);
+                }
+                return Ok(self.language_playlist(server, viewer, offer, chooses).await);
+            }
             Some(_) => return Ok(None),
         };
         if variant == Variant::Mpegts {
@@ -81,10 +92,7 @@ impl RequestHead {
             return Ok(Some(response));
         };
         viewer.refer_to_group();
-        // A CDN's viewers share their playlists.
-        if let Some(segment) = open_segment(stream).filter(|_| self.by_script && !viewer.is_cdn) {
-            viewer.set_joined(segment);
-        }
+        self.note_join(viewer, stream);
         // Transcoded outputs are left out on purpose.
         let is_listed = |it: &VideoRendition| {
             it.profile.is_some() || facts.members.iter().any(|one| one.member == member_of(&path, it))
@@ -93,6 +101,33 @@ impl RequestHead {
         let mut response = self.render_group(server, viewer, facts);
         response.headers_mut().insert(RENDITIONS, HeaderValue::from_static(listed));
         Ok(Some(response))
+    }
+
+    /// Returns the playlist of the path's own video and all its audio, or `None` if the group lacks either.
+    async fn language_playlist(
+        &self,
+        server: &HlsServer,
+        viewer: &mut HlsViewer,
+        offer: AudioOffer,
+        chooses: bool,
+    ) -> Option<HttpResponse> {
+        let session = viewer.session.clone();
+        let stream = session.stream();
+        let facts = server.muxers.groups.describe(stream.path()).await?;
+        let facts = offered(facts, offer, chooses, Some(GroupMember::Track(0)));
+        let has_video = stream.tracks()?.video().next().is_some();
+        if is_video(facts.members.first()?.member) != has_video || is_video(facts.members.last()?.member) {
+            return None;
+        }
+        self.note_join(viewer, stream);
+        Some(self.render_group(server, viewer, facts))
+    }
+
+    fn note_join(&self, viewer: &mut HlsViewer, stream: &Stream) {
+        // A CDN's viewers share their playlists.
+        if let Some(segment) = open_segment(stream).filter(|_| self.by_script && !viewer.is_cdn) {
+            viewer.set_joined(segment);
+        }
     }
 
     /// Writes the playlist with the variants that suit this client.
@@ -111,6 +146,10 @@ impl RequestHead {
         let mut playlist = group_playlist(&facts, variant);
         if server.muxers.has_captions(&viewer.target.requested) {
             playlist = with_subtitles(&playlist);
+        }
+        // Shaka Player fails if it has to search the parts of an open segment for captions.
+        if !can_switch && variant == Variant::LowLatency && (self.by_script || viewer.is_cdn) {
+            playlist = with_caption_channel(&playlist).unwrap_or(playlist);
         }
         viewer.group_playlist(&playlist)
     }

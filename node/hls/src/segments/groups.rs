@@ -75,9 +75,42 @@ impl Groups {
         Self { services, known: Mutex::default(), watched: Mutex::default() }
     }
 
+    /// Whether a path's viewers get its group in order to get all its languages.
+    ///
+    /// The plain playlists keep the audio tracks with which their muxer has started, and a filler keeps that running
+    /// from one show to the next. Members start one by one, whenever they are requested.
+    pub(crate) fn is_needed_for_languages(&self, stream: &Stream, variant: Variant) -> bool {
+        let has_choice = stream.tracks().is_some_and(|tracks| audio_members(&tracks, variant).count() > 1);
+        has_choice
+            && variant != Variant::Mpegts
+            && self.has_filler(stream.path())
+            && !self.services.fabric.has_older_node()
+    }
+
+    /// Whether a path has a group only for its languages.
+    pub(super) fn is_implicit(&self, path: &PathName) -> bool {
+        self.has_filler(path) && self.services.renditions_of(path).is_empty()
+    }
+
+    /// The videos of a path's group.
+    fn videos(&self, path: &PathName) -> Vec<VideoRendition> {
+        if !self.is_implicit(path) {
+            return self.services.renditions_of(path);
+        }
+        let tracks = self.services.fabric.stream(path).and_then(|stream| stream.tracks());
+        if tracks.is_none_or(|tracks| tracks.video().next().is_none()) {
+            return Vec::new();
+        }
+        vec![VideoRendition { name: path.to_string(), path: path.clone(), track: 0, profile: None }]
+    }
+
+    fn has_filler(&self, path: &PathName) -> bool {
+        self.services.config.load().path(path).is_some_and(|(_, path)| path.filler.is_some())
+    }
+
     /// The members that a path's group may have.
     pub(super) fn members(&self, path: &PathName, variant: Variant) -> Vec<GroupMember> {
-        let renditions = self.services.renditions_of(path);
+        let renditions = self.videos(path);
         let tracks = self.services.fabric.stream(path).and_then(|stream| stream.tracks());
         let audio = tracks.iter().flat_map(|tracks| audio_members(tracks, variant)).map(|(member, _)| member);
         let is_converted = AudioOffer::of(&self.services, variant, path, "") != AudioOffer::Original;
@@ -160,7 +193,7 @@ impl Groups {
 
     /// [`Self::describe`] for a path that is published here.
     pub(super) async fn describe_here(&self, path: &PathName) -> Option<GroupFacts> {
-        let (own, renditions) = (self.own_stream(path)?, self.services.renditions_of(path));
+        let (own, renditions) = (self.own_stream(path)?, self.videos(path));
         let videos = join_all(renditions.iter().map(|rendition| self.video_facts(&own, rendition))).await;
         let tracks = own.tracks()?;
         let audio = audio_members(&tracks, Variant::Fmp4).filter_map(|(member, id)| {

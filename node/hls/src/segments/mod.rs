@@ -275,6 +275,8 @@ impl Muxers {
         let aligned = match key.output {
             MuxerOutput::Captions if !self.has_captions(path) => return Err(OpenError::NoMember),
             MuxerOutput::Member(_) if variant == Variant::Mpegts => return Err(OpenError::NoMember),
+            // The path's own video has nothing to be aligned with.
+            MuxerOutput::Member(GroupMember::Track(0)) if self.groups.is_implicit(path) => None,
             MuxerOutput::Member(member @ (GroupMember::Track(_) | GroupMember::Path(_))) => {
                 Some(AlignedVideo::open(self.clone(), worker, path, member, config.segment_bytes_max).await?)
             }

@@ -1,7 +1,7 @@
 //! The built-in tracks: an "Offline" slate and silence. `pictures/generate` creates the video files.
 
 use weft_proto::bitstream::aac;
-use weft_proto::media::{Codec, G711Law, Payload, Track, TrackId, Unit};
+use weft_proto::media::{Codec, G711Law, Payload, Track, TrackId, TrackTags, Unit};
 use weft_proto::time::ClockRate;
 
 use super::clip::{Clip, TrackLoop};
@@ -46,6 +46,7 @@ fn silence(codec: &Codec) -> Option<TrackLoop> {
     };
     Some(TrackLoop {
         track: Track { codec: codec.clone(), clock_rate },
+        tags: TrackTags::default(),
         units: vec![unit],
         period: (samples.into(), clock_rate),
     })

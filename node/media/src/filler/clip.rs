@@ -6,7 +6,7 @@ use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
 use weft_config::filler::FillerConfig;
-use weft_proto::media::{Track, TrackId, Tracks, Unit};
+use weft_proto::media::{Track, TrackId, TrackTags, Tracks, Unit};
 use weft_proto::mp4::{Mp4Demuxer, Mp4Error};
 use weft_proto::time::ClockRate;
 
@@ -22,6 +22,7 @@ pub(super) struct Clip {
 /// One track of a clip.
 pub(super) struct TrackLoop {
     pub(super) track: Track,
+    pub(super) tags: TrackTags,
     /// In decoding order; never empty.
     pub(super) units: Vec<Unit>,
     /// The loop length, in ticks of the given clock. All tracks of a file share it so that they do not drift apart.
@@ -79,8 +80,9 @@ impl Clip {
                 track.push(unit);
             }
         }
+        let tracks = demuxer.tracks().zip(demuxer.tags()).zip(units);
         let mut loops: Vec<_> =
-            demuxer.tracks().zip(units).filter_map(|(track, units)| TrackLoop::new(track?, units)).collect();
+            tracks.filter_map(|((track, tags), units)| TrackLoop::new(track?, tags, units)).collect();
         let longest = loops.iter().map(|track| track.period).max_by_key(|(ticks, rate)| rate.to_micros(*ticks));
         let period = longest.ok_or(ClipError::NoTrack)?;
         loops.iter_mut().for_each(|track| track.period = period);
@@ -96,7 +98,8 @@ impl Clip {
     }
 
     fn new(mut loops: Vec<TrackLoop>) -> Result<Self, ClipError> {
-        let tracks = Tracks::new(loops.iter().map(|it| it.track.clone()).collect()).map_err(|_| ClipError::NoTrack)?;
+        let tracks =
+            Tracks::tagged(loops.iter().map(|it| (it.track.clone(), it.tags))).map_err(|_| ClipError::NoTrack)?;
         for (id, track) in (0..).zip(&mut loops) {
             track.units.iter_mut().for_each(|unit| unit.track = TrackId(id));
         }
@@ -106,14 +109,14 @@ impl Clip {
 
 impl TrackLoop {
     /// Assumes that the last unit lasts as long as the previous one, and that a lone frame lasts 200 ms.
-    fn new(track: Track, units: Vec<Unit>) -> Option<Self> {
+    fn new(track: Track, tags: TrackTags, units: Vec<Unit>) -> Option<Self> {
         let rate = track.clock_rate;
         let ticks = match &units[..] {
             [] => return None,
             [_] => rate.from_micros(200_000),
             [.., previous, last] => last.dts - units[0].dts + (last.dts - previous.dts),
         };
-        Some(Self { track, units, period: (ticks.max(rate.from_micros(PERIOD_MICROS_MIN)), rate) })
+        Some(Self { track, tags, units, period: (ticks.max(rate.from_micros(PERIOD_MICROS_MIN)), rate) })
     }
 
     /// Returns the decoding time in microseconds and the unit at `index` of the endless loop.

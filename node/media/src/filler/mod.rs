@@ -1,10 +1,12 @@
 //! `alwaysAvailable`: the path's owner loops a clip, the **filler**, while there is no publisher.
 //!
 //! The stream treats a filler like any other publisher, so readers, relays and segments continue across the switch.
-//! `clip` loads files, `built_in` provides the slate and silence, and `playout` publishes a clip in real time.
+//! `clip` loads files, `built_in` provides the slate and silence, `languages` repeats the audio, and `playout` publishes
+//! a clip in real time.
 
 mod built_in;
 mod clip;
+mod languages;
 mod playout;
 #[cfg(test)]
 mod tests;

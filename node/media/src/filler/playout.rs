@@ -9,8 +9,10 @@ use weft_cluster::task::spawn_blocking;
 use weft_cluster::{Fabric, Publication};
 use weft_config::filler::FillerConfig;
 use weft_proto::id::PathName;
+use weft_proto::media::{TrackId, Unit};
 
 use super::clip::{Clip, ClipCache};
+use super::languages::FillerTracks;
 
 /// How soon a filler notices that the publisher has left.
 const PUBLISHER_POLL: Duration = Duration::from_millis(100);
@@ -24,12 +26,16 @@ const LATE_MAX: Duration = Duration::from_secs(5);
 /// Fills the gaps of one path until it is dropped.
 pub(super) async fn run(fabric: Fabric, path: PathName, config: FillerConfig, clips: Arc<ClipCache>) {
     let clip = load(&path, &config, &clips).await;
+    let mut previous = None;
     loop {
+        // Without readers, the stream ends with its publisher.
+        previous = fabric.stream(&path).and_then(|stream| stream.tracks()).or(previous);
         if !fabric.is_published_here(&path) {
-            match fabric.publish_filler(path.clone(), clip.tracks.clone()).await {
+            let FillerTracks { tracks, sources } = FillerTracks::new(&clip.tracks, previous.as_ref());
+            match fabric.publish_filler(path.clone(), tracks).await {
                 Ok(publication) => {
                     info!(%path, "filler started: the path has no publisher");
-                    play(publication, &clip).await;
+                    play(publication, &clip, &sources).await;
                     info!(%path, "filler stopped");
                 }
                 // A publisher won the race, or the path is moving.
@@ -57,8 +63,8 @@ async fn load(path: &PathName, config: &FillerConfig, clips: &Arc<ClipCache>) ->
     }
 }
 
-/// Returns when the filler is replaced.
-async fn play(mut publication: Publication, clip: &Clip) {
+/// Returns when the filler is replaced. `sources` has the clip's track for each published one.
+async fn play(mut publication: Publication, clip: &Clip, sources: &[TrackId]) {
     let mut cursors: Vec<_> = clip.loops.iter().map(|track| (track, 0, track.unit(0))).collect();
     let (begun, mut first_micros) = (Instant::now(), None);
     while let Some((track, index, next)) = cursors.iter_mut().min_by_key(|(_, _, (micros, _))| *micros) {
@@ -70,7 +76,9 @@ async fn play(mut publication: Publication, clip: &Clip) {
         if !publication.is_active() || due.elapsed() > LATE_MAX {
             return;
         }
-        publication.push(unit);
+        for (id, _) in (0..).zip(sources).filter(|(_, source)| **source == unit.track) {
+            publication.push(Unit { track: TrackId(id), ..unit.clone() });
+        }
         if publication.flush().is_err() {
             return;
         }

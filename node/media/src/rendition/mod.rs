@@ -97,6 +97,12 @@ impl Renditions {
         self.filter(subscription, TrackFilter::Language(language), tracks)
     }
 
+    /// Like [`Self::select_language`], for a stream that offers no choice yet. The reader gets its own when that appears.
+    pub fn await_language(&self, subscription: Subscription, wanted: Language) -> Subscription {
+        let tracks = tracks_in_language(subscription.tracks(), Some(wanted));
+        self.filter(subscription, TrackFilter::Language(Some(wanted)), tracks)
+    }
+
     fn filter(&self, subscription: Subscription, filter: TrackFilter, tracks: Tracks) -> Subscription {
         let (source, mut selections) = (subscription.stream(), self.selections.lock());
         let selection = selections.get(&(source.key(), filter)).and_then(Weak::upgrade).unwrap_or_else(|| {

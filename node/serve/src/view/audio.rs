@@ -36,11 +36,20 @@ impl Services {
         if self.omits_audio(target, query) {
             return self.renditions.remove_audio(subscription).ok_or_else(only_audio);
         }
-        let subscription = match language_tag(query) {
-            Some(tag) => self.renditions.select_language(subscription, Language::named(tag)),
+        let subscription = match language_tag(query).map(Language::named) {
+            Some(Some(language)) if self.may_gain_languages(target, subscription.tracks()) => {
+                self.renditions.await_language(subscription, language)
+            }
+            Some(language) => self.renditions.select_language(subscription, language),
             None => subscription,
         };
         Ok(self.conversions.adapt(subscription, query, accepts).await)
+    }
+
+    /// Whether these may be the tracks of a filler, which cannot know the languages of the first show.
+    fn may_gain_languages(&self, target: &ReadTarget, tracks: &Tracks) -> bool {
+        let has_filler = self.config.load().path(&target.requested).is_some_and(|(_, path)| path.filler.is_some());
+        has_filler && languages_of(tracks).is_empty()
     }
 
     /// The tracks that a reader of every codec gets, from those of the target's path.

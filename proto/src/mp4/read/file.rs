@@ -5,8 +5,9 @@ use core::iter::repeat_n;
 use super::boxes::{FieldReader, children, find, need};
 use super::fragment::Sample;
 use super::init::{is_sane, track_number};
-use super::{Mp4Demuxer, Mp4Error};
+use super::{Mp4Demuxer, Mp4Error, movie};
 use crate::limits::MP4_SAMPLES_MAX;
+use crate::media::TrackTags;
 
 const BAD_TABLE: Mp4Error = Mp4Error::Bad("a sample table");
 
@@ -32,10 +33,16 @@ impl Mp4Demuxer {
         Ok(demuxer)
     }
 
+    /// The language and purpose of each of the [tracks](Self::tracks) of a whole file.
+    pub fn tags(&self) -> impl Iterator<Item = TrackTags> {
+        self.traks.iter().map(|track| track.tags)
+    }
+
     fn announce_tables(&mut self, trak: &[u8]) -> Result<(), Mp4Error> {
         let number = track_number(trak)?;
         let Some(index) = self.traks.iter().position(|known| known.described.number == number) else { return Ok(()) };
         let (track, tables) = (&mut self.traks[index], need(need(need(trak, b"mdia")?, b"minf")?, b"stbl")?);
+        track.tags = movie::tags(trak).unwrap_or_default();
         let sizes = sizes(tables, MP4_SAMPLES_MAX - self.announced.len())?;
         let (mut durations, mut delays) = (runs(tables, b"stts")?, runs(tables, b"ctts")?.map(u32::cast_signed));
         let delays: Vec<i64> = sizes.iter().map(|_| delays.next().unwrap_or(0).into()).collect();

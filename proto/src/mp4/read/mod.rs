@@ -20,7 +20,7 @@ use std::collections::VecDeque;
 
 use crate::bitstream::{ElementaryStream, ElementaryUnit};
 use crate::limits::{MESSAGE_BYTES_MAX, MP4_FRAGMENT_BYTES_MAX, MP4_HEADERS_BYTES_MAX};
-use crate::media::{StampedMessage, Track, TrackId};
+use crate::media::{StampedMessage, Track, TrackId, TrackTags};
 use crate::time::ClockRate;
 pub use boxes::BoxHeader;
 use boxes::TO_THE_END;
@@ -81,6 +81,8 @@ pub struct Mp4Demuxer {
 #[derive(Debug)]
 struct Mp4Track {
     described: TrackHeader,
+    /// Read only from a whole file.
+    tags: TrackTags,
     /// The decode time at the end of the last sample.
     next: u64,
     /// The largest negative composition offset so far, as a positive number.
@@ -88,8 +90,8 @@ struct Mp4Track {
 }
 
 impl Mp4Track {
-    const fn new(described: TrackHeader) -> Self {
-        Self { described, next: 0, lead: 0 }
+    fn new(described: TrackHeader) -> Self {
+        Self { described, tags: TrackTags::default(), next: 0, lead: 0 }
     }
 }
 

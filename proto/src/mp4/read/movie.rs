@@ -87,7 +87,7 @@ fn track(trak: &[u8], movie_rate: u32) -> Result<(init::TrackHeader, TrackEntry)
     Ok((header, TrackEntry { rate: header.rate, is_video, size, sample_entry, tags: tags(trak).unwrap_or_default() }))
 }
 
-fn tags(trak: &[u8]) -> Option<TrackTags> {
+pub(super) fn tags(trak: &[u8]) -> Option<TrackTags> {
     // `mdhd` ends with the language, in five bits for each letter, and two spare bytes.
     let [high, low, _, _] = *need(need(trak, b"mdia").ok()?, b"mdhd").ok()?.last_chunk()?;
     let language =
