@@ -273,17 +273,19 @@ fn reordered(subscription: &Subscription, agreed: &[ReadTrack], head: &RequestHe
     if head.takes_reordered || parameter(&head.query, "reordered") == Some("1") {
         return Ok(BFramePolicy::Taken);
     }
-    let (mut kept, mut state) = (Vec::new(), BFramePolicy::Refused(Vec::new()));
-    subscription.peek(&mut kept);
-    for delivery in
-        kept.iter().filter(|delivery| agreed.iter().any(|mapping| mapping.track == delivery.entry.unit.track))
-    {
-        state.note(delivery).ok_or_else(|| {
-            HttpError::Unusable(format!(
-                "the stream has B-frames, which browsers cannot play over WebRTC; encode without them (x264: \
-                 bframes=0, tune zerolatency), or add ?reordered=1 to the URL if this client can; {TRANSCODE_HINT}"
-            ))
-        })?;
+    let mut state = BFramePolicy::Refused(Vec::new());
+    let has_b_frames = subscription.stream().read_log(|log| {
+        // Only the latest publisher counts: the log may begin with a filler, or with the show before it.
+        let latest = log.from(0).next_back().map(|entry| entry.publication);
+        let own = log.from(0).filter(|entry| Some(entry.publication) == latest);
+        let mut sent = own.filter(|entry| agreed.iter().any(|mapping| mapping.track == entry.unit.track));
+        sent.any(|entry| state.note(entry).is_none())
+    });
+    if has_b_frames {
+        return Err(HttpError::Unusable(format!(
+            "the stream has B-frames, which browsers cannot play over WebRTC; encode without them (x264: \
+             bframes=0, tune zerolatency), or add ?reordered=1 to the URL if this client can; {TRANSCODE_HINT}"
+        )));
     }
     Ok(BFramePolicy::Refused(Vec::new()))
 }

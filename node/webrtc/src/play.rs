@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use weft_cluster::Subscription;
-use weft_cluster::stream::Delivery;
+use weft_cluster::stream::{Delivery, Entry};
 use weft_media::egress::rtp_reader::{RtpReader, SequencedUnit};
 use weft_proto::media::{Codec, TrackId};
 use weft_proto::rtp::rtcp::TransportFeedback;
@@ -256,7 +256,7 @@ impl Player {
             return Some(());
         }
         if let Some(numbered) = self.feed.reader.number(delivery) {
-            if self.reordered.note(delivery).is_none() {
+            if self.reordered.note(&delivery.entry).is_none() {
                 return self.switcher.as_mut()?.refuse_current(now).then_some(());
             }
             self.send(numbered, delivery, transport, counters, now);
@@ -453,10 +453,10 @@ fn video_tracks(subscription: &Subscription) -> impl Iterator<Item = TrackId> + 
 
 impl BFramePolicy {
     /// Checks a unit; `None` if it is out of display order.
-    pub(super) fn note(&mut self, delivery: &Delivery) -> Option<()> {
+    pub(super) fn note(&mut self, entry: &Entry) -> Option<()> {
         let Self::Refused(newest) = self else { return Some(()) };
-        let unit = &delivery.entry.unit;
-        let codec = delivery.entry.tracks.get(unit.track).map(|track| &track.codec);
+        let unit = &entry.unit;
+        let codec = entry.tracks.get(unit.track).map(|track| &track.codec);
         if !matches!(codec, Some(Codec::H264(_) | Codec::H265(_))) {
             return Some(());
         }

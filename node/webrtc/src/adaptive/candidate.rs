@@ -95,7 +95,7 @@ impl CandidateFeed {
         while has_more {
             has_more = self.subscription.read(&mut batch).more;
             for delivery in batch.drain(..) {
-                reordered.note(&delivery).ok_or(CandidateError::Incompatible)?;
+                reordered.note(&delivery.entry).ok_or(CandidateError::Incompatible)?;
                 has_frames |= delivery.is_dependent();
                 self.keep(delivery);
             }

@@ -19,7 +19,7 @@ const AVOIDANCE = 600000;
 
 /**
  * @typedef {{ name: string, rendition: string }} Choice
- * @typedef {AttemptOptions & { isProbe?: boolean, knownVideo?: string[] }} ChoiceOptions
+ * @typedef {AttemptOptions & { isProbe?: boolean, knownVideo?: string[], takesOver?: boolean }} ChoiceOptions
  *
  * @typedef {object} FallbackHost
  * @property {(choice: Choice, signal: AbortSignal, options: ChoiceOptions) => Promise<Outcome>} attempt
@@ -31,6 +31,8 @@ export class TransportFallback {
   /** The probes since the last failure of playback. */
   #probes = 0;
   #followsStall = false;
+  /** The transport that played until the last round ended. */
+  #interrupted = '';
 
   /**
    * @param {Pick<PlayerRequest, 'transports' | 'rendition' | 'wantsAudio' | 'hasLoginForm'>} request
@@ -51,33 +53,37 @@ export class TransportFallback {
   async round(signal) {
     /** @type {Map<Choice, Outcome>} */
     const failures = new Map();
+    const interrupted = this.#interrupted;
+    this.#interrupted = '';
     const isAvoided = (/** @type {Choice} */ { name }) => Date.now() - Number(this.host.blockedAt(name).text) < AVOIDANCE;
     const rank = (/** @type {Choice} */ choice) => (choice.rendition ? 0 : 2) + Number(isAvoided(choice));
     for (const choice of [...this.choices].sort((a, b) => rank(a) - rank(b))) {
       if (isRuledOut(choice, failures)) continue;
-      const outcome = await this.#play(choice, failures, signal, false);
+      const takesOver = interrupted !== '' && interrupted !== choice.name;
+      const outcome = await this.#play(choice, failures, signal, { takesOver });
       if (signal.aborted || (outcome.hasWorked && outcome.trouble.kind !== 'undecodable')) return outcome;
       if (this.hasLoginForm && outcome.trouble.needsLogin) return outcome;
       failures.set(choice, outcome);
     }
     const ofOriginal = [...failures].filter(([{ rendition }]) => !rendition);
     const audible = this.wantsAudio && ofOriginal.find(([, { hasAudioOnly }]) => hasAudioOnly);
-    if (audible) return this.#play(audible[0], failures, signal, true);
+    if (audible) return this.#play(audible[0], failures, signal, { acceptsAudioOnly: true });
     const [best] = ofOriginal.map(([, outcome]) => outcome).sort((a, b) => vagueness(a.trouble) - vagueness(b.trouble));
     return best ?? { trouble: Trouble.of('off'), hasWorked: false };
   }
 
-  /** @type {(choice: Choice, failures: Map<Choice, Outcome>, signal: AbortSignal, acceptsAudioOnly: boolean) => Promise<Outcome>} */
-  async #play(choice, failures, signal, acceptsAudioOnly) {
+  /** @type {(choice: Choice, failures: Map<Choice, Outcome>, signal: AbortSignal, options: ChoiceOptions) => Promise<Outcome>} */
+  async #play(choice, failures, signal, { acceptsAudioOnly, takesOver }) {
     const playback = childOf(signal);
     const codecs = [...failures.values()].flatMap(({ trouble }) => trouble.codecs.map(codecName));
     const knownVideo = [...new Set(codecs.filter(isVideoName))];
     const better = this.choices.slice(0, acceptsAudioOnly ? Infinity : this.choices.indexOf(choice));
     // The probes are rejected when playback ends.
     const started = () => this.#findBetter(better, failures, knownVideo, playback.signal).then((isFound) => isFound && playback.abort(), () => {});
-    const outcome = await this.host.attempt(choice, playback.signal, { knownVideo, acceptsAudioOnly, started, followsStall: this.#followsStall });
+    const outcome = await this.host.attempt(choice, playback.signal, { knownVideo, acceptsAudioOnly, takesOver, started, followsStall: this.#followsStall });
     if (outcome.hasWorked) {
       this.#followsStall = outcome.trouble.kind === 'still';
+      if (outcome.trouble.kind === 'ended') this.#interrupted = choice.name;
       if (!playback.signal.aborted) this.#probes = 0;
     }
     playback.abort();

@@ -32,6 +32,7 @@ import { followClosedCaptions, playMjpeg, playSocket } from './socket.js';
  * @typedef {object} LiveParts
  * @property {(file: string) => URL} url the URL of a file below the path, with the query of `src`
  * @property {string[]} knownVideo the video codecs that earlier transports could not play
+ * @property {boolean} takesOver another transport has just been disconnected, and cannot play the stream any more
  * @property {Map<string, any>} memory what transports keep between their attempts, by URL
  * @property {AbortSignal} lifetime ends with the last attempt
  *
@@ -56,7 +57,7 @@ export function liveRounds(request, display, lifetime) {
       // A change of transport would replace a paused picture.
       do await delay(milliseconds, signal); while (display.isPaused);
     },
-    attempt({ name, rendition }, signal, { isProbe, knownVideo = [], ...options }) {
+    attempt({ name, rendition }, signal, { isProbe, knownVideo = [], takesOver = false, ...options }) {
       const url = (/** @type {string} */ file) => {
         const own = fileBelow(request.source, file);
         if (rendition) own.searchParams.set('rendition', rendition);
@@ -66,7 +67,7 @@ export function liveRounds(request, display, lifetime) {
         const play = TRANSPORTS.get(name);
         if (!play) throw Trouble.of('off');
         const leaveOut = (/** @type {string[]} */ codecs) => host.leaveOut(codecs.filter((codec) => request.wantsAudio || isVideoName(codecName(codec))));
-        const liveHost = { ...request, ...host, leaveOut, url, knownVideo, memory, lifetime };
+        const liveHost = { ...request, ...host, leaveOut, url, knownVideo, takesOver, memory, lifetime };
         // They are a viewer of their own, which must not take the place of the video on a path with a limit.
         const addCaptions = () => followClosedCaptions(liveHost);
         const once = { once: true, signal: host.signal };

@@ -1,7 +1,6 @@
 // @ts-check
 // MP4, M-JPEG and closed captions over WebSocket, for `<weft-player>`. stream/websocket.rs describes the subprotocol.
 
-/** @import { TransportHost } from './attempt.js' */
 /** @import { LiveHost } from './live.js' */
 import { TYPICAL_CODECS, isVideo, kindsOf } from '../common/codecs.js';
 import { Trouble, isMixed, serverError } from '../common/trouble.js';
@@ -15,6 +14,9 @@ const RESERVE = { min: 0.15, step: 0.15, max: 2, decayPerSecond: 0.01 };
 
 /** Seconds beyond the reserve from which playback skips. */
 const SKIP_FROM = 1;
+
+/** The same after a change of transport. The viewer has missed those seconds, so playback catches up instead. */
+const TAKEOVER_SKIP_FROM = 4;
 
 /** Seconds for which fragments may arrive without adding playable time. That happens when one track has no frames. */
 const STARVATION_TIMEOUT = 2.5;
@@ -135,8 +137,9 @@ class SocketInbox {
 }
 
 /** Plays the messages of one connection, and returns the reason for replacing it. */
-async function feedSocket(/** @type {TransportHost} */ host, /** @type {SocketInbox} */ inbox) {
+async function feedSocket(/** @type {LiveHost} */ host, /** @type {SocketInbox} */ inbox) {
   const { video, signal } = host;
+  const skipFrom = host.takesOver ? TAKEOVER_SKIP_FROM : SKIP_FROM;
   const flow = new SocketFlow();
   const now = () => performance.now() / 1000;
   video.addEventListener('waiting', () => !video.seeking && video.played.length && flow.stalled(video.currentTime, now()), { signal });
@@ -154,22 +157,27 @@ async function feedSocket(/** @type {TransportHost} */ host, /** @type {SocketIn
       await feeder.append(data);
       const fault = flow.appended(feeder.end, now());
       if (fault) return fault;
-      steerLive(video, bufferedRanges(video), { reserve: flow.reserve(now()), skipFrom: SKIP_FROM });
+      // Steering would start at the newest frame.
+      if (host.takesOver && !video.currentTime && video.buffered.length) video.currentTime = video.buffered.start(0) + 0.001;
+      steerLive(video, bufferedRanges(video), { reserve: flow.reserve(now()), skipFrom });
     }
   }
 }
 
 export async function playSocket(/** @type {LiveHost} */ host) {
   if (!hasMse()) throw Trouble.of('incapable');
-  let { wantsAudio, leaveOut } = host;
+  let { wantsAudio, leaveOut, takesOver } = host;
   while (!host.signal.aborted) {
     const url = host.url('stream.mp4');
     const taken = Object.entries(TYPICAL_CODECS).filter(([, codec]) => (wantsAudio || isVideo(codec)) && canFeed(codec));
     url.searchParams.set('codecs', taken.map(([name]) => name).join());
     if (host.language) url.searchParams.set('language', host.language);
     if (host.wantsData) url.searchParams.set('data', '1');
+    // WebRTC ends at the first B-frame of a show that follows a filler. The newest group is then the show's start.
+    if (takesOver && !url.searchParams.has('start')) url.searchParams.set('start', 'whole');
     const connection = childOf(host.signal);
-    const own = { ...host, leaveOut, signal: connection.signal };
+    const own = { ...host, leaveOut, takesOver, signal: connection.signal };
+    takesOver = false;
     const inbox = new SocketInbox(host.delay);
     const receive = (/** @type {ArrayBuffer | string} */ data) => {
       if (typeof data !== 'string') host.data?.readMp4(new Uint8Array(data));

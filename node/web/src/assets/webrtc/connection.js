@@ -289,6 +289,9 @@ export class Connection {
       if (['failed', 'closed'].includes(pc.connectionState)) this.fail(Trouble.of('ended'));
     };
     pc.onconnectionstatechange = look;
+    // When the node ends the session, the connection's own state stays `connected` for seconds.
+    const dtls = pc.getReceivers().find(({ transport }) => transport)?.transport;
+    dtls?.addEventListener('statechange', () => dtls.state === 'closed' && this.fail(Trouble.of('ended')));
     look();
     for (;;) {
       await delay(POLL_INTERVAL, this.#end.signal);
