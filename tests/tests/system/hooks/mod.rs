@@ -3,6 +3,7 @@
 mod command_access;
 mod command_failover;
 mod commands;
+mod filler_to_show;
 mod fillers;
 mod path_state;
 mod redirects;
