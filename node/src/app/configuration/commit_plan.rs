@@ -9,6 +9,24 @@ use weft_cluster::ownership::{Amendment, Entry, State};
 use weft_config::webhooks::{LABELLED_EVENT, USAGE};
 use weft_config::{AcceptedEdit, Config, Document, Draft, Edit, EditError, EffectiveConfig, RevisionInfo};
 
+/// The start of a refusal, and whether a configuration uses the feature that it names.
+type NewerFeature = (&'static str, fn(&Config) -> bool);
+
+/// What a node of 0.5.0 cannot read.
+const NEWER_FEATURES: &[NewerFeature] = &[
+    ("the key and the action `data` need", Config::uses_data),
+    ("the key `readerRewind` needs", Config::uses_rewind),
+    ("the key `authJWTRoles` needs", |config| !config.auth.roles.is_empty()),
+    ("the key `authJWTHeader` needs", |config| config.auth.token_header.is_some()),
+    ("the key `authJWTFirst` needs", |config| !config.auth.first_issuers.is_empty()),
+    ("`source: rpiCamera` needs", Config::uses_local_camera),
+    ("a source or a `forward` with `moqt://` needs", |config| config.uses_scheme("moqt")),
+    ("a `forward` through a tunnel needs", Config::uses_forward_tunnel),
+    ("a `forward` with `fillerFor` needs", Config::uses_filler_limit),
+    ("the event `labelledEvent` needs", |config| config.webhooks.iter().any(|webhook| webhook.wants(LABELLED_EVENT))),
+    ("the event `usage` needs", |config| config.webhooks.iter().any(|webhook| webhook.wants(USAGE))),
+];
+
 /// A requested change.
 #[derive(Debug)]
 pub(super) struct RequestedChange {
@@ -69,33 +87,10 @@ impl PlanBasis {
     /// Refuses a change that begins to use what a node of 0.5.0 cannot read.
     fn check_older_node(&self, next: &Config) -> Result<(), ConfigError> {
         let Some(node) = &self.older_node else { return Ok(()) };
-        let begins = |uses: fn(&Config) -> bool| uses(next) && !uses(&self.config.config);
-        let subject = if begins(Config::uses_data) {
-            "the key and the action `data` need".to_owned()
-        } else if begins(Config::uses_rewind) {
-            "the key `readerRewind` needs".to_owned()
-        } else if begins(|config| !config.auth.roles.is_empty()) {
-            "the key `authJWTRoles` needs".to_owned()
-        } else if begins(|config| config.auth.token_header.is_some()) {
-            "the key `authJWTHeader` needs".to_owned()
-        } else if begins(|config| !config.auth.first_issuers.is_empty()) {
-            "the key `authJWTFirst` needs".to_owned()
-        } else if begins(Config::uses_local_camera) {
-            "`source: rpiCamera` needs".to_owned()
-        } else if begins(|config| config.uses_scheme("moqt")) {
-            "a source or a `forward` with `moqt://` needs".to_owned()
-        } else if begins(Config::uses_forward_tunnel) {
-            "a `forward` through a tunnel needs".to_owned()
-        } else if begins(Config::uses_filler_limit) {
-            "a `forward` with `fillerFor` needs".to_owned()
-        } else if begins(|config| config.webhooks.iter().any(|webhook| webhook.wants(LABELLED_EVENT))) {
-            format!("the event `{LABELLED_EVENT}` needs")
-        } else if begins(|config| config.webhooks.iter().any(|webhook| webhook.wants(USAGE))) {
-            format!("the event `{USAGE}` needs")
-        } else {
-            return Ok(());
-        };
-        Err(invalid(format!("{subject} Weft 0.6.0 on all nodes: upgrade {node}")))
+        match NEWER_FEATURES.iter().find(|(_, is_used)| is_used(next) && !is_used(&self.config.config)) {
+            Some((subject, _)) => Err(invalid(format!("{subject} Weft 0.6.0 on all nodes: upgrade {node}"))),
+            None => Ok(()),
+        }
     }
 
     /// Validates the changes in order, each on top of the accepted ones. `admit` is told whether a caller without

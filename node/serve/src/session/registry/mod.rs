@@ -245,7 +245,7 @@ impl StopReason {
         match self {
             Self::Kicked => EndReason::Kicked.as_str(),
             Self::Revoked => "permission revoked",
-            Self::OverBitrate => "it sends more than the path's `maxPublishBitrate`: lower the encoder's bitrate",
+            Self::OverBitrate => "it sends more than its `maxPublishBitrate`: lower the encoder's bitrate",
             Self::CommandStopped => "its hook has ended",
             Self::Deleted => "ended by the client",
         }
