@@ -464,7 +464,7 @@ acmeEABKey: ''
 ###############################################
 # Webhooks
 
-# Endpoints that receive hook events as signed JSON. Without `events`, an endpoint receives all but `audit`.
+# Endpoints that receive hook events as signed JSON. Without `events`, an endpoint receives all but `audit`, `labelledEvent` and `usage`.
 webhooks: []
 
 ###############################################

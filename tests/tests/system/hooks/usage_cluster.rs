@@ -196,5 +196,4 @@ fn long_records_match_what_clients_counted() {
     };
     let what = std::fmt::from_fn(|f| write!(f, "matching records; billed and counted are {:?}", table()));
     wait::until(what, 130, || table().iter().all(|(.., billed, counted)| is_near(*billed, *counted)).then_some(()));
-    println!("{:?}", table());
 }
