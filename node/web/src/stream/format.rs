@@ -52,6 +52,9 @@ pub enum Container {
 
 /// Turns a reader's units into bytes.
 pub(super) trait StreamWriter {
+    /// Learns the tracks of the units that follow, and the id that each had when the reader joined.
+    fn note_tracks(&mut self, _: &Tracks, _joined: &[Option<TrackId>]) {}
+
     /// Writes a unit. `joined` is the id that its track had when the reader joined.
     fn write(&mut self, delivery: &Delivery, joined: TrackId, out: &mut MuxedBatch);
 

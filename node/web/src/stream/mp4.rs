@@ -4,7 +4,7 @@ use std::rc::Rc;
 
 use bytes::Bytes;
 use weft_cluster::stream::{Delivery, StreamKey};
-use weft_proto::media::{Kind, Payload, Track, TrackId, Unit};
+use weft_proto::media::{Kind, Payload, Track, TrackId, Tracks, Unit};
 use weft_proto::mp4::{self, FrameSpan, FrameTiming, TrackRun};
 use weft_serve::data::{FrameDates, live_event_boxes};
 
@@ -16,7 +16,9 @@ pub(super) struct Mp4Writer {
     bodies: Rc<BodyCache>,
     /// The tracks with their latest parameters.
     tracks: Vec<(TrackId, Track)>,
-    /// The reader has an initialisation segment with those.
+    /// The tracks that come with the present unit.
+    listed: Vec<(TrackId, Track)>,
+    /// The reader has an initialisation segment with `tracks`.
     is_described: bool,
     timing: FrameTiming,
     /// The next fragment must give every track a time.
@@ -38,6 +40,7 @@ impl Mp4Writer {
             stream,
             bodies,
             tracks,
+            listed: Vec::new(),
             is_described: false,
             timing: FrameTiming::new(false),
             dates_all_tracks,
@@ -75,11 +78,19 @@ impl Mp4Writer {
 }
 
 impl StreamWriter for Mp4Writer {
+    fn note_tracks(&mut self, tracks: &Tracks, joined: &[Option<TrackId>]) {
+        self.listed = tracks.iter().zip(joined).filter_map(|((_, track), id)| Some(((*id)?, track.clone()))).collect();
+    }
+
     fn write(&mut self, delivery: &Delivery, joined: TrackId, out: &mut MuxedBatch) {
         let (entry, index) = (&delivery.entry, self.tracks.iter().position(|(id, _)| *id == joined));
         let Some((index, track)) = index.zip(entry.tracks.get(entry.unit.track)) else { return };
         if self.tracks[index].1 != *track {
-            (self.tracks[index].1, self.is_described) = (track.clone(), false);
+            // A new publisher changes all tracks. Each initialisation segment costs the video up to its next keyframe.
+            for (id, known) in &mut self.tracks {
+                self.listed.iter().filter(|(listed, _)| listed == id).for_each(|(_, track)| known.clone_from(track));
+            }
+            self.is_described = false;
         }
         if !self.is_described && self.describe(out).is_none() {
             return;

@@ -111,7 +111,11 @@ impl StreamReader {
             }
             let (tracks, subscription) = (&delivery.entry.tracks, &self.reading.subscription);
             self.current.take_if(|(known, _)| !known.is_same_list(tracks));
-            let (_, map) = self.current.get_or_insert_with(|| (tracks.clone(), subscription.map_tracks(tracks)));
+            let (_, map) = self.current.get_or_insert_with(|| {
+                let map = subscription.map_tracks(tracks);
+                self.writer.note_tracks(tracks, &map);
+                (tracks.clone(), map)
+            });
             if let Some(Some(joined)) = map.get(usize::from(delivery.entry.unit.track.0)) {
                 self.writer.write(delivery, *joined, &mut batch);
             }

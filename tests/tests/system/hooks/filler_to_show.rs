@@ -1,6 +1,7 @@
 //! A filler hides none of a show's languages, and costs the player none of its first seconds.
 
-use std::net::SocketAddr;
+use std::io::{Read as _, Write as _};
+use std::net::{SocketAddr, TcpStream};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -124,6 +125,32 @@ fn file_keeps_its_languages() {
     let server = Server::with_paths("", &keys);
     server.wait_ready("stage");
     wait_languages(server.hls_address(), "stage");
+}
+
+#[test]
+fn mp4_changes_to_the_show_with_one_initialisation_segment() {
+    let _limit = Deadline::seconds(90);
+    let (server, file) = (Server::with_paths("", &format!("  stage: {{{}}}\n", filler())), two_languages());
+    server.wait_ready("stage");
+    let (mut reader, mut received) = (TcpStream::connect(server.hls_address()).unwrap(), Vec::new());
+    reader.write_all(b"GET /stage/stream.mp4 HTTP/1.0\r\n\r\n").unwrap();
+    let count = |bytes: &[u8], name: &[u8]| bytes.windows(4).filter(|it| *it == name).count();
+    let mut read_until = |received: &mut Vec<u8>, name: &[u8], boxes: usize| {
+        while count(received, name) < boxes {
+            assert_eq!((&mut reader).take(1000).read_to_end(received).unwrap(), 1000);
+        }
+    };
+    read_until(&mut received, b"moof", 10);
+
+    let mut ffmpeg = Command::new(tools::ffmpeg());
+    ffmpeg.args(["-nostdin", "-v", "warning", "-re", "-i"]).arg(file);
+    ffmpeg.args(["-map", "0:0", "-map", "0:1", "-c", "copy", "-f", "flv", &server.rtmp("stage")]);
+    let _show = Process::start("ffmpeg publishing a show", ffmpeg);
+    read_until(&mut received, b"moov", 2);
+    let fragments = count(&received, b"moof");
+    read_until(&mut received, b"moof", fragments + 60);
+    // A player would drop the video after a further one, until the next keyframe.
+    assert_eq!(count(&received, b"moov"), 2);
 }
 
 #[test]
