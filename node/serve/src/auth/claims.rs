@@ -20,11 +20,17 @@ pub(super) fn person(claims: &Json) -> &str {
     find(claims, "email").and_then(Json::as_str).filter(|email| !email.is_empty()).unwrap_or_else(|| subject(claims))
 }
 
-/// Whether a claim is this string, or a list that contains it.
+/// Whether a claim is this value, or a list that contains it.
 pub(super) fn has_value(claims: &Json, name: &str, value: &str) -> bool {
+    // The configuration has turned `value: true` and `value: 1001` into text.
+    let is_value = |claim: &Json| match claim {
+        Json::Bool(flag) => value.parse() == Ok(*flag),
+        Json::Number(number) => number.to_string() == value,
+        _ => claim == value,
+    };
     match find(claims, name) {
-        Some(Json::Array(values)) => values.iter().any(|one| one == value),
-        claim => claim.is_some_and(|claim| claim == value),
+        Some(Json::Array(values)) => values.iter().any(is_value),
+        claim => claim.is_some_and(is_value),
     }
 }
 
@@ -62,7 +68,9 @@ mod tests {
             ("https://example.com/roles", "editor", true),
             ("groups", "Admins", false),
             ("groups", "Guards", false),
-            ("groups", "7", false),
+            ("groups", "7", true),
+            ("flags.admin", "false", true),
+            ("flags.admin", "true", false),
             ("roles", "viewer", false),
             ("realm_access", "roles", false),
             ("flags", "admin", false),

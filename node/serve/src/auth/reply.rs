@@ -26,8 +26,7 @@ pub(super) struct EndpointReply {
 impl EndpointReply {
     /// An error refuses the client, and is for the log.
     pub(super) fn parse(body: &[u8], is_publisher: bool, is_stream_key: bool) -> Result<Self, &'static str> {
-        // Many endpoints send a page or nothing.
-        let fields: Json = serde_json::from_slice(body).unwrap_or_default();
+        let fields = fields_of(body);
         let mut reply = Self { user: user_name(&fields["user"]), ..Self::default() };
         if is_stream_key {
             // Without a path, the stream would be listed under its secret key.
@@ -43,15 +42,23 @@ impl EndpointReply {
     }
 }
 
-/// Reads the field `user`. Only a string that is not empty names one.
+/// Many endpoints send a page or nothing. PHP sends the byte order mark of its source file.
+fn fields_of(body: &[u8]) -> Json {
+    serde_json::from_slice(body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(body)).unwrap_or_default()
+}
+
+/// Reads the field `user`. Only a number, or a string that is not empty, names one.
 pub(super) fn user_name(field: &Json) -> Option<Arc<str>> {
+    if field.is_number() {
+        return Some(field.to_string().into());
+    }
     let user = field.as_str().filter(|user| !user.is_empty())?;
     Some(user[..user.floor_char_boundary(USER_BYTES_MAX)].into())
 }
 
 /// The body for an edge, without whatever else the endpoint has written.
 pub(super) fn for_edge(body: &[u8]) -> String {
-    let fields: Json = serde_json::from_slice(body).unwrap_or_default();
+    let fields = fields_of(body);
     json!({"user": user_name(&fields["user"]).as_deref(), "maxPublishBitrate": fields["maxPublishBitrate"]}).to_string()
 }
 
@@ -78,6 +85,12 @@ mod tests {
             assert_eq!(parse(bitrate, true), Err(BAD_BITRATE), "{bitrate}");
             assert_eq!(parse(bitrate, false), Ok(None), "{bitrate}");
         }
+    }
+
+    #[test]
+    fn numeric_user_after_a_byte_order_mark() {
+        let reply = EndpointReply::parse("\u{feff}{\"user\": 4711}".as_bytes(), false, false).unwrap();
+        assert_eq!(reply.user.as_deref(), Some("4711"));
     }
 
     #[test]
