@@ -31,7 +31,7 @@ mod webhooks;
 
 use std::collections::HashMap;
 use std::fmt;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use actix_rt::ArbiterHandle;
@@ -102,14 +102,11 @@ impl Hooks {
         thread: ArbiterHandle,
         peers: Option<Box<dyn HookPeers>>,
     ) -> Arc<Self> {
+        let timer_thread = thread.clone();
         let hooks = Arc::new(Self {
             usage: Arc::default(),
             runner: Arc::new(CommandRunner::new(config.clone(), thread.clone())),
-            webhooks: Webhooks::new(
-                node,
-                thread.clone(),
-                peers.as_ref().map(|peers| peers.uplink()).unwrap_or_default(),
-            ),
+            webhooks: Webhooks::new(node, thread, peers.as_ref().map(|peers| peers.uplink()).unwrap_or_default()),
             config,
             reconfigured: Notify::new(),
             peers,
@@ -119,17 +116,18 @@ impl Hooks {
             paths: Mutex::default(),
         });
         hooks.reconfigure();
-        let weak = Arc::downgrade(&hooks);
-        thread.spawn(async move {
-            let mut minutes = tokio::time::interval_at(Instant::now() + USAGE_INTERVAL, USAGE_INTERVAL);
-            minutes.set_missed_tick_behavior(MissedTickBehavior::Skip);
-            loop {
-                minutes.tick().await;
-                let Some(hooks) = weak.upgrade() else { return };
-                hooks.webhooks.send_usage(&hooks.usage);
-            }
-        });
+        timer_thread.spawn(Self::report_usage(Arc::downgrade(&hooks)));
         hooks
+    }
+
+    async fn report_usage(hooks: Weak<Self>) {
+        let mut minutes = tokio::time::interval_at(Instant::now() + USAGE_INTERVAL, USAGE_INTERVAL);
+        minutes.set_missed_tick_behavior(MissedTickBehavior::Skip);
+        loop {
+            minutes.tick().await;
+            let Some(hooks) = hooks.upgrade() else { return };
+            hooks.webhooks.send_usage(&hooks.usage);
+        }
     }
 
     /// Applies the current configuration.
