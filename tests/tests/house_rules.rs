@@ -206,7 +206,7 @@ fn node_modules_use_only_lower_layers() {
         "limits logins retry uplink",
         "io::client",
         "io::telemetry io::worker",
-        "auth",
+        "auth usage",
         "hooks camera data",
         "audit",
         "http",

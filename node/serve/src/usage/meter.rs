@@ -8,8 +8,7 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 use weft_proto::id::PathName;
 
-use super::{PathAccount, TrafficKind, UsageLedger};
-use crate::session::registry::SessionCounters;
+use super::{PathAccount, SessionCounters, TrafficKind, UsageLedger};
 
 /// The meter of one session. Dropping it books the rest.
 #[derive(Debug)]

@@ -3,6 +3,7 @@
 //! Everything that moves a path's bytes holds its [`PathAccount`] meanwhile. Forwards, sources and downloads add to it
 //! themselves. Sessions already count their bytes, so a [`SessionMeter`] collects those at each report and at their end.
 
+mod counters;
 mod meter;
 #[cfg(test)]
 mod tests;
@@ -20,6 +21,7 @@ use weft_base::clock::rfc3339_millis;
 use weft_cluster::PayloadCounter;
 use weft_proto::id::PathName;
 
+pub use self::counters::SessionCounters;
 pub(crate) use self::meter::SessionMeter;
 use crate::limits::ENDED_ACCOUNTS_MAX;
 

@@ -2,7 +2,6 @@ use proptest::prelude::*;
 use tokio::time::advance;
 
 use super::*;
-use crate::session::registry::SessionCounters;
 
 const KINDS: [TrafficKind; 4] =
     [TrafficKind::Inbound, TrafficKind::Viewers, TrafficKind::Forwards, TrafficKind::Replays];

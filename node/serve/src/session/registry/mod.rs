@@ -2,7 +2,6 @@
 
 mod bitrate;
 mod collection;
-mod counters;
 mod hooks;
 mod table;
 
@@ -24,13 +23,13 @@ use weft_cluster::task::spawn;
 use weft_cluster::trace;
 
 pub use self::collection::{Collection, CollectionKind, CollectionRow, FieldType, KickScope, RowFields};
-pub use self::counters::SessionCounters;
 use self::hooks::SessionObservers;
 pub use self::table::{Registration, SessionTable};
 use super::permit::{Permit, Role};
 use crate::auth::Lease;
 use crate::io::telemetry::refusals::RefusedClient;
 use crate::limits::USER_AGENT_CHARS_MAX;
+pub use crate::usage::SessionCounters;
 
 /// The kind of a session. Both fields are strings, so that no code needs a list of all protocols.
 #[derive(Debug, PartialEq, Eq)]
