@@ -26,6 +26,9 @@ DECODERS = {"avc1": "h264", "hvc1": "hevc", "av01": "libdav1d", "vp09": "vp9", "
 # A stall of the machine must cause no loss, so a reader waits for old groups.
 PATIENT = moq.Subscription(max_age_us=3_000_000)
 
+# A group of video is as old as its last frame, so its first frame and that frame's messages are up to 2 s older.
+PATIENT_FOR_DATA = moq.Subscription(max_age_us=5_500_000)
+
 # With B-frames, a feed's first decode time is negative.
 HEAD_START_SECONDS = 1
 
@@ -134,7 +137,7 @@ class BroadcastReader:
 
 async def _read_json(broadcast, name):
     """Takes the groups as they arrive, because the library's own order skips one that is overtaken."""
-    track = await broadcast.subscribe_track(name, PATIENT)
+    track = await broadcast.subscribe_track(name, PATIENT_FOR_DATA)
     while group := await track.recv_group():
         async for frame in group:
             yield json.loads(frame.payload)
