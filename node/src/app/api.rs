@@ -189,7 +189,7 @@ impl NodeApi {
 impl NodeApi {
     /// When `runOnAvailable` began, if that state holds. With a filler it lasts across publishers.
     fn available_since(&self, path: &PathDescription) -> Option<WallClock> {
-        if self.policy.config.load().path(&path.name).is_some_and(|(_, config)| config.filler.is_some()) {
+        if self.policy.config.load().has_filler(&path.name) {
             return path.tracks.is_some().then_some(path.available_since);
         }
         path.online_since.filter(|_| self.fabric.is_available(&path.name))

@@ -100,6 +100,11 @@ impl Config {
         self.paths.lookup(name)
     }
 
+    /// Whether a path has `alwaysAvailable: yes`.
+    pub fn has_filler(&self, name: &PathName) -> bool {
+        self.path(name).is_some_and(|(_, path)| path.filler.is_some())
+    }
+
     /// Whether a path has `readerAudio: none`.
     pub fn withholds_audio(&self, name: &PathName) -> bool {
         self.path(name).is_some_and(|(_, path)| path.audio.reader == super::audio::AudioChoice::None)

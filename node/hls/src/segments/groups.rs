@@ -83,13 +83,13 @@ impl Groups {
         let has_choice = stream.tracks().is_some_and(|tracks| audio_members(&tracks, variant).count() > 1);
         has_choice
             && variant != Variant::Mpegts
-            && self.has_filler(stream.path())
+            && self.services.config.load().has_filler(stream.path())
             && !self.services.fabric.has_older_node()
     }
 
     /// Whether a path has a group only for its languages.
     pub(super) fn is_implicit(&self, path: &PathName) -> bool {
-        self.has_filler(path) && self.services.renditions_of(path).is_empty()
+        self.services.config.load().has_filler(path) && self.services.renditions_of(path).is_empty()
     }
 
     /// The videos of a path's group.
@@ -102,10 +102,6 @@ impl Groups {
             return Vec::new();
         }
         vec![VideoRendition { name: path.to_string(), path: path.clone(), track: 0, profile: None }]
-    }
-
-    fn has_filler(&self, path: &PathName) -> bool {
-        self.services.config.load().path(path).is_some_and(|(_, path)| path.filler.is_some())
     }
 
     /// The members that a path's group may have.

@@ -113,7 +113,7 @@ impl JwksCache {
 
 impl Jwks {
     fn parse(body: &[u8]) -> Option<Self> {
-        let set: Json = serde_json::from_slice(body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(body)).ok()?;
+        let set: Json = weft_base::json::parse(body).ok()?;
         let mut jwks = Self { keys: Vec::new(), unusable: Vec::new(), fetched_at: Instant::now() };
         for jwk in set["keys"].as_array()?.iter().filter(|jwk| !is_for_encryption(jwk)) {
             let id = jwk["kid"].as_str().map(str::to_owned);

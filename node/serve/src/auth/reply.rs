@@ -44,7 +44,7 @@ impl EndpointReply {
 
 /// Many endpoints send a page or nothing. PHP sends the byte order mark of its source file.
 fn fields_of(body: &[u8]) -> Json {
-    serde_json::from_slice(body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(body)).unwrap_or_default()
+    weft_base::json::parse(body).unwrap_or_default()
 }
 
 /// Reads the field `user`. Only a number, or a string that is not empty, names one.

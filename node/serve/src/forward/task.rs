@@ -166,7 +166,7 @@ impl ForwardTask {
     fn awaits_first_keyframe(&self) -> bool {
         let Services { fabric, config, .. } = &*self.services;
         let path = &self.status.path;
-        if config.load().path(path).is_none_or(|(_, path)| path.filler.is_none()) {
+        if !config.load().has_filler(path) {
             return false;
         }
         let Some((feed, stream)) = fabric.local_feed(path).zip(fabric.stream(path)) else { return false };

@@ -146,7 +146,7 @@ impl PathStates {
 
     fn reconfigure(&mut self, config: &Config) {
         for (path, hooks) in &mut self.published {
-            if config.path(path).is_some_and(|(_, path)| path.filler.is_some()) {
+            if config.has_filler(path) {
                 hooks.retain(|hook| hook.subject.kind != HookKind::Available);
             }
         }
@@ -170,7 +170,7 @@ impl PublisherObserver for PublisherHooks {
         let session = hooks.publishers.lock().get(&publisher.id).cloned().unwrap_or_default();
         let client = HookClient { kind: publisher.kind.to_owned(), id: publisher.id.clone(), ..session };
         let begin = |kind| hooks.begin(HookSubject::new(kind, Some(path.clone()), client.clone()));
-        let has_filler = hooks.config.load().path(path).is_some_and(|(_, config)| config.filler.is_some());
+        let has_filler = hooks.config.load().has_filler(path);
         let available = (!has_filler).then(|| begin(HookKind::Available));
         paths.published.insert(path.clone(), [begin(HookKind::Online)].into_iter().chain(available).collect());
     }

@@ -48,8 +48,7 @@ impl Services {
 
     /// Whether these may be the tracks of a filler, which cannot know the languages of the first show.
     fn may_gain_languages(&self, target: &ReadTarget, tracks: &Tracks) -> bool {
-        let has_filler = self.config.load().path(&target.requested).is_some_and(|(_, path)| path.filler.is_some());
-        has_filler && languages_of(tracks).is_empty()
+        self.config.load().has_filler(&target.requested) && languages_of(tracks).is_empty()
     }
 
     /// The tracks that a reader of every codec gets, from those of the target's path.
