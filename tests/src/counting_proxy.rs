@@ -77,7 +77,7 @@ fn copy(mut from: &TcpStream, mut to: &TcpStream, count: &AtomicU64) -> io::Resu
     let mut buffer = vec![0; 1 << 16];
     while let Ok(length @ 1..) = from.read(&mut buffer) {
         count.fetch_add(length as u64, Relaxed);
-        // What a sender has written counts, even if its receiver has gone.
+        // Written bytes count even if the receiver has gone.
         let _ = to.write_all(&buffer[..length]);
     }
     to.shutdown(Shutdown::Write)

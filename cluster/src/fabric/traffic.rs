@@ -34,7 +34,10 @@ impl Fabric {
 
     /// Adds up the bytes that a show has received and sent on all nodes, so that neither goes back. `None` without a show.
     pub fn show_totals(&self, path: &PathName, readings: &NodeReadings<'_>) -> Option<(u64, u64)> {
-        let directory = Some(&self.inner.directory).filter(|directory| directory.is_clustered())?;
+        let directory = &self.inner.directory;
+        if !directory.is_clustered() {
+            return None;
+        }
         directory.shows.with(path, &*directory.ownership, |show| show.add_up(readings))
     }
 

@@ -211,7 +211,8 @@ impl Directory {
 
     /// Removes a path that is no longer used here. Its show may go on at other nodes.
     pub(super) fn remove(&self, shared: &PathShared) {
-        let (path, sent) = (shared.stream.path(), shared.stream.counters().outbound_bytes.load(Ordering::Relaxed));
+        let path = shared.stream.path();
+        let sent = shared.stream.counters().outbound_bytes.load(Ordering::Relaxed);
         if sent > 0 && self.is_clustered() && !path.is_companion() {
             self.shows.with(path, &*self.ownership, |show| show.sent_earlier = sent);
         }

@@ -12,7 +12,7 @@ use weft_proto::time::WallClock;
 
 use crate::ownership::OwnershipClient;
 
-/// What this node remembers of the running shows.
+/// The byte totals of the running shows, as this node knows them.
 #[derive(Debug, Default)]
 pub(crate) struct ShowTotals(Mutex<KnownShows>);
 
@@ -36,7 +36,7 @@ pub struct NodeReadings<'a> {
 #[derive(Debug, Default)]
 pub(crate) struct ShowTotal {
     born: WallClock,
-    /// What this node's dropped stream had sent.
+    /// The bytes sent by this node's stream before it was dropped.
     pub(crate) sent_earlier: u64,
     inbound: RisingCounter,
     outbound: BTreeMap<String, RisingCounter>,
@@ -47,7 +47,7 @@ pub(crate) struct ShowTotal {
 struct RisingCounter {
     reading: u64,
     read_at: Option<Instant>,
-    /// What earlier counters had beyond the present one.
+    /// The sum of all decreases, which is added to the reading.
     offset: u64,
 }
 
@@ -72,7 +72,7 @@ impl ShowTotals {
         shows.get_mut(path).map(action)
     }
 
-    /// What this node has sent of a path's show before it last dropped the stream.
+    /// Returns the bytes of a path's show that this node had sent when it last dropped the stream.
     pub(crate) fn sent_earlier(&self, path: &PathName, ownership: &dyn OwnershipClient) -> u64 {
         let known = self.0.lock().shows.get(path).map(|show| (show.born, show.sent_earlier));
         known.filter(|(born, _)| ownership.birth_time(path) == Some(*born)).map_or(0, |(_, bytes)| bytes)

@@ -125,7 +125,10 @@ impl RequestHead {
 
     fn note_join(&self, viewer: &mut HlsViewer, stream: &Stream) {
         // A CDN's viewers share their playlists.
-        if let Some(segment) = open_segment(stream).filter(|_| self.by_script && !viewer.is_cdn) {
+        if self.by_script
+            && !viewer.is_cdn
+            && let Some(segment) = open_segment(stream)
+        {
             viewer.set_joined(segment);
         }
     }

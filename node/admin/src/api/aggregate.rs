@@ -86,7 +86,8 @@ impl Aggregator {
         local: bool,
         PathSelection { search, mut recorded }: PathSelection,
     ) -> Result<MergedPage, ApiError> {
-        let (mut fan_out, asked) = (FanOut::begin(self.queries), (!local).then(Instant::now));
+        let mut fan_out = FanOut::begin(self.queries);
+        let asked = (!local).then(Instant::now);
         let node = self.source.info().node;
         let mut own = rows::own(&*self.source, kind.name).await?;
         if kind == PATHS {
@@ -137,7 +138,10 @@ impl Aggregator {
 
     /// `asked` is when a request to all nodes began.
     fn merged(&self, kind: CollectionKind, parts: Vec<(String, Value)>, asked: Option<Instant>) -> Option<Value> {
-        let totals = asked.filter(|_| kind == PATHS).and_then(|asked| self.show_totals(&parts, asked));
+        let totals = match asked {
+            Some(asked) if kind == PATHS => self.show_totals(&parts, asked),
+            _ => None,
+        };
         let mut item = merge_views(kind, parts)?;
         if kind == PATHS && item.is_object() {
             if let Some((inbound, outbound)) = totals {

@@ -189,7 +189,8 @@ impl Groups {
 
     /// [`Self::describe`] for a path that is published here.
     pub(super) async fn describe_here(&self, path: &PathName) -> Option<GroupFacts> {
-        let (own, renditions) = (self.own_stream(path)?, self.videos(path));
+        let own = self.own_stream(path)?;
+        let renditions = self.videos(path);
         let videos = join_all(renditions.iter().map(|rendition| self.video_facts(&own, rendition))).await;
         let tracks = own.tracks()?;
         let audio = audio_members(&tracks, Variant::Fmp4).filter_map(|(member, id)| {

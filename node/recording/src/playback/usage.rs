@@ -17,10 +17,13 @@ pub(super) fn counted(response: Response, usage: &UsageLedger, request: &Playbac
     let is_permitted = matches!(response.status(), StatusCode::OK | StatusCode::PARTIAL_CONTENT);
     // Pages repeat their lists all day, without playing anything.
     let is_list = response.headers().get(CONTENT_TYPE).is_some_and(|kind| kind == "application/json");
-    let path = query_value(request.query(), "path").and_then(|path| PathName::new(&path).ok());
-    let Some(account) = path.filter(|_| is_permitted && !is_list).map(|path| usage.account(&path)) else {
+    if !is_permitted || is_list {
+        return response;
+    }
+    let Some(path) = query_value(request.query(), "path").and_then(|path| PathName::new(&path).ok()) else {
         return response;
     };
+    let account = usage.account(&path);
     response.map(|body| {
         Body::new(body.inspect_frame(move |frame| {
             account.add(TrafficKind::Replays, frame.data_ref().map_or(0, |data| data.len() as u64));

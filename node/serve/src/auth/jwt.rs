@@ -32,7 +32,7 @@ pub(super) struct JwtIssuer {
 pub(super) struct ValidJwt<'a> {
     issuer: &'a JwtIssuer,
     pub(super) user: Arc<str>,
-    /// Those that the token lists itself.
+    /// The permissions in the token itself, without those of its roles.
     pub(super) permissions: Vec<Json>,
     pub(super) roles: Vec<&'a RoleConfig>,
     expires: Option<u64>,

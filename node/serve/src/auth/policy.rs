@@ -21,7 +21,7 @@ use crate::uplink::Uplink;
 pub(super) struct AuthPolicy {
     pub(super) config: AuthConfig,
     pub(super) verifier: Verifier,
-    /// Those of `authMethod: jwt`, or of `authJWTFirst`.
+    /// The issuers for `authMethod: jwt` or `authJWTFirst`.
     pub(super) issuers: Arc<[JwtIssuer]>,
     /// The new revisions of users and issuers, by those that they had before this edge gave up its secrets. Without them,
     /// upgrading the last core node would end the sessions here.

@@ -13,7 +13,7 @@ const NO_PATH: &str = r#"with `authHTTPStreamKeys`, the response for a publisher
 const BAD_BITRATE: &str =
     "`maxPublishBitrate` in the response must be a whole number of bits per second, or 0 for no limit";
 
-/// What the endpoint has said about an accepted client.
+/// The fields of the endpoint's response for an accepted client.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct EndpointReply {
     /// The public path of a stream key.

@@ -60,7 +60,7 @@ use crate::usage::UsageLedger;
 
 /// The hooks of one node.
 pub struct Hooks {
-    /// What each path has used, for the event `usage`.
+    /// The totals of each path, for the event `usage`.
     pub usage: Arc<UsageLedger>,
     config: Arc<ArcSwap<Config>>,
     reconfigured: Notify,
@@ -170,12 +170,15 @@ impl Hooks {
     pub async fn finish(&self) {
         self.webhooks.send_usage(&self.usage);
         let begun = Instant::now();
-        let (mut deadline, mut records) = (begun + FINISH_TIMEOUT, self.webhooks.waiting_records());
+        let mut deadline = begun + FINISH_TIMEOUT;
+        let mut records = self.webhooks.waiting_records();
         while !(self.runner.is_idle() && self.webhooks.is_idle() && records == 0) && Instant::now() < deadline {
             tokio::time::sleep(Duration::from_millis(10)).await;
-            if std::mem::replace(&mut records, self.webhooks.waiting_records()) > records {
+            let remaining = self.webhooks.waiting_records();
+            if remaining < records {
                 deadline = (Instant::now() + FINISH_TIMEOUT).min(begun + FINISH_TIME_MAX);
             }
+            records = remaining;
         }
         self.webhooks.configure(&[]);
     }

@@ -41,7 +41,8 @@ struct WaitingRecord {
 impl UsageOutbox {
     /// Adds records in place of the earlier ones of their paths.
     pub(super) fn add(&self, records: &[(PathName, WebhookEvent)]) {
-        let (mut waiting, now) = (self.waiting.lock(), Instant::now());
+        let mut waiting = self.waiting.lock();
+        let now = Instant::now();
         for (path, event) in records {
             let tried_at = waiting.get(path).map_or(now, |earlier| earlier.tried_at);
             waiting.insert(path.clone(), WaitingRecord { event: event.clone(), deadline: now + PATIENCE, tried_at });
@@ -115,9 +116,12 @@ mod tests {
         records: &[(u64, &str, &'static str)],
         accepts: impl Fn(u64, &str) -> bool,
     ) -> Vec<(u64, String)> {
-        let (outbox, begun, seen) = (UsageOutbox::default(), Instant::now(), RefCell::new(Vec::new()));
+        let outbox = UsageOutbox::default();
+        let begun = Instant::now();
+        let seen = RefCell::new(Vec::new());
         let deliver = async |event: WebhookEvent, _| {
-            let (second, body) = (begun.elapsed().as_secs(), str::from_utf8(&event.body).unwrap());
+            let second = begun.elapsed().as_secs();
+            let body = str::from_utf8(&event.body).unwrap();
             seen.borrow_mut().push((second, body.to_owned()));
             sleep(Duration::from_secs(if body == "slow" { 5 } else { 0 })).await;
             accepts(second, body)

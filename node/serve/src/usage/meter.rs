@@ -23,10 +23,11 @@ pub(crate) struct SessionMeter {
 
 #[derive(Debug, Default)]
 struct MeterState {
-    /// Where its bytes go. They wait for the first account, and the last one stays, because a goodbye follows a role's end.
+    /// The account for its bytes. It stays set after a role has ended, because the teardown still sends some.
     booking: Option<(Arc<PathAccount>, TrafficKind)>,
-    /// The bytes received and sent that have been dealt with.
-    booked: (u64, u64),
+    /// The session's counters at the last booking.
+    booked_inbound: u64,
+    booked_outbound: u64,
     /// While it watches: up to when its time is booked.
     watched_until: Option<Instant>,
     /// The last request of a client that has no connection. Only that shows that it was still there.
@@ -53,7 +54,8 @@ impl SessionMeter {
         self.book(&mut state);
         state.watched_until = matches!(booking, Some((_, TrafficKind::Viewers))).then(Instant::now);
         if booking.is_some() {
-            (state.booking, state.end) = (booking, None);
+            state.booking = booking;
+            state.end = None;
         }
     }
 
@@ -98,14 +100,20 @@ impl SessionMeter {
     fn book(&self, state: &mut MeterState) {
         let seen = state.last_seen();
         let Some((account, kind)) = &state.booking else { return };
-        let before = std::mem::replace(&mut state.booked, self.bytes());
+        let (inbound, outbound) = self.bytes();
         // The other direction has only requests and acknowledgements.
-        let bytes = if *kind == TrafficKind::Inbound { state.booked.0 - before.0 } else { state.booked.1 - before.1 };
+        let bytes = match kind {
+            TrafficKind::Inbound => inbound - state.booked_inbound,
+            _ => outbound - state.booked_outbound,
+        };
         account.add(*kind, bytes);
+        state.booked_inbound = inbound;
+        state.booked_outbound = outbound;
         if let Some(until) = &mut state.watched_until {
-            let time = seen - std::mem::replace(until, seen.max(*until));
+            let time = seen.saturating_duration_since(*until);
+            *until += time;
             // A WebRTC client that cannot connect is a reader too, until it times out.
-            if !state.is_counted_elsewhere && state.booked.1 > 0 {
+            if !state.is_counted_elsewhere && outbound > 0 {
                 account.add_viewing(time);
             }
         }

@@ -1,4 +1,4 @@
-//! What each path has used on this node, for a service's bills.
+//! Counts each path's traffic and viewing time on this node, for billing.
 //!
 //! Everything that moves a path's bytes holds its [`PathAccount`] meanwhile. Forwards, sources and downloads add to it
 //! themselves. Sessions already count their bytes, so a [`SessionMeter`] collects those at each report and at their end.
@@ -37,15 +37,16 @@ pub struct UsageLedger {
 struct LedgerEntry {
     account: Arc<PathAccount>,
     since: SystemTime,
-    /// The totals of its last record, and when that was made.
-    reported: ([u64; 5], Instant),
+    /// The totals of its last record.
+    reported: [u64; 5],
+    reported_at: Instant,
 }
 
 /// The totals of one path: the bytes of each [`TrafficKind`], then the microseconds of its viewers.
 #[derive(Debug, Default)]
 pub struct PathAccount([AtomicU64; 5]);
 
-/// What bytes are billed as.
+/// The category under which bytes are billed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TrafficKind {
     /// From publishers and sources.
@@ -87,15 +88,19 @@ fn as_text<S: serde::Serializer>(path: &PathName, serializer: S) -> Result<S::Ok
 impl UsageLedger {
     /// Returns a path's account. The path is active for as long as that is held.
     pub fn account(&self, path: &PathName) -> Arc<PathAccount> {
-        let open =
-            || LedgerEntry { account: Arc::default(), since: SystemTime::now(), reported: ([0; 5], Instant::now()) };
+        let open = || LedgerEntry {
+            account: Arc::default(),
+            since: SystemTime::now(),
+            reported: [0; 5],
+            reported_at: Instant::now(),
+        };
         // A camera's further profiles and its talkback are hidden paths, which a customer has never heard of.
         self.accounts.lock().entry(path.original()).or_insert_with(open).account.clone()
     }
 
     /// Makes the next report have the ended paths too.
     pub(crate) fn repeat_all(&self) {
-        self.accounts.lock().values_mut().for_each(|entry| entry.reported.0 = [0; 5]);
+        self.accounts.lock().values_mut().for_each(|entry| entry.reported = [0; 5]);
     }
 
     /// Returns a record for each path that is active, or has been since its last record.
@@ -106,10 +111,10 @@ impl UsageLedger {
         }
         let mut accounts = self.accounts.lock();
         let records = accounts.iter_mut().filter_map(|(path, entry)| entry.report(path)).collect();
-        let mut ended: Vec<_> = accounts.values().filter(|entry| entry.has_ended()).map(|it| it.reported.1).collect();
+        let mut ended: Vec<_> = accounts.values().filter(|entry| entry.has_ended()).map(|it| it.reported_at).collect();
         if let Some(excess) = ended.len().checked_sub(ENDED_ACCOUNTS_MAX + 1) {
             let newest_dropped = *ended.select_nth_unstable(excess).1;
-            accounts.retain(|_, entry| !entry.has_ended() || entry.reported.1 > newest_dropped);
+            accounts.retain(|_, entry| !entry.has_ended() || entry.reported_at > newest_dropped);
         }
         records
     }
@@ -131,15 +136,16 @@ impl LedgerEntry {
 
     /// Whether its last record is final.
     fn has_ended(&self) -> bool {
-        !self.is_active() && self.totals() == self.reported.0
+        !self.is_active() && self.totals() == self.reported
     }
 
     fn report(&mut self, path: &PathName) -> Option<UsageRecord> {
         if self.has_ended() {
             return None;
         }
-        self.reported = (self.totals(), Instant::now());
-        let [inbound_bytes, viewer_bytes, forward_bytes, replay_bytes, viewer_micros] = self.reported.0;
+        self.reported = self.totals();
+        self.reported_at = Instant::now();
+        let [inbound_bytes, viewer_bytes, forward_bytes, replay_bytes, viewer_micros] = self.reported;
         Some(UsageRecord {
             path: path.clone(),
             since: rfc3339_millis(self.since),

@@ -12,7 +12,7 @@ use weft_config::{AcceptedEdit, Config, Document, Draft, Edit, EditError, Effect
 /// The start of a refusal, and whether a configuration uses the feature that it names.
 type NewerFeature = (&'static str, fn(&Config) -> bool);
 
-/// What a node of 0.5.0 cannot read.
+/// The features that a node of 0.5.0 cannot read.
 const NEWER_FEATURES: &[NewerFeature] = &[
     ("the key and the action `data` need", Config::uses_data),
     ("the key `readerRewind` needs", Config::uses_rewind),

@@ -1,4 +1,4 @@
-//! What sessions and paths report of their traffic.
+//! The traffic figures in closing events, usage records and the API.
 
 use std::collections::BTreeMap;
 use std::io::Write as _;
@@ -136,7 +136,7 @@ fn long_corrected_url_gets_the_ended_paths_even_if_it_is_slow() {
     let (wrong, refused) = endpoint(|_| 404);
     let (slow, records) = endpoint(|_| 200);
     let slow_address = slow.address();
-    // All responses take over 3 s, even 16 at a time.
+    // The sleep is the endpoint's latency. All responses together take over 3 s, even 16 at a time.
     let delay = MockServer::start(move |client, _| {
         thread::sleep(Duration::from_millis(900));
         let server = TcpStream::connect(slow_address)?;

@@ -344,8 +344,9 @@ impl<S: StreamSession, R: AsyncRead + Unpin, W: AsyncWrite + Unpin> StreamLoop<S
     /// Brings the record's counters up to date. Any later turn may end the session's role, which bills these bytes.
     fn count_bytes(&mut self) {
         let connection = self.session.connection();
-        let (counters, read, written) =
-            (&connection.record.counters, connection.read_bytes, connection.write_queue.written());
+        let counters = &connection.record.counters;
+        let read = connection.read_bytes;
+        let written = connection.write_queue.written();
         counters.inbound_bytes.fetch_add(read - self.counted.0, Ordering::Relaxed);
         counters.outbound_bytes.fetch_add(written - self.counted.1, Ordering::Relaxed);
         self.counted = (read, written);
@@ -353,7 +354,8 @@ impl<S: StreamSession, R: AsyncRead + Unpin, W: AsyncWrite + Unpin> StreamLoop<S
 
     fn report_skips(&mut self) {
         let connection = self.session.connection();
-        let (record, services) = (connection.record.clone(), connection.services.clone());
+        let record = connection.record.clone();
+        let services = connection.services.clone();
         if let Some(reading) = self.session.reading() {
             reading.report_skips(&record, &services.capacity);
         }

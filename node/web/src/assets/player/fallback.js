@@ -80,7 +80,8 @@ export class TransportFallback {
     const better = this.choices.slice(0, acceptsAudioOnly ? Infinity : this.choices.indexOf(choice));
     // The probes are rejected when playback ends.
     const started = () => this.#findBetter(better, failures, knownVideo, playback.signal).then((isFound) => isFound && playback.abort(), () => {});
-    const outcome = await this.host.attempt(choice, playback.signal, { knownVideo, acceptsAudioOnly, takesOver, started, followsStall: this.#followsStall });
+    const options = { knownVideo, acceptsAudioOnly, takesOver, started, followsStall: this.#followsStall };
+    const outcome = await this.host.attempt(choice, playback.signal, options);
     if (outcome.hasWorked) {
       this.#followsStall = outcome.trouble.kind === 'still';
       if (outcome.trouble.kind === 'ended') this.#interrupted = choice.name;

@@ -26,7 +26,11 @@ const find = (/** @type {string} */ route) => get(route).catch((error) => {
 
 /** The paths that a permission or a link names. */
 async function grantedPaths() {
-  const [users, { authHTTPExclude, authJWTExclude, authJWTRoles }, links] = await Promise.all([allUsers(), get('v3/config/global/get'), get('v3/links/list?itemsPerPage=100000')]);
+  const [users, { authHTTPExclude, authJWTExclude, authJWTRoles }, links] = await Promise.all([
+    allUsers(),
+    get('v3/config/global/get'),
+    get('v3/links/list?itemsPerPage=100000'),
+  ]);
   /** @type {Permission[]} */
   const grants = [...[...users, ...authJWTRoles].flatMap(({ permissions }) => permissions), ...authHTTPExclude, ...authJWTExclude, ...links.items];
   return new Set(grants.map(({ path }) => path));

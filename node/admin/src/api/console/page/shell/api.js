@@ -155,5 +155,6 @@ async function request(path, options) {
   if (response.ok) return response;
   if (response.type === 'opaqueredirect') throw new ApiError(401, PROXY_REDIRECT);
   const { hint, error, code } = await response.json().catch(() => ({}));
-  throw new ApiError(response.status, hint || error || (response.status === 401 ? PROXY_REFUSAL : `the response has status ${response.status}`), code);
+  const withoutBody = response.status === 401 ? PROXY_REFUSAL : `the response has status ${response.status}`;
+  throw new ApiError(response.status, hint || error || withoutBody, code);
 }
