@@ -1,7 +1,7 @@
 //! Keeps one audio track free of holes and overlaps, for the outputs that need that. The caller decides when to fill.
 
 use super::silence::SilentFrame;
-use crate::media::{Payload, Track, TrackId, Unit};
+use crate::media::{Track, TrackId, Unit};
 
 /// The progress of an audio track with its silence. Times are in microseconds.
 #[derive(Debug)]
@@ -45,16 +45,7 @@ impl ContinuousAudio {
         let end = self.end.get_or_insert(until);
         // One tick may be lost in the conversion.
         while until.saturating_sub(*end).saturating_add(1) >= self.silence.ticks.max(2) {
-            out.push(Unit {
-                track: id,
-                pts: *end,
-                dts: *end,
-                captured: None,
-                random_access: true,
-                discardable: true,
-                marker: false,
-                payload: Payload::single(self.silence.data.clone()),
-            });
+            out.push(self.silence.unit(id, *end));
             *end = end.saturating_add(self.silence.ticks);
             self.ends_with_silence = true;
         }

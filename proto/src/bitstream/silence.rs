@@ -4,7 +4,7 @@ use bytes::Bytes;
 
 use super::aac::{self, AudioSpecificConfig};
 use super::opus;
-use crate::media::{Codec, G711Law, Payload, Track};
+use crate::media::{Codec, G711Law, Payload, Track, TrackId, Unit};
 
 /// Frames of PCM and Opus last 20 ms.
 const FRAMES_PER_SECOND: u32 = 50;
@@ -51,6 +51,12 @@ impl SilentFrame {
             _ => return None,
         };
         (ticks > 0 && !data.is_empty()).then(|| Self { data, ticks: ticks.into() })
+    }
+
+    /// Returns this frame as a unit.
+    pub fn unit(&self, track: TrackId, dts: i64) -> Unit {
+        let payload = Payload::single(self.data.clone());
+        Unit { track, pts: dts, dts, captured: None, random_access: true, discardable: true, marker: false, payload }
     }
 
     /// The duration in ticks of another frame of the same track.

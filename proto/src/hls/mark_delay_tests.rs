@@ -10,6 +10,11 @@ use crate::media::{TrackId, Unit};
 
 /// The bodies of all parts, for a node that reads from the entry at `from`.
 fn parts(bursts: [usize; 2], spreads_audio: bool, from: usize) -> Vec<Option<Bytes>> {
+    parts_until(None, bursts, spreads_audio, from)
+}
+
+/// The same if another publisher follows in the epoch `next`. The last bursts never arrive.
+fn parts_until(next: Option<Epoch>, bursts: [usize; 2], spreads_audio: bool, from: usize) -> Vec<Option<Bytes>> {
     let mut entries = Vec::new();
     let mut waiting = [Vec::new(), Vec::new()];
     let original = log(9, 1_000, 1);
@@ -35,6 +40,13 @@ fn parts(bursts: [usize; 2], spreads_audio: bool, from: usize) -> Vec<Option<Byt
         let input = SegmenterInput { epoch: Epoch(1), unit, dts_micros: *dts_micros, marks: *marks, tracks: &tracks };
         segmenter.push(&input, &mut events);
     }
+    if let Some(epoch) = next {
+        let unit = &tests::unit(1, 10 * 48_000, true, &[0]);
+        segmenter.set_publication(epoch, 1);
+        segmenter
+            .push(&SegmenterInput { epoch, unit, dts_micros: 10_000_000, marks: None, tracks: &tracks }, &mut events);
+        segmenter.finish(&mut events);
+    }
     let bodies = |event| if let SegmenterEvent::Part { bodies, .. } = event { bodies } else { Vec::new() };
     events.into_iter().flat_map(bodies).collect()
 }
@@ -49,6 +61,20 @@ fn no_language_has_an_empty_part() {
             assert!(late.len() >= 30 && whole.ends_with(&late), "{bursts:?} from {from}");
         }
     }
+}
+
+#[test]
+fn silence_replaces_the_audio_that_a_publisher_owes() {
+    for bursts in [[1, 35], [17, 11], [100, 23]] {
+        let whole = parts_until(Some(Epoch(1)), bursts, true, 0);
+        assert!(whole.iter().all(Option::is_some), "{bursts:?}");
+        assert!(whole.ends_with(&parts_until(Some(Epoch(1)), bursts, true, 200)), "{bursts:?}");
+    }
+}
+
+#[test]
+fn audio_that_another_node_may_have_is_not_replaced() {
+    assert!(parts_until(Some(Epoch(2)), [100, 23], true, 0).contains(&None));
 }
 
 #[test]

@@ -9,6 +9,7 @@ use super::mark_delay::{DelayedUnit, MarkDelay};
 use super::rendition::{Rendition, Variant};
 use super::track_change::{LastTimes, TrackChange};
 use super::webvtt::CaptionCues;
+use crate::bitstream::silence::SilentFrame;
 use crate::bitstream::{Captions, h265};
 use crate::id::Epoch;
 use crate::limits::HLS_PARTS_MAX;
@@ -93,6 +94,8 @@ pub struct Segmenter {
     startup_skips: u32,
     /// The owner's sequence number for the current publisher.
     publication: u32,
+    /// The epoch in which that number holds.
+    publication_epoch: Epoch,
     /// This node lacks the payload of the current unit.
     is_omitted: bool,
     /// The latest initialisation segments and the tracks they were built from.
@@ -142,6 +145,9 @@ struct OpenSegment {
 /// How many segments may be skipped at startup while waiting for a track's codec parameters.
 const STARTUP_SKIPS_MAX: u32 = 2;
 
+/// The most frames of silence in one part, which is about ten seconds.
+const SILENT_FRAMES_MAX: i64 = 500;
+
 impl Segmenter {
     /// Creates a segmenter that abandons segments larger than `segment_bytes_max`.
     pub fn new(variant: Variant, renditions: Vec<Rendition>, segment_bytes_max: usize) -> Self {
@@ -153,6 +159,7 @@ impl Segmenter {
             open: None,
             startup_skips: 0,
             publication: 0,
+            publication_epoch: Epoch(0),
             is_omitted: false,
             inits: None,
             message_streams: ts::MessageStreams::default(),
@@ -171,7 +178,8 @@ impl Segmenter {
     }
 
     /// Sets the owner's sequence number for the publisher of the following units.
-    pub const fn set_publication(&mut self, publication: u32) {
+    pub const fn set_publication(&mut self, epoch: Epoch, publication: u32) {
+        self.publication_epoch = epoch;
         self.publication = publication;
     }
 
@@ -415,10 +423,17 @@ impl Segmenter {
     /// Ends the open part. `next` is the following unit, if the stream continues without a break.
     fn end_part(&mut self, next: Option<&SegmenterInput<'_>>, out: &mut Vec<SegmenterEvent>) {
         let Some(open) = self.open.as_mut().filter(|open| !open.broken) else { return };
-        let units = &open.units[open.part_from..];
-        let end_micros =
-            next.map_or_else(|| end_of(&open.tracks, units, open.part_start_micros), |next| next.dts_micros);
+        let last_micros = || end_of(&open.tracks, &open.units[open.part_from..], open.part_start_micros);
+        let end_micros = next.map_or_else(last_micros, |next| next.dts_micros);
         let duration_micros = (end_micros - open.part_start_micros).max(0);
+        // The audio that a replaced publisher owes never comes, and hls.js may stall for good at a gap. After a change of
+        // the epoch, another node may have received it.
+        if open.epoch == self.publication_epoch && open.publication != self.publication {
+            for playlist in self.renditions.iter().filter(|rendition| rendition.is_audio()) {
+                open.fill_if_empty(*playlist, self.variant, end_micros);
+            }
+        }
+        let units = &open.units[open.part_from..];
         let bodies = match self.variant {
             Variant::Mpegts => Vec::new(),
             _ => {
@@ -481,6 +496,25 @@ impl OpenSegment {
             Some(assembler) => assembler.push(&unit, |unit| self.units.push(unit)),
             None => self.units.push(unit),
         }
+    }
+
+    /// Gives the open part silence until `end_micros`, if it has nothing for an audio playlist.
+    fn fill_if_empty(&mut self, playlist: Rendition, variant: Variant, end_micros: i64) -> Option<()> {
+        let (id, track) = playlist.tracks(variant, &self.tracks).into_iter().next()?;
+        if self.units[self.part_from..].iter().any(|unit| unit.track == id) {
+            return None;
+        }
+        let silence = SilentFrame::of(track)?;
+        let last_dts = &mut self.last_dts[usize::from(id.0)];
+        let start = track.clock_rate.from_micros(self.part_start_micros);
+        let start = last_dts.map_or(start, |last| last.saturating_add(silence.ticks));
+        let frames = track.clock_rate.from_micros(end_micros).saturating_sub(start) / silence.ticks;
+        for frame in 0..frames.clamp(1, SILENT_FRAMES_MAX) {
+            let dts = start.saturating_add(frame * silence.ticks);
+            self.units.push(silence.unit(id, dts));
+            *last_dts = Some(dts);
+        }
+        Some(())
     }
 
     /// Drops audio that resumed before the video at `resumes_micros`; it would stretch the last part over the pause.

@@ -301,7 +301,7 @@ fn new_publisher_audio_skips_old_segment() {
         }
         if has_successor {
             let unit = &tests::unit(1, 6 * 48_000, true, &[0]);
-            segmenter.set_publication(1);
+            segmenter.set_publication(epoch, 1);
             segmenter.push(&SegmenterInput { epoch, unit, dts_micros: 6_000_000, marks: None, tracks }, &mut cuts);
         }
         segmenter.finish(&mut cuts);

@@ -256,7 +256,7 @@ pub(super) fn input_of<'a>(
     if entry.missed {
         segmenter.missed(entry.position.epoch, cuts);
     }
-    segmenter.set_publication(entry.publication);
+    segmenter.set_publication(entry.position.epoch, entry.publication);
     segmenter.set_omitted(entry.is_omitted());
     SegmenterInput {
         epoch: entry.position.epoch,

@@ -182,15 +182,6 @@ fn long_browser_players_on_another_node_wait_for_the_next_show() {
     browser.open_players();
     wait_plays(160.0);
     show.signal(Signal::Interrupt);
-    cluster.wait("the filler", |cluster| cluster.nodes[0].ask("/v3/paths/get/stage")["online"] == false);
-    // Players may stall at the gap with which a show's audio playlists end, so these start after it.
-    wait::until("the gap to leave the playlist", 60, || {
-        let index = http::fetch(hls, "GET", "/stage/index.m3u8?cookieCheck=1", "", 20).ok()?.text();
-        let audio = index.split('"').find(|piece| piece.starts_with("shared1_"))?;
-        let playlist = http::fetch(hls, "GET", &format!("/stage/{audio}"), "", 20).ok()?.text();
-        (index.contains("640x360") && !playlist.contains("GAP") && !playlist.contains("DISCONTINUITY\n")).then_some(())
-    });
-    browser.open_players();
     wait_plays(640.0);
     let _show = publish(&two_languages(), srt, "stage", "0");
     wait_plays(160.0);
