@@ -5,7 +5,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::SystemTime;
 
-use axum::http::header::{HeaderName, HeaderValue, VARY};
+use axum::http::header::{ACCESS_CONTROL_EXPOSE_HEADERS, HeaderName, HeaderValue, VARY};
 use axum::http::{Method, Request};
 use weft_cluster::trace::ViewerStep;
 use weft_media::egress::reader_start::ClientLibrary;
@@ -66,12 +66,13 @@ pub(super) fn answer<B>(
             _ => HttpError::Method.into(),
         };
         head.login_prompt.apply(&mut response);
-        http::finish(
-            response.headers_mut(),
-            &local_server.server.settings.load().rules.allow_origins,
-            head.origin.as_ref(),
-        );
+        let settings = local_server.server.settings.load();
+        let is_allowed = http::finish(response.headers_mut(), &settings.rules.allow_origins, head.origin.as_ref());
         if head.path.ends_with(".m3u8") {
+            if is_allowed {
+                // An error exposes other headers.
+                response.headers_mut().entry(ACCESS_CONTROL_EXPOSE_HEADERS).or_insert(PLAYER_HEADERS);
+            }
             // One line for both, because nginx 1.22 obeys only the last.
             let vary =
                 if response.headers().contains_key(VARY) { "Origin, Accept-Encoding" } else { "Accept-Encoding" };
@@ -147,6 +148,11 @@ impl RequestHead {
                 let mut response = Box::pin(self.multivariant(local_server, path.clone())).await;
                 if let Err(HttpError::NotFound(..)) = response {
                     response = Box::pin(self.redirect_to_rendition(server, &path)).await.map_or(response, Ok);
+                }
+                if let Ok(response) = &mut response
+                    && server.services.config.load().has_filler(&path)
+                {
+                    http::mark_filler(response.headers_mut());
                 }
                 response.or_else(|failure| self.fall_back(server, &path, failure))
             }
@@ -340,6 +346,9 @@ fn ends_with_segment(playlist: &PlaylistTemplate, segment: Option<u64>) -> bool 
     let whole = BlockingReload { segment, part: None, skip: false };
     playlist.satisfies(whole) && !playlist.satisfies(BlockingReload { part: Some(u32::MAX), ..whole })
 }
+
+/// The headers of playlists that Weft's player reads, also in a page of another origin.
+const PLAYER_HEADERS: HeaderValue = HeaderValue::from_static("Weft-Filler, Weft-Publisher, Weft-Renditions");
 
 /// Response header that marks a playlist whose publisher has left.
 const PUBLISHER: HeaderName = HeaderName::from_static("weft-publisher");

@@ -54,8 +54,8 @@ impl WebRoute {
     /// Returns `None` if the request is for the port's own protocol.
     pub fn of(method: &Method, uri: &Uri) -> Option<Self> {
         let path = uri.path();
-        // `GET` may be for the page of a path with such a name.
-        let is_peer_connection = !matches!(*method, Method::GET | Method::HEAD)
+        // `GET` may be for the page of a path with such a name, unless it asks a session for its languages.
+        let is_peer_connection = (!matches!(*method, Method::GET | Method::HEAD) || uri.query() == Some("languages"))
             && (path.rsplit('/').take(2).any(|name| name == "whep") || path.contains("/.talk/whip"));
         match Self::of_media(path) {
             Some(route) => Some(route),
@@ -189,6 +189,7 @@ mod tests {
             ("POST /whep/data.json", Some(Data("whep".into()))),
             ("POST /cam/whep", Some(PeerConnection)),
             ("DELETE /cam/.talk/whip/1", Some(PeerConnection)),
+            ("GET /cam/whep/1?languages", Some(PeerConnection)),
             ("GET /weft-player.js", Some(Script)),
             ("POST /cam/whip", None),
             ("GET /cam/whep", None),

@@ -232,6 +232,9 @@ pub(super) async fn read(
     let subscription = request.viewer.list(subscription, &target);
     let tracks = subscription.tracks().clone();
     let languages = offered_languages(&subscription);
+    if audio_tracks(&tracks).next().is_some() {
+        record.details.audio_path.get_or_init(|| subscription.handle().stream().path().clone());
+    }
     let left_out = labels(agreed.left_out.iter().filter_map(|id| tracks.get(*id)));
     if !left_out.is_empty() {
         let hint = hint_if_without_video(&tracks, |id, _| !agreed.left_out.contains(&id));

@@ -7,6 +7,7 @@ use std::sync::{Arc, OnceLock};
 use parking_lot::Mutex;
 use tokio::sync::mpsc::UnboundedSender;
 use uuid::Uuid;
+use weft_proto::id::PathName;
 use weft_proto::webrtc::screen::ScreenSize;
 use weft_serve::session::registry::{Registration, SessionKind, SessionRecord, SessionTable};
 
@@ -26,6 +27,8 @@ pub(super) struct Details {
     pub(super) selected_pair: Mutex<Option<(String, String)>>,
     /// The size at which the reader shows the video, if it has said so.
     pub(super) screen: Mutex<Option<ScreenSize>>,
+    /// The path whose audio the reader gets, if it gets any.
+    pub(super) audio_path: OnceLock<PathName>,
     /// The DTLS handshake is done.
     pub(super) established: Arc<AtomicBool>,
     /// The current ICE session.
@@ -43,6 +46,7 @@ impl Details {
             secret,
             selected_pair: Mutex::default(),
             screen: Mutex::default(),
+            audio_path: OnceLock::new(),
             established: Arc::default(),
             ice: Mutex::new(ice),
             permits: Mutex::new(permits),

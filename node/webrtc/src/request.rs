@@ -199,7 +199,8 @@ impl RequestHead {
                 }
                 // Without content, and no error (RFC 9725 section 4.1).
                 Method::GET | Method::HEAD => {
-                    SessionUrl::new(secret, role).perform(&local_server.server, SessionAction::Get).await
+                    let action = if self.query == "languages" { SessionAction::Languages } else { SessionAction::Get };
+                    SessionUrl::new(secret, role).perform(&local_server.server, action).await
                 }
                 _ => Err(HttpError::Method),
             },
@@ -303,6 +304,9 @@ impl RequestHead {
         }
         http::add_left_out(headers, &left_out);
         add_languages(headers, &languages);
+        if record.details.audio_path.get().is_some() && server.services.config.load().has_filler(&path) {
+            http::mark_filler(headers);
+        }
         link_ice_servers(headers, &server.settings.load().ice_servers);
         if let Some(elsewhere) = self.elsewhere(&server.services.fabric) {
             link_alternate(headers, &elsewhere);

@@ -199,7 +199,8 @@ pub(super) fn add_languages(headers: &mut HeaderMap, languages: &[String]) {
 pub(super) fn finish(headers: &mut HeaderMap, allowed: &[String], origin: Option<&HeaderValue>) {
     if http::finish(headers, allowed, origin) {
         let exposed = HeaderValue::from_static(
-            "Accept-Patch, ETag, ID, Link, Location, Retry-After, Weft-Date, Weft-Error, Weft-Languages, Weft-Left-Out",
+            "Accept-Patch, ETag, ID, Link, Location, Retry-After, Weft-Date, Weft-Error, Weft-Filler, Weft-Languages, \
+             Weft-Left-Out",
         );
         headers.insert(ACCESS_CONTROL_EXPOSE_HEADERS, exposed);
     }

@@ -22,10 +22,11 @@ use weft_proto::webrtc::screen::ScreenSize;
 use weft_serve::http::{Body, ErrorCode};
 use weft_serve::session::permit::Role;
 use weft_serve::session::registry::{SessionRecord, StopReason};
+use weft_serve::view::published_languages;
 
 use super::ice_session::{IceUpdate, entity_tag};
 use super::registry::Details;
-use super::respond::{HttpError, HttpResponse, nothing, ok};
+use super::respond::{HttpError, HttpResponse, add_languages, nothing, ok};
 use super::server::WebrtcServer;
 use super::session::IceRestart;
 use crate::limits::WEBRTC_FORWARDS_MAX;
@@ -55,6 +56,8 @@ pub(super) struct SessionUrl {
 #[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
 pub(super) enum SessionAction {
     Get,
+    /// Asks for the audio languages that the stream has now.
+    Languages,
     /// Trickled candidates or an ICE restart. The fragment is in base64, because JSON escapes could sextuple its size.
     Patch {
         if_match: Option<String>,
@@ -78,6 +81,7 @@ impl PeerQuery for WebrtcSession {
 #[serde(rename_all = "camelCase")]
 enum SessionOutcome {
     Done,
+    Languages(Vec<String>),
     Deleted,
     Restarted { fragment: String, tag: String },
     NotFound,
@@ -133,6 +137,11 @@ impl SessionUrl {
         };
         match outcome {
             SessionOutcome::Done => Ok(nothing()),
+            SessionOutcome::Languages(languages) => {
+                let mut response = nothing();
+                add_languages(response.headers_mut(), &languages);
+                Ok(response)
+            }
             SessionOutcome::Deleted => Ok(ok("text/plain; charset=utf-8", Body::default())),
             SessionOutcome::Restarted { fragment, tag } => {
                 let mut response = ok(FRAGMENT, Body::from(fragment));
@@ -170,6 +179,10 @@ impl SessionUrl {
         let Some(record) = self.find(server) else { return SessionOutcome::NotFound };
         match action {
             SessionAction::Get => SessionOutcome::Done,
+            SessionAction::Languages => {
+                let stream = record.details.audio_path.get().and_then(|path| server.services.fabric.stream(path));
+                SessionOutcome::Languages(stream.map_or_default(|stream| published_languages(&stream)))
+            }
             SessionAction::Patch { if_match, fragment } => patch(server, &record, if_match.as_deref(), &fragment).await,
             SessionAction::Delete => {
                 record.stop(StopReason::Deleted);

@@ -28,7 +28,7 @@ pub(super) struct OtherTracks {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     left_out: Vec<String>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    languages: Vec<String>,
+    pub(super) languages: Vec<String>,
 }
 
 impl OtherTracks {

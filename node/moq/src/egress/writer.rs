@@ -6,6 +6,7 @@ use weft_cluster::stream::Delivery;
 use weft_proto::media::{Codec, Kind, Track, TrackId, TrackTags, Tracks, Unit};
 use weft_proto::mp4::{self, FrameSpan, FrameTiming, HEAD_START_MICROS, TrackRun};
 use weft_serve::data::FrameDates;
+use weft_serve::view::offered_languages;
 
 use super::catalog::{Catalogs, OtherTracks};
 use crate::cache::CACHE_DURATION;
@@ -105,8 +106,13 @@ impl BroadcastWriter {
 
     fn index_of(&mut self, subscription: &Subscription, Delivery { entry, .. }: &Delivery) -> Option<usize> {
         self.current.take_if(|(known, _)| !known.is_same_list(&entry.tracks));
-        let (_, map) =
-            self.current.get_or_insert_with(|| (entry.tracks.clone(), subscription.map_tracks(&entry.tracks)));
+        let (_, map) = self.current.get_or_insert_with(|| {
+            // A show that follows a filler may have further languages.
+            let languages = offered_languages(subscription);
+            self.is_described &= self.others.languages == languages;
+            self.others.languages = languages;
+            (entry.tracks.clone(), subscription.map_tracks(&entry.tracks))
+        });
         let joined = (*map.get(usize::from(entry.unit.track.0))?)?;
         self.media.iter().position(|media| media.joined == joined)
     }

@@ -86,6 +86,11 @@ pub fn finish(headers: &mut HeaderMap, allowed: &[String], origin: Option<&Heade
     true
 }
 
+/// Tells Weft's player that a show may follow, with languages that the present stream lacks.
+pub fn mark_filler(headers: &mut HeaderMap) {
+    headers.insert("weft-filler", HeaderValue::from_static("yes"));
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -1,6 +1,7 @@
 //! Decides which audio a reader gets: which language, and the original, a conversion, or none.
 
 use weft_cluster::Subscription;
+use weft_cluster::stream::Stream;
 use weft_config::audio::AudioChoice;
 use weft_media::convert::audio_tracks;
 use weft_media::rendition::{tracks_in_language, tracks_without_audio};
@@ -71,10 +72,12 @@ impl Services {
 /// The languages among which a reader could choose, in the order of their tracks. Empty unless there are several.
 pub fn offered_languages(subscription: &Subscription) -> Vec<String> {
     let has_audio = audio_tracks(subscription.tracks()).next().is_some();
-    match subscription.handle().stream().tracks() {
-        Some(published) if has_audio => languages_of(&published),
-        _ => Vec::new(),
-    }
+    if has_audio { published_languages(subscription.handle().stream()) } else { Vec::new() }
+}
+
+/// The same for any reader who gets the audio of this stream.
+pub fn published_languages(stream: &Stream) -> Vec<String> {
+    stream.tracks().map_or_default(|tracks| languages_of(&tracks))
 }
 
 fn languages_of(tracks: &Tracks) -> Vec<String> {

@@ -15,7 +15,7 @@ mod replay;
 mod tests;
 mod viewer;
 
-pub use self::audio::offered_languages;
+pub use self::audio::{offered_languages, published_languages};
 pub use self::catalog::{Catalog, ReadTarget, RenditionState, VideoCost};
 pub use self::codecs::{NamedCodecs, codec_name};
 pub use self::hint::{TRANSCODE_HINT, hint_if_without_video, with_transcode_hint};

@@ -118,7 +118,9 @@ async fn open(
         if !matches!(format, StreamFormat::Media(_)) {
             record.set_untimed();
         }
-        spawn_local(StreamReader::new(port.clone(), record, subscription, format, writer).run(sender));
+        spawn_local(
+            StreamReader::new(port.clone(), record, subscription, format, writer, languages.clone()).run(sender),
+        );
     }
     Ok(OpenStream { batches, left_out, languages })
 }

@@ -15,6 +15,7 @@ use weft_proto::media::{TrackId, Tracks};
 use weft_serve::session::reading::Reading;
 use weft_serve::session::registry::{Registration, SessionCounters};
 use weft_serve::session::{HttpStreamDetails, SessionEnd};
+use weft_serve::view::offered_languages;
 
 use super::format::{StreamFormat, StreamWriter};
 use crate::port::WebPort;
@@ -27,6 +28,8 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 pub(super) struct MuxedBatch {
     /// The type with its codecs, if the pieces begin a new description of MP4.
     pub(super) media_type: Option<String>,
+    /// The audio languages among which the client can choose, if they have changed.
+    pub(super) languages: Option<Vec<String>>,
     pub(super) pieces: Vec<Bytes>,
 }
 
@@ -47,6 +50,9 @@ pub(super) struct StreamReader {
     writer: Box<dyn StreamWriter>,
     /// The current tracks, and the joined track that each continues.
     current: Option<(Tracks, Vec<Option<TrackId>>)>,
+    /// The languages that the client has been told, and those of the current tracks.
+    told_languages: Vec<String>,
+    languages: Vec<String>,
 }
 
 impl MuxedBatch {
@@ -62,10 +68,12 @@ impl StreamReader {
         subscription: Subscription,
         format: StreamFormat,
         writer: Box<dyn StreamWriter>,
+        languages: Vec<String>,
     ) -> Self {
         let path = subscription.stream().path();
         info!(%path, session = %record.id, peer = %record.peer, protocol = record.kind.protocol, format = format.name(), user = record.user(), "reader joined");
-        Self { reading: Reading::new(subscription, &port.worker), port, record, format, writer, current: None }
+        let reading = Reading::new(subscription, &port.worker);
+        Self { reading, port, record, format, writer, current: None, told_languages: languages.clone(), languages }
     }
 
     /// Runs until the client, the stream or the permit ends.
@@ -114,6 +122,7 @@ impl StreamReader {
             let (_, map) = self.current.get_or_insert_with(|| {
                 let map = subscription.map_tracks(tracks);
                 self.writer.note_tracks(tracks, &map);
+                self.languages = offered_languages(subscription);
                 (tracks.clone(), map)
             });
             if let Some(Some(joined)) = map.get(usize::from(delivery.entry.unit.track.0)) {
@@ -126,6 +135,10 @@ impl StreamReader {
             if let Some((at, rate)) = self.reading.resume_at.as_mut().zip(self.format.burst_rate()) {
                 let now = self.port.services.fabric.clock().now();
                 *at = now.after(Duration::from_secs_f64(bytes as f64 / f64::from(rate))).max(*at);
+            }
+            if self.languages != self.told_languages {
+                self.told_languages.clone_from(&self.languages);
+                batch.languages = Some(self.languages.clone());
             }
             self.reading.subscription.count_sent(bytes);
             SessionCounters::add(&self.record.counters.outbound_bytes, bytes);

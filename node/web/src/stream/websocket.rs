@@ -119,7 +119,7 @@ async fn begin(
                 }
                 send_text(&mut socket, &result).await?;
             }
-            serve(socket, batches).await
+            serve(socket, batches, has_subprotocol).await
         }
         Err(WebError { status, code, message, left_out, .. }) => {
             let mut error = json!({"type": "error", "status": status.as_u16(), "code": code, "value": message});
@@ -130,7 +130,9 @@ async fn begin(
             send_text(&mut socket, &error).await?;
             // Firefox drops a message if the connection closes right after it, so the client gets time to close first.
             let (_sender, no_batches) = mpsc::channel(1);
-            if let Ok(closed) = tokio::time::timeout(REFUSAL_LINGER, serve(&mut socket, no_batches)).await {
+            if let Ok(closed) =
+                tokio::time::timeout(REFUSAL_LINGER, serve(&mut socket, no_batches, has_subprotocol)).await
+            {
                 return closed;
             }
             close(&mut socket).await
@@ -141,6 +143,7 @@ async fn begin(
 async fn serve(
     mut socket: impl AsyncRead + AsyncWrite + Unpin,
     mut batches: mpsc::Receiver<MuxedBatch>,
+    has_subprotocol: bool,
 ) -> io::Result<()> {
     let mut decoder = WebSocketDecoder::for_server();
     let mut input = BytesMut::new();
@@ -148,7 +151,7 @@ async fn serve(
     loop {
         tokio::select! {
             batch = batches.recv() => match batch {
-                Some(batch) => send_batch(&mut socket, &batch).await?,
+                Some(batch) => send_batch(&mut socket, &batch, has_subprotocol).await?,
                 None => break,
             },
             count = socket.read(&mut chunk) => match count? {
@@ -176,7 +179,14 @@ async fn send_text(socket: &mut (impl AsyncWrite + Unpin), message: &Value) -> i
     send(socket, &[&frame_header(FrameKind::Text, text.len()), text.as_bytes()]).await
 }
 
-async fn send_batch(socket: &mut (impl AsyncWrite + Unpin), batch: &MuxedBatch) -> io::Result<()> {
+async fn send_batch(
+    socket: &mut (impl AsyncWrite + Unpin),
+    batch: &MuxedBatch,
+    has_subprotocol: bool,
+) -> io::Result<()> {
+    if has_subprotocol && let Some(languages) = &batch.languages {
+        send_text(socket, &json!({"type": "languages", "value": languages})).await?;
+    }
     if let Some(media_type) = &batch.media_type {
         send_text(socket, &json!({"type": "mse", "value": media_type})).await?;
     }

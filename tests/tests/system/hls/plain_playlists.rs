@@ -108,6 +108,8 @@ fn show_ends_on_all_nodes_after_one_hold() {
 
     let on_owner = wait::until("the end on the owner", 30, || reload().into_iter().take(1).find(has_ended));
     let since = Instant::now();
+    let exposed = on_owner.header("access-control-expose-headers").unwrap_or_default();
+    assert!(exposed.contains("Weft-Publisher"), "a player in another origin's page cannot see the end: {exposed}");
     let last = Playlist::parse(&on_owner.text()).segments.pop().expect("a segment");
     assert_eq!(request(1, &last.uri).status, 200, "the other node serves the last segment");
     let on_other = wait::until("the end on the other node", 30, || reload().into_iter().skip(1).find(has_ended));

@@ -14,6 +14,8 @@ use weft_tests::server::Server;
 use weft_tests::sys::Signal;
 use weft_tests::{decoded, http, ports, tools, wait};
 
+use crate::moq::MoqPorts;
+
 const AAC: &str = "{codec: MPEG4Audio, sampleRate: 48000, channelCount: 2}";
 
 fn filler() -> String {
@@ -37,18 +39,15 @@ fn two_languages() -> PathBuf {
     )
 }
 
+fn show_arguments(file: &Path, srt_port: u16, path: &str, streams: &str) -> Vec<String> {
+    let target = format!("srt://127.0.0.1:{srt_port}?streamid=publish:{path}");
+    let input = ["-nostdin", "-v", "warning", "-re", "-i", file.to_str().unwrap()];
+    input.into_iter().chain(["-map", streams, "-c", "copy", "-f", "mpegts", &target]).map(str::to_owned).collect()
+}
+
 fn publish(file: &Path, srt_port: u16, path: &str, streams: &str) -> Process {
     let mut ffmpeg = Command::new(tools::ffmpeg());
-    ffmpeg.args(["-nostdin", "-v", "warning", "-re", "-i"]).arg(file);
-    ffmpeg.args([
-        "-map",
-        streams,
-        "-c",
-        "copy",
-        "-f",
-        "mpegts",
-        &format!("srt://127.0.0.1:{srt_port}?streamid=publish:{path}"),
-    ]);
+    ffmpeg.args(show_arguments(file, srt_port, path, streams));
     Process::start("ffmpeg publishing a show", ffmpeg)
 }
 
@@ -153,14 +152,20 @@ fn mp4_changes_to_the_show_with_one_initialisation_segment() {
     assert_eq!(count(&received, b"moov"), 2);
 }
 
-#[test]
-fn long_browser_players_on_another_node_wait_for_the_next_show() {
-    let _limit = Deadline::seconds(240);
+/// Returns a cluster with the path `stage`, and the first node's port for SRT.
+fn two_nodes() -> (Cluster, u16) {
     let srt = ports::udp();
     let [a, b] = ["a", "b"].map(|name| Setup::new(name).with_all_protocols().with_path("stage", &filler()));
     let a = a.with_variable("WEFT_SRT", "yes").with_variable("WEFT_SRTADDRESS", &format!("127.0.0.1:{srt}"));
-    let cluster = Cluster::with(&[a, b]);
+    let cluster = Cluster::with(&[a, MoqPorts::free().enable(b)]);
     cluster.wait_readable("stage");
+    (cluster, srt)
+}
+
+#[test]
+fn long_browser_players_on_another_node_wait_for_the_next_show() {
+    let _limit = Deadline::seconds(240);
+    let (cluster, srt) = two_nodes();
     let hls = cluster.nodes[1].hls_address();
     let url = format!("http://{hls}/stage/index.m3u8");
     let mut early = decoded::start(&url);
@@ -186,6 +191,16 @@ fn long_browser_players_on_another_node_wait_for_the_next_show() {
     let _show = publish(&two_languages(), srt, "stage", "0");
     wait_plays(160.0);
     wait_hears(&mut listen(&url, "0:a:1"), true);
+}
+
+#[test]
+fn long_browser_offers_the_languages_of_the_first_show() {
+    let _limit = Deadline::seconds(180);
+    let (cluster, srt) = two_nodes();
+    let mut command = script("filler-languages.mjs");
+    command.arg(format!("http://{}", cluster.nodes[1].hls_address())).arg(tools::target().join("screenshots"));
+    command.arg(tools::ffmpeg()).args(show_arguments(&two_languages(), srt, "stage", "0"));
+    finish_script(command, 160);
 }
 
 #[test]

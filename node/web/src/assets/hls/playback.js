@@ -4,6 +4,7 @@
 /** @import { LiveHost } from '../player/live.js' */
 /** @import { HlsSession } from './session.js' */
 import { isVideo, kindsOf } from '../common/codecs.js';
+import { awaitLanguages, findLanguage } from '../common/languages.js';
 import { Trouble } from '../common/trouble.js';
 import { delay, every } from '../common/waiting.js';
 import { Feeder, bufferedRanges, canFeed, openSource } from '../player/mse.js';
@@ -61,7 +62,20 @@ export class HlsPlayback {
     const all = [...list.variants.flatMap(({ codecs }) => codecs), ...track.leftOut.map(({ codec }) => codec)];
     reportCodecs(this.host, all, this.tracks.flatMap(({ codecs }) => codecs));
     this.host.report({ session: this, menu: quality.menu, languages, date: (time) => this.dates.at(time) });
-    await Promise.race([this.play(), ...(list.renditions ? [this.followRenditions(list, quality, track)] : [])]);
+    const tasks = [this.play()];
+    if (list.renditions) tasks.push(this.followRenditions(list, quality, track));
+    if (list.hasFiller && !languages.length && !all.every(isVideo)) tasks.push(this.followLanguages());
+    await Promise.all(tasks);
+  }
+
+  /** Offers the languages of a show that follows a filler. Restarts playback if a further one is wanted. */
+  async followLanguages() {
+    const { host, session, signal } = this;
+    const ask = async () => choose(await session.load(signal), canFeed, '').languages;
+    const languages = await awaitLanguages(ask, signal);
+    host.report({ languages });
+    const wanted = findLanguage(languages, host.language);
+    if (wanted && wanted !== languages[0]) throw new Trouble('');
   }
 
   /**

@@ -42,7 +42,8 @@ export class HlsSession {
     this.#token.text = list.variants[0]?.url.searchParams.get('session') || '';
     this.#isOpen = true;
     const isFallback = new URL(response.url).searchParams.has('rendition') && !this.base.searchParams.has('rendition');
-    return { ...list, isFallback, renditions: isFallback ? 'some' : response.headers.get('weft-renditions') };
+    const renditions = isFallback ? 'some' : response.headers.get('weft-renditions');
+    return { ...list, isFallback, renditions, hasFiller: response.headers.has('weft-filler') };
   }
 
   end() {

@@ -53,7 +53,8 @@ function readSocket({ signal, headers, leaveOut, report }, url, receive) {
         if (type === 'leftOut') {
           report({ languages });
           leaveOut(value);
-        } else if (type === 'mse' || type === 'media') receive(value);
+        } else if (type === 'languages') report({ languages: value });
+        else if (type === 'mse' || type === 'media') receive(value);
       } catch (error) {
         fail(error);
       }

@@ -2,6 +2,7 @@
 // One WHIP (RFC 9725) or WHEP session, from the offer to its end. It ends with a Trouble, which says whether to try another node.
 
 /** @import { Roles, State } from './session.js' */
+import { awaitLanguages } from '../common/languages.js';
 import { Trouble, readError } from '../common/trouble.js';
 import { delay, unlessAborted } from '../common/waiting.js';
 
@@ -45,6 +46,9 @@ export function links(header) {
 const iceServers = (header) => links(header).filter(({ rel }) => rel === 'ice-server').map(({ target, username, credential }) => (
   username === undefined ? { urls: target } : { urls: target, username, credential }
 ));
+
+/** @type {(response: Response, header: string) => string[]} */
+const listIn = (response, header) => (response.headers.get(header) || '').split(', ').filter(Boolean);
 
 /**
  * Sends a request to a node. Throws a Trouble if there is no response in time.
@@ -100,6 +104,7 @@ export class Connection {
   leftOut = [];
   /** The audio languages, if the stream has several. @type {string[]} */
   languages = [];
+  hasFiller = false;
   /** The ICE credentials that start each trickle request. */
   fragment = '';
   /** The attribute that has told the node the size of the video on the screen. */
@@ -200,11 +205,21 @@ export class Connection {
     if (response.status !== 201) throw await this.refused(response);
     this.location = sessionAddress(response, this.roles.kind);
     this.etag = response.headers.get('ETag') || '*';
-    this.leftOut = (response.headers.get('Weft-Left-Out') || '').split(', ').filter(Boolean);
-    this.languages = (response.headers.get('Weft-Languages') || '').split(', ').filter(Boolean);
+    this.leftOut = listIn(response, 'Weft-Left-Out');
+    this.languages = listIn(response, 'Weft-Languages');
+    this.hasFiller = response.headers.has('Weft-Filler');
     // The connection was closed while the request was in flight, so delete the new session.
     if (this.isOver) this.leave({});
     return response;
+  }
+
+  /** Reports the languages now, and those of a show that follows a filler. */
+  followLanguages(/** @type {(languages: string[]) => void} */ report) {
+    report(this.languages);
+    if (this.languages.length || !this.hasFiller || !this.location) return;
+    const url = new URL('?languages', this.location);
+    const askNode = async () => listIn(await this.ask(url, OFFER_TIMEOUT, {}), 'Weft-Languages');
+    awaitLanguages(askNode, this.#end.signal).then(report, () => {});
   }
 
   #currentSize() {

@@ -160,7 +160,7 @@ export class WeftSession {
       wasMade = true;
       this.#wasMade = true;
       say('connected', null);
-      if (!isOver()) this.#options.onLanguages?.(connection.languages);
+      if (!isOver() && this.#options.onLanguages) connection.followLanguages(this.#options.onLanguages);
       if (!isOver() && this.#options.onLeftOut) this.#options.onLeftOut(connection.leftOut);
       return await connection.watch(patience, say);
     } catch (error) {
