@@ -4,7 +4,7 @@ use std::convert::Infallible;
 use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use futures_util::FutureExt as _;
 use futures_util::future::LocalBoxFuture;
@@ -32,9 +32,6 @@ use crate::server::MoqServer;
 
 /// That of HTTPS, for both transports (draft-ietf-moq-transport, section 3.1).
 const DEFAULT_PORT: u16 = 443;
-
-/// How often a forward's traffic is counted.
-const COUNT_INTERVAL: Duration = Duration::from_millis(500);
 
 /// A session with another server.
 struct Upstream {
@@ -121,19 +118,16 @@ impl MoqServer {
 
         let mut reading = Reading::new(subscription, &forward.worker);
         let counters = SessionCounters::default();
-        let mut counts = tokio::time::interval(COUNT_INTERVAL);
         loop {
             tokio::select! {
                 biased;
                 end = upstream.closed() => return Err(end),
-                _ = counts.tick() => {
-                    let bytes = quic::count_traffic(&upstream.transport, &counters);
-                    forward.count_sent(bytes);
-                    reading.subscription.count_sent(bytes);
-                }
                 batch = forward.next_batch(&mut reading) => {
                     writer.write(&reading.subscription, &batch?, forward.data_forms.has_json);
                     self.cache.charge(reading.subscription.stream().budget());
+                    let bytes = quic::count_traffic(&upstream.transport, &counters);
+                    forward.count_sent(bytes);
+                    reading.subscription.count_sent(bytes);
                 }
             }
         }

@@ -273,6 +273,8 @@ impl Session {
     /// Tells the client why its session ends, as `CODE: message`.
     async fn close(self, ending: &Ending) {
         let Self { client, record, local } = self;
+        // The traffic since the last check would otherwise not be billed.
+        quic::count_traffic(&client.transport, &record.counters);
         record.log_end(ending);
         drop(record);
         let code = match ending {

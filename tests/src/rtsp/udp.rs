@@ -35,6 +35,7 @@ pub struct UdpPlayer {
     media: UdpSocket,
     reports: UdpSocket,
     ready: VecDeque<Arrival>,
+    received_bytes: u64,
     begun: Instant,
     last_poll: Instant,
     last_keep_alive: Instant,
@@ -49,6 +50,8 @@ impl UdpPlayer {
         let session = sdp::parse(&described.body).expect("a description");
         let track = session.media.first().expect("a track");
         let (media, reports) = sockets();
+        // The first group comes at once.
+        socket2::SockRef::from(&media).set_recv_buffer_size(4 << 20).expect("set a buffer");
         let rtp = media.local_addr().expect("a bound socket has an address").port();
         let client_port = Some(Ports { rtp, rtcp: rtp + 1 });
         let offer = Transport { lower: LowerTransport::Udp, client_port, ..Transport::default() };
@@ -68,6 +71,7 @@ impl UdpPlayer {
             media,
             reports,
             ready: VecDeque::new(),
+            received_bytes: 0,
             begun,
             last_poll: begun,
             last_keep_alive: begun,
@@ -96,7 +100,16 @@ impl UdpPlayer {
         }
     }
 
+    /// Hangs up, and returns the bytes of all RTP packets, with those that were still on their way.
+    pub fn leave_counted(self) -> u64 {
+        drop(self.connection);
+        self.media.set_read_timeout(Some(POLL_INTERVAL)).expect("set a timeout");
+        let mut datagram = vec![0; DATAGRAM_BYTES];
+        self.received_bytes + std::iter::from_fn(|| self.media.recv(&mut datagram).ok()).sum::<usize>() as u64
+    }
+
     fn take(&mut self, packet: &[u8]) {
+        self.received_bytes += packet.len() as u64;
         let at = Instant::now();
         let now = Now::from_micros(at.duration_since(self.begun).as_micros() as u64);
         let (kind, rate, ready) = (self.kind, self.receiver.rate(), &mut self.ready);

@@ -30,7 +30,11 @@ pub(super) fn billed(events: &Mutex<Vec<Value>>, path: &str, field: &str) -> f64
 }
 
 pub(super) fn is_near(billed: f64, counted: u64) -> bool {
-    counted > 0 && (billed / counted as f64 - 1.0).abs() <= 0.01
+    is_within_a_percent(billed, counted as f64)
+}
+
+pub(super) fn is_within_a_percent(billed: f64, counted: f64) -> bool {
+    (billed / counted - 1.0).abs() <= 0.01
 }
 
 #[test]

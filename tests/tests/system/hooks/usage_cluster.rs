@@ -4,24 +4,35 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::Path;
 use std::process::Command;
+use std::thread;
+use std::time::{Duration, Instant};
 
 use weft_tests::cluster::{Cluster, Setup};
 use weft_tests::counting_proxy::CountingProxy;
 use weft_tests::deadline::Deadline;
 use weft_tests::process::Process;
 use weft_tests::rtc::Aiortc;
+use weft_tests::rtsp::UdpPlayer;
 use weft_tests::{http, ports, tools, wait};
 
-use super::usage::{billed, is_near};
+use super::usage::{billed, is_within_a_percent};
 use super::webhooks::endpoint;
 use crate::moq::{self, MoqPorts};
 
 /// Each is the name of a path that is read over that protocol, and how it is published.
-const PATHS: [(&str, &str); 6] =
-    [("rtsp", "rtsp"), ("rtmp", "rtmp"), ("srt", "srt"), ("hls", "rtmp"), ("flv", "rtsp"), ("moq", "rtmp")];
+const PATHS: [(&str, &str); 8] = [
+    ("rtsp", "rtsp"),
+    ("udp", "rtsp"),
+    ("rtmp", "rtmp"),
+    ("srt", "srt"),
+    ("hls", "rtmp"),
+    ("flv", "rtsp"),
+    ("websocket", "moq"),
+    ("moq", "rtmp"),
+];
 
-/// About eight seconds of the clip.
-const ROUND_BYTES: u64 = 2_000_000;
+/// About twenty seconds of the clip, so that the start of a session is well below a percent of its time.
+const ROUND_BYTES: u64 = 5_000_000;
 
 /// The ports that a test's node does not have by default.
 #[derive(Clone, Copy)]
@@ -45,18 +56,18 @@ impl Counts {
         address
     }
 
-    fn totals(&self) -> BTreeMap<(&'static str, &'static str), u64> {
-        let proxied = self.proxies.iter().map(|(path, field, proxy)| {
-            (
-                *path,
-                *field,
-                if ["inboundBytes", "forwardBytes"].contains(field) { proxy.sent() } else { proxy.received() },
-            )
-        });
+    fn totals(&self) -> BTreeMap<(&'static str, &'static str), f64> {
         let mut totals = BTreeMap::new();
-        for (path, field, bytes) in proxied.chain(self.own.iter().copied()) {
-            *totals.entry((path, field)).or_default() += bytes;
+        let mut add = |path, field, amount| *totals.entry((path, field)).or_default() += amount;
+        for (path, field, proxy) in &self.proxies {
+            let bytes = if ["inboundBytes", "forwardBytes"].contains(field) { proxy.sent() } else { proxy.received() };
+            add(*path, *field, bytes as f64);
+            if *field == "viewerBytes" {
+                let time = if *path == "hls" { proxy.requesting_time() } else { proxy.viewing_time() };
+                add(*path, "viewerSeconds", time.as_secs_f64());
+            }
         }
+        self.own.iter().for_each(|(path, field, bytes)| add(*path, *field, *bytes as f64));
         totals
     }
 }
@@ -69,6 +80,15 @@ fn ffmpeg(arguments: &str) -> Process {
     let mut command = Command::new(tools::ffmpeg());
     command.args(["-v", "error", "-nostdin"]).args(arguments.split_whitespace());
     Process::start(format!("ffmpeg {arguments}"), command)
+}
+
+/// Reads eight seconds of the path `udp`, and returns the bytes.
+fn read_over_udp(server: SocketAddr) -> u64 {
+    let mut player = UdpPlayer::start(server, &format!("rtsp://{server}/udp"));
+    for _ in 0..200 {
+        player.next(Instant::now() + Duration::from_secs(30)).unwrap().unwrap();
+    }
+    player.leave_counted()
 }
 
 /// Publishes all paths to one node, and reads them at another, until the returned clients are dropped.
@@ -84,6 +104,12 @@ fn round(
     for (path, protocol) in PATHS {
         let mut at = |proxy| counts.through(path, "inboundBytes", proxy);
         let target = match protocol {
+            "moq" => {
+                let url = format!("moqt://{}/{path}", at(CountingProxy::udp(local(more[from].moq.quic))));
+                let encoding = "-vf noise=alls=60:allf=t -c:v libx264 -preset ultrafast -b:v 2M -c:a aac";
+                clients.push(moq::publish("publish", &url, &format!("{encoding} {}", moq::FRAGMENTED)));
+                continue;
+            }
             "rtsp" => {
                 format!("rtsp -rtsp_transport tcp rtsp://{}/{path}", at(CountingProxy::tcp(origin.rtsp_address())))
             }
@@ -99,6 +125,8 @@ fn round(
         cluster.wait_readable(path);
     }
     let viewer = Aiortc::read(&format!("http://{}/webrtc/whep", node.webrtc_address()));
+    let rtsp = node.rtsp_address();
+    let over_udp = thread::spawn(move || read_over_udp(rtsp));
     let first_viewer = counts.proxies.len();
     for (path, _) in PATHS {
         let mut at = |proxy| counts.through(path, "viewerBytes", proxy);
@@ -108,6 +136,14 @@ fn round(
             "srt" => format!("-i srt://{}?streamid=read:srt", at(CountingProxy::udp(more[to].srt))),
             "hls" => format!("-i http://{}/hls/index.m3u8", at(CountingProxy::tcp(node.hls_address()))),
             "flv" => format!("-i http://{}/flv/stream.flv", at(CountingProxy::tcp(node.hls_address()))),
+            "udp" => continue,
+            "websocket" => {
+                let url = format!("ws://{}/websocket/stream.mp4", at(CountingProxy::tcp(node.hls_address())));
+                let mut command = Command::new(tools::node());
+                command.args(["-e", "new WebSocket(process.argv[1])", &url]);
+                clients.push(Process::start("a WebSocket reader", command));
+                continue;
+            }
             _ => {
                 clients
                     .push(moq::read(&format!("moqt://{}/moq", at(CountingProxy::udp(local(more[to].moq.quic)))), ""));
@@ -120,6 +156,7 @@ fn round(
         wait::until(format_args!("the viewer of {path}"), 60, || (proxy.received() > ROUND_BYTES).then_some(()));
     }
     viewer.wait_played(150, 60);
+    counts.own.push(("udp", "viewerBytes", over_udp.join().unwrap()));
     counts.own.push(("webrtc", "viewerBytes", viewer.leave_counted()[1]));
     counts.own.push(("webrtc", "inboundBytes", camera.leave_counted()[0]));
     clients
@@ -195,5 +232,7 @@ fn long_records_match_what_clients_counted() {
         Vec::from_iter(rows.map(|((path, field), counted)| (path, field, billed(&records, path, field), counted)))
     };
     let what = std::fmt::from_fn(|f| write!(f, "matching records; billed and counted are {:?}", table()));
-    wait::until(what, 130, || table().iter().all(|(.., billed, counted)| is_near(*billed, *counted)).then_some(()));
+    wait::until(what, 130, || {
+        table().iter().all(|(.., billed, counted)| is_within_a_percent(*billed, *counted)).then_some(())
+    });
 }

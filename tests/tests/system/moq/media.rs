@@ -9,9 +9,7 @@ use weft_tests::numbered::NumberedPublisher;
 use weft_tests::sys::Signal;
 use weft_tests::{decoded, ffmpeg, http, wait};
 
-use super::{MoqPorts, items, publish, read, wait_items, wait_session};
-
-const FRAGMENTED: &str = "-f mp4 -movflags empty_moov+separate_moof+default_base_moof -frag_duration 100000";
+use super::{FRAGMENTED, MoqPorts, items, publish, read, wait_items, wait_session};
 
 const USERS: &str =
     "authInternalUsers: [{user: any, permissions: [{action: api}, {action: publish}, {action: read}, {action: data}]}]";

@@ -17,6 +17,9 @@ use weft_tests::process::Process;
 use weft_tests::server::Server;
 use weft_tests::{http, tools, wait};
 
+/// Makes ffmpeg write what `publish` takes as CMAF.
+pub(crate) const FRAGMENTED: &str = "-f mp4 -movflags empty_moov+separate_moof+default_base_moof -frag_duration 100000";
+
 /// The ports of a node's MoQ server.
 #[derive(Clone, Copy)]
 pub(crate) struct MoqPorts {
@@ -82,7 +85,7 @@ pub(crate) fn read(url: &str, name: &str) -> Process {
 }
 
 /// Publishes with moq-rs what ffmpeg writes with these arguments.
-fn publish(verb: &str, url: &str, encoding: &str) -> Process {
+pub(crate) fn publish(verb: &str, url: &str, encoding: &str) -> Process {
     let sources = "-re -f lavfi -i testsrc2=size=160x96:rate=25 -f lavfi -i sine=sample_rate=48000";
     let script = format!(r#"exec "$0" "$1" {verb} "$2" < <("$3" -v error -nostdin {sources} -g 25 {encoding} -)"#);
     let mut command = Command::new("bash");
