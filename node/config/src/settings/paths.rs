@@ -7,7 +7,6 @@ use std::collections::{BTreeMap, HashMap};
 use std::ops::Range;
 use std::sync::{Arc, OnceLock};
 
-use regex::Regex;
 use weft_cluster::ownership::{PathScope, SourceRule, State};
 use weft_proto::id::{PathKind, PathName};
 
@@ -23,6 +22,7 @@ use crate::keys::ADDED_IN;
 use crate::keys::catch_all::{ALL_OTHERS, is_catch_all};
 use crate::keys::shared::KeyValues;
 use crate::keys::stored_keys::{self, PathMap, StoredKeys};
+use crate::syntax::pattern::{self, Pattern};
 
 /// A sorted set of names whose copies share their entries.
 pub type PathSet = rpds::RedBlackTreeSetSync<PathName>;
@@ -32,7 +32,7 @@ pub type PathSet = rpds::RedBlackTreeSetSync<PathName>;
 #[derive(Clone, Debug, Default)]
 pub struct Paths {
     named: PathMap<PathEntry>,
-    patterns: PathMap<Regex>,
+    patterns: PathMap<Pattern>,
     /// The defaults of the stored entries; `None` if all entries were built at once.
     defaults: Option<Arc<PathDefaults>>,
     always_placed: PathSet,
@@ -85,7 +85,7 @@ impl Paths {
     pub(crate) fn new(named: BTreeMap<String, PathConfig>) -> Self {
         let mut paths = Self::default();
         for (name, config) in named {
-            if let Some(Ok(expression)) = name.strip_prefix('~').map(crate::syntax::pattern::compile) {
+            if let Some(Ok(expression)) = name.strip_prefix('~').map(pattern::compile) {
                 paths.patterns.insert_mut(name.clone(), expression);
             }
             paths.index(&name, Some(&config));
@@ -259,9 +259,7 @@ impl Paths {
 
     /// The capture groups, in order, from matching `name` against the regular expression entry `conf_name`.
     pub fn groups(&self, conf_name: &str, name: &PathName) -> Vec<String> {
-        let captures = self.patterns.get(conf_name).and_then(|expression| expression.captures(name.as_str()));
-        let text = |group: Option<regex::Match<'_>>| group.map_or_else(String::new, |group| group.as_str().to_owned());
-        captures.map(|captures| captures.iter().skip(1).map(text).collect()).unwrap_or_default()
+        self.patterns.get(conf_name).map_or_default(|pattern| pattern.groups(name.as_str()))
     }
 
     fn wildcard_entry(&self, name: &PathName) -> Option<&str> {

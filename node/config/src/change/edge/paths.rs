@@ -36,8 +36,7 @@ impl EdgeProjection<'_> {
         entries.into_iter().map(entry).collect()
     }
 
-    /// Finds the entries that the edge's paths use. This runs after each claim of the edge, so it compiles each pattern
-    /// among `names` at most once.
+    /// Finds the entries that the edge's paths use.
     fn owned_entries<'a>(&'a self, names: impl Iterator<Item = &'a str>) -> BTreeSet<&'a str> {
         let is_listed = |name: &&str| self.shared.paths.contains_key(*name);
         let (mut entries, mut unmatched): (BTreeSet<_>, _) =

@@ -3,7 +3,6 @@
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::sync::Arc;
 
-use regex::Regex;
 use serde_json::Value as Json;
 use weft_base::text::sanitize;
 use weft_proto::id::PathName;
@@ -12,7 +11,7 @@ use crate::keys::catch_all::is_catch_all;
 use crate::settings::paths::Paths;
 use crate::syntax::error::suggestion;
 use crate::syntax::network::{IpRange, lists_private_networks};
-use crate::syntax::pattern;
+use crate::syntax::pattern::{self, Pattern};
 
 /// An action that needs permission.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -77,7 +76,7 @@ pub enum IncompleteEntries {
 pub(super) enum PathPattern {
     All,
     Exact(String),
-    Regex(Regex),
+    Regex(Pattern),
     /// The paths that use this entry of `paths`. An open `all_others` therefore does not open password-protected paths.
     Entry(String, Arc<Paths>),
 }
