@@ -43,7 +43,7 @@ impl Settings {
             excluded_interfaces: keys.texts("webrtcIPsFromInterfacesExcludeList"),
             additional_hosts: keys.texts("webrtcAdditionalHosts"),
         };
-        let ice_servers = if SECTION.is_enabled(keys) { keys.records("webrtcICEServers2") } else { Vec::new() };
+        let ice_servers = if SECTION.is_enabled(keys) { keys.records("webrtcICEServers2") } else { Default::default() };
         Self {
             rules: PortRules::of(keys, "webrtcAllowOrigins", sockets),
             serves_console: !hls::SECTION.is_enabled(keys),

@@ -4,6 +4,7 @@
 //! applied on top of the node's file, such as an added path or a changed key. Unknown fields are ignored, so that an
 //! older node can read documents from a newer one.
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use serde::{Deserialize, Serialize};
@@ -12,8 +13,9 @@ use serde_json::Value as Json;
 use super::names::clear_reused_names;
 use super::user_merge::EditedUsers;
 use super::users;
+use crate::keys::global_keys::GlobalKeys;
 use crate::keys::place::KeyPlace;
-use crate::keys::shared::{Difference, KeyValues, SharedConfig};
+use crate::keys::shared::{KeyValues, SharedConfig};
 use crate::keys::stored_keys::{self, PathMap, StoredKeys};
 use crate::keys::{ADDED_IN, USERS};
 use crate::records::{Contents, Records};
@@ -92,8 +94,8 @@ impl Formation {
 #[serde(rename_all = "camelCase", default)]
 pub struct Edits {
     /// Top-level keys.
-    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    pub global: KeyValues,
+    #[serde(skip_serializing_if = "GlobalKeys::is_empty")]
+    pub global: GlobalKeys,
     /// `pathDefaults`.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub path_defaults: KeyValues,
@@ -131,9 +133,10 @@ impl RevisionInfo {
     }
 
     /// Lists the keys that the revision changes.
-    pub(crate) fn listing(self, differences: &[Difference]) -> Self {
-        let changed = differences.iter().take(CHANGED_MAX).map(|difference| difference.key.clone()).collect();
-        Self { changed, more: differences.len().saturating_sub(CHANGED_MAX), ..self }
+    pub(crate) fn listing(self, mut changed: Vec<String>) -> Self {
+        let more = changed.len().saturating_sub(CHANGED_MAX);
+        changed.truncate(CHANGED_MAX);
+        Self { changed, more, ..self }
     }
 }
 
@@ -148,7 +151,7 @@ impl Document {
     /// Replaces an unreadable revision. That may have defined users, so all access is denied, regardless of the file.
     pub fn closed() -> Self {
         let global = [("authMethod".into(), "internal".into()), ("authInternalUsers".into(), Json::Array(Vec::new()))];
-        Self { edits: Edits { global: global.into(), ..Edits::default() }, ..Self::default() }
+        Self { edits: Edits { global: global.into_iter().collect(), ..Edits::default() }, ..Self::default() }
     }
 
     /// Serializes the document.
@@ -159,7 +162,7 @@ impl Document {
         serde_json::to_string(&stored).unwrap_or_default()
     }
 
-    fn global_mut(&mut self) -> &mut KeyValues {
+    fn global_mut(&mut self) -> &mut GlobalKeys {
         self.whole.as_mut().map_or(&mut self.edits.global, |whole| &mut whole.global)
     }
 
@@ -216,7 +219,7 @@ impl Document {
             let Edits { global, path_defaults, paths, .. } = document.edits.only(names());
             (
                 document.whole.is_some(),
-                global.into_keys().filter(|key| key != USERS).collect::<Vec<_>>(),
+                global.keys().filter(|key| *key != USERS).cloned().collect::<Vec<_>>(),
                 path_defaults,
                 paths,
             )
@@ -263,7 +266,7 @@ impl Edits {
         };
         let paths = file.changed_paths(wanted).map(|name| (name.to_owned(), edit(name))).collect();
         Self {
-            global: between(&file.global, &wanted.global),
+            global: between(&file.global, &wanted.global).into(),
             path_defaults: between(&file.path_defaults, &wanted.path_defaults),
             paths,
             ..Self::default()
@@ -272,7 +275,7 @@ impl Edits {
 
     fn over(&self, file: &SharedConfig) -> SharedConfig {
         let mut shared = file.clone();
-        apply_edits(&mut shared.global, &self.global);
+        shared.global = shared.global.with_edits(&self.global);
         apply_edits(&mut shared.path_defaults, &self.path_defaults);
         for (name, edit) in &self.paths {
             let keys = edit.as_ref().and_then(|edit| match file.paths.get(name) {
@@ -296,7 +299,12 @@ impl Edits {
         let _ = clear_reused_names(contents, |key| self.global.contains_key(key));
         let Contents { shared, records } = contents;
         if let Some(edited) = &self.users {
-            shared.global.insert(USERS.to_owned(), edited.merge(&users::stored(&shared.global), &file.global).into());
+            let list = users::stored(&shared.global);
+            let merged = edited.merge(&list, &file.global);
+            if matches!(merged, Cow::Owned(_)) || !shared.global.contains_key(USERS) {
+                let merged = merged.into_owned().into();
+                shared.global.insert(USERS.to_owned(), merged);
+            }
         }
         let is_deleted = |name: &str| self.linked_paths.contains(name) && !shared.paths.contains_key(name);
         records.links.retain(|link| !is_deleted(link.path.as_str()));
@@ -307,11 +315,16 @@ impl Edits {
         let linked = wanted.records.links.iter().map(|link| link.path.to_string());
         self.linked_paths = linked.filter(|name| wanted.shared.paths.contains_key(name)).collect();
         let Some(Json::Array(after)) = wanted.shared.global.get(USERS) else { return };
+        let has_list = self.global.contains_key(USERS);
+        if !has_list && !earlier.global.contains_key(USERS) && earlier.users.is_none() {
+            // The users still follow the file.
+            return;
+        }
         let list = users::stored(if earlier.global.contains_key(USERS) { &earlier.global } else { &file.global });
         let edited = earlier.users.clone().unwrap_or_else(|| EditedUsers::of_whole_list(&list, &file.global));
         let edited = edited.after_edit(&list, after, &file.global);
-        if !edited.is_empty() || self.global.contains_key(USERS) {
-            self.global.insert(USERS.to_owned(), after.clone().into());
+        if !edited.is_empty() || has_list {
+            self.global.entry(USERS.to_owned()).or_insert_with(|| after.clone().into());
             self.users = Some(edited);
         }
     }
@@ -398,7 +411,7 @@ mod tests {
             (&Contents { shared: wanted.clone(), ..Contents::default() }, &touched),
             &file(),
             whole,
-            RevisionInfo::default().listing(&before.differences(wanted)),
+            RevisionInfo::default().listing(before.differing_keys(wanted)),
         )
     }
 

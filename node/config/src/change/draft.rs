@@ -222,7 +222,8 @@ impl Draft {
     /// Builds the next document, which is whole if the current one is or if `whole` is set.
     pub fn document(&self, whole: bool, write: RevisionInfo) -> Document {
         let EffectiveConfig { document, local, .. } = &*self.base;
-        let write = write.listing(&self.differences());
+        let [before, after] = parts([&self.base.shared, &self.contents.shared], &self.touched);
+        let write = write.listing(before.differing_keys(&after));
         let mut next = document.next((&self.contents, &self.touched), &local.shared, whole, write);
         if let Some(users) = &mut next.edits.users {
             self.own_passwords.iter().for_each(|name| users.note_own_password(name));

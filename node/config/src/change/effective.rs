@@ -220,8 +220,7 @@ impl EffectiveConfig {
 
     /// The keys whose values differ from `before`. This compares all paths.
     pub fn changed_keys(&self, before: &Self) -> Vec<ChangedKey> {
-        let differences = before.shared.differences(&self.shared).into_iter();
-        let of_paths = differences.map(|difference| difference.key).filter(|key| key.starts_with("paths."));
+        let of_paths = before.shared.differing_keys(&self.shared).into_iter().filter(|key| key.starts_with("paths."));
         let mut changed = self.settings.changed(&before.settings);
         changed.extend(of_paths.map(ChangedKey::of));
         changed.sort_by(|a, b| a.key.cmp(&b.key));

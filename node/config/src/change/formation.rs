@@ -46,7 +46,7 @@ impl FileSummary {
         let auth = &config.config.auth;
         let has_rule = |action| auth.anonymous.iter().any(|rule| rule.mentions(action));
         let (access_keys, others): (KeyValues, KeyValues) =
-            shared.global.clone().into_iter().partition(|(key, _)| is_access_key(key));
+            KeyValues::clone(&shared.global).into_iter().partition(|(key, _)| is_access_key(key));
         Self {
             node: node.to_owned(),
             openness: OPEN_BY_DEFAULT.map(|action| (is_unrestricted(auth, action), has_rule(action))),
@@ -84,7 +84,7 @@ impl SharedConfig {
 
     /// Adds the keys and paths of an `earlier` file that this one lacks.
     pub fn completed_from(&self, mut earlier: Self) -> Self {
-        earlier.global.extend(self.global.clone());
+        earlier.global.extend(KeyValues::clone(&self.global));
         earlier.path_defaults.extend(self.path_defaults.clone());
         if self.has_paths() {
             for (name, keys) in &self.paths {

@@ -124,8 +124,9 @@ fn refuse_lost_passwords(
     variables_set_users: bool,
 ) -> Result<(), EditError> {
     let names = |global: &KeyValues, has_password: bool| -> BTreeSet<String> {
-        let users = users::stored(global).into_iter().filter(|user| user.get("pass").is_some() == has_password);
-        users.map(|user| name_of(&user).to_owned()).filter(|name| name != "any").collect()
+        let users = users::stored(global);
+        let users = users.iter().filter(|user| user.get("pass").is_some() == has_password);
+        users.map(|user| name_of(user).to_owned()).filter(|name| name != "any").collect()
     };
     let guarded = names(present, true);
     for name in &names(imported, false) - &names(present, false) {
@@ -152,14 +153,14 @@ fn merged(mut current: Contents, file: &SharedConfig, has_implicit_path: bool) -
     let mut merged = current.shared;
     let listed = file.global.get(USERS).and_then(Json::as_array);
     let users = listed.map(|listed| (USERS.to_owned(), merge_users(&merged.global, listed).into()));
-    merged.global.extend(file.global.clone().into_iter().chain(users));
+    merged.global.extend(KeyValues::clone(&file.global).into_iter().chain(users));
     merged.path_defaults.extend(file.path_defaults.clone());
     Ok(merged)
 }
 
 /// Replaces users by name. Anonymous access is never kept, because a list of users is expected to end it.
 fn merge_users(current: &KeyValues, listed: &[Json]) -> Vec<Json> {
-    let mut merged = users::stored(current);
+    let mut merged = users::stored(current).into_owned();
     merged.retain(|user| name_of(user) != "any" && listed.iter().all(|new| name_of(new) != name_of(user)));
     merged.extend_from_slice(listed);
     merged

@@ -52,13 +52,16 @@ impl Document {
     /// are no items yet or the document has just become whole.
     pub fn changed_items(&self, stored: Option<&Self>, touched: &BTreeSet<String>) -> Vec<ItemChange> {
         let comparable = stored.filter(|stored| stored.whole.is_some() == self.whole.is_some());
-        let mut keys = BTreeSet::from([SECTIONS]);
+        let mut keys = BTreeSet::new();
         match comparable {
             Some(_) => keys.extend(touched.iter().map(String::as_str)),
             None => keys.extend(stored.into_iter().chain([self]).flat_map(Self::path_names)),
         }
-        let items = keys.into_iter().map(|key| (Arc::from(key), self.item(key)));
-        items.filter(|(key, value)| comparable.is_none_or(|stored| stored.item(key) != *value)).collect()
+        let paths = keys.into_iter().map(|key| (Arc::from(key), self.item(key)));
+        let paths = paths.filter(|(key, value)| comparable.is_none_or(|stored| stored.item(key) != *value));
+        // They are compared before they are written, because they have all users.
+        let has_sections = comparable.is_none_or(|stored| stored.only([]) != self.only([]));
+        has_sections.then(|| (SECTIONS.into(), self.item(SECTIONS))).into_iter().chain(paths).collect()
     }
 
     /// Applies changed items, which are sorted by key. Returns `None` if one is unreadable.

@@ -48,7 +48,7 @@ impl PathOrUser {
 impl LocalConfig {
     /// The changes that would result from setting these node keys.
     pub fn differences_to(&self, edits: &KeyValues) -> Vec<Difference> {
-        let before = SharedConfig { global: self.own(), ..SharedConfig::default() };
+        let before = SharedConfig { global: self.own().into(), ..SharedConfig::default() };
         let mut after = before.clone();
         after.global.extend(edits.clone());
         before.differences(&after)
@@ -58,7 +58,7 @@ impl LocalConfig {
     pub fn own_differences(&self) -> Vec<Difference> {
         let side = |value: fn(OverriddenKey) -> Option<Json>| {
             let global = self.overridden().filter_map(|key| Some((key.place.to_string(), value(key)?)));
-            SharedConfig { global: global.collect::<KeyValues>(), ..SharedConfig::default() }
+            SharedConfig { global: global.collect(), ..SharedConfig::default() }
         };
         side(|key| key.in_effect).differences(&side(|key| key.in_file))
     }

@@ -69,9 +69,10 @@ fn has_api(user: &&Json) -> bool {
 /// The name's other entries count because a guess stored in one could be compared with a copy of the real password.
 fn api_logins(shared: &SharedConfig) -> BTreeSet<([String; 3], bool)> {
     let users = shared.global.get(USERS).and_then(Json::as_array).into_iter().flatten();
-    let users = users.filter(|user| !normalized(&user["pass"]).is_null());
-    let names: BTreeSet<_> = users.clone().filter(has_api).map(|user| user["user"].as_str()).collect();
-    let logins = users.filter(|user| names.contains(&user["user"].as_str()));
+    let has_password = |user: &&Json| !normalized(&user["pass"]).is_null();
+    let with_api = users.clone().filter(has_api).filter(has_password);
+    let names: BTreeSet<_> = with_api.map(|user| user["user"].as_str()).collect();
+    let logins = users.filter(|user| names.contains(&user["user"].as_str())).filter(has_password);
     logins
         .map(|user| (["user", "pass", "ips"].map(|field| normalized(&user[field]).to_string()), has_api(&user)))
         .collect()
@@ -87,7 +88,8 @@ fn changes(table: &KeyTable, prefix: &str, sides: [&KeyValues; 2], inherited: Op
         let set = side.get(key).or_else(|| inherited?.get(key)).cloned();
         normalized(&set.or_else(|| default_value(table, key).as_ref().map(json::of)).unwrap_or_default())
     };
-    let changed = keys.into_iter().filter(|key| in_effect(sides[0], key) != in_effect(sides[1], key));
+    let written = keys.into_iter().filter(|key| sides[0].get(*key) != sides[1].get(*key));
+    let changed = written.filter(|key| in_effect(sides[0], key) != in_effect(sides[1], key));
     changed.map(|key| format!("{prefix}{key}")).collect()
 }
 

@@ -109,7 +109,10 @@ impl SuppliedSetting {
     }
 
     fn keep_users(&self, stated: &mut Vec<Json>, present: &[Json], supplier: Supplier) -> Result<(), String> {
-        let base = self.base.as_ref().map_or_else(|| users::stored(&KeyValues::new()), |it| entries(Some(it)).to_vec());
+        let base = self
+            .base
+            .as_ref()
+            .map_or_else(|| users::stored(&KeyValues::new()).into_owned(), |it| entries(Some(it)).to_vec());
         let supplied = entries(Some(&self.value));
         for (index, entry) in supplied.iter().enumerate().filter(|(index, entry)| base.get(*index) != Some(entry)) {
             let name = name_of(entry);

@@ -3,6 +3,7 @@
 //! A document stores the whole merged list, as 0.5.0 expects after a downgrade. [`EditedUsers`] says which names
 //! the API has edited. The file decides all others, and whatever the API has left alone in those.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
@@ -38,11 +39,26 @@ enum UserOrigin {
     Unknown,
 }
 
-/// The entries of each name, in a form that can be compared.
-fn by_name(records: &[Json]) -> BTreeMap<&str, Vec<Json>> {
-    let mut users = BTreeMap::<_, Vec<_>>::new();
+/// The entries of one name. Fields that are empty do not count in a comparison.
+#[derive(Default)]
+struct UserEntries<'a>(Vec<&'a Json>);
+
+impl UserEntries<'_> {
+    fn normalized(&self) -> Vec<Json> {
+        self.0.iter().copied().map(normalized).collect()
+    }
+}
+
+impl PartialEq for UserEntries<'_> {
+    fn eq(&self, other: &Self) -> bool {
+        self.0 == other.0 || self.0.len() == other.0.len() && self.normalized() == other.normalized()
+    }
+}
+
+fn by_name(records: &[Json]) -> BTreeMap<&str, UserEntries<'_>> {
+    let mut users = BTreeMap::<_, UserEntries<'_>>::new();
     for record in records {
-        users.entry(name_of(record)).or_default().push(normalized(record));
+        users.entry(name_of(record)).or_default().0.push(record);
     }
     users
 }
@@ -50,7 +66,7 @@ fn by_name(records: &[Json]) -> BTreeMap<&str, Vec<Json>> {
 /// Whether these normalized entries are a default list.
 fn is_default(entries: &[Json]) -> bool {
     // The list may have been stored under the other default: with `compatibility`, or by release 0.5.0.
-    let defaults = [stored(&KeyValues::new()), mediamtx_users().as_array().cloned().unwrap_or_default()];
+    let defaults = [stored(&KeyValues::new()).into_owned(), mediamtx_users().as_array().cloned().unwrap_or_default()];
     defaults.iter().any(|default| default.iter().map(normalized).eq(entries.iter().cloned()))
 }
 
@@ -65,18 +81,23 @@ impl EditedUsers {
     }
 
     /// Returns the users in effect, given the stored `list`.
-    pub(crate) fn merge(&self, list: &[Json], file: &KeyValues) -> Vec<Json> {
+    pub(crate) fn merge<'a>(&self, list: &'a [Json], file: &KeyValues) -> Cow<'a, [Json]> {
         let file_records = stored(file);
         let in_file = by_name(&file_records);
         let in_list = by_name(list);
         // The default entries need no login, so they can stay but never return.
         let has_list = file.contains_key(USERS);
         let mut replaced = BTreeMap::new();
-        for name in in_list.keys().chain(in_file.keys()) {
-            let [ours, theirs] = [&in_list, &in_file].map(|users| users.get(name).map_or(&[][..], Vec::as_slice));
-            let entries = match self.0.get(*name) {
-                None if ours == theirs => continue,
-                None if has_list => theirs.to_vec(),
+        for name in in_list.keys().chain(in_file.keys().filter(|name| !in_list.contains_key(*name))) {
+            let origin = self.0.get(*name);
+            let sides = [&in_list, &in_file].map(|users| users.get(name));
+            // Most users end here, which is much cheaper than normalizing them.
+            if origin.map_or_else(|| sides[0] == sides[1], |origin| !matches!(origin, UserOrigin::File { .. })) {
+                continue;
+            }
+            let [ours, theirs] = &sides.map(|entries| entries.map_or_default(UserEntries::normalized));
+            let entries = match origin {
+                None if has_list => theirs.clone(),
                 None if is_default(ours) => continue,
                 None => Vec::new(),
                 Some(UserOrigin::File { .. }) if theirs.is_empty() => Vec::new(),
@@ -89,10 +110,13 @@ impl EditedUsers {
             };
             replaced.insert(*name, entries);
         }
+        if replaced.is_empty() {
+            return list.into();
+        }
         let kept = list.iter().filter(|record| !replaced.contains_key(name_of(record)));
         let merged: Vec<Json> = kept.chain(replaced.values().flatten()).cloned().collect();
         // A file that has come to agree also decides the order.
-        if !replaced.is_empty() && by_name(&merged) == in_file { file_records.clone() } else { merged }
+        if by_name(&merged) == in_file { file_records.to_vec().into() } else { merged.into() }
     }
 
     /// Notes a change from the stored `list` to `after`. A user who is the same as in the file follows the file again.
@@ -101,7 +125,8 @@ impl EditedUsers {
         let file_records = stored(file);
         let [in_list, before, after, in_file] = [list, &before, after, &file_records].map(by_name);
         let mut edited = self.0;
-        for name in before.keys().chain(after.keys()).filter(|name| before.get(*name) != after.get(*name)) {
+        let added = after.keys().filter(|name| !before.contains_key(*name));
+        for name in before.keys().filter(|name| before.get(*name) != after.get(*name)).chain(added) {
             let origin = edited.entry((*name).to_owned()).or_insert(UserOrigin::Api);
             if !in_file.contains_key(name) {
                 *origin = UserOrigin::Api;
@@ -111,7 +136,7 @@ impl EditedUsers {
             let name = name.as_str();
             if let Some(entries) = in_file.get(name) {
                 let takes_password = matches!(origin, UserOrigin::File { takes_password: true, .. });
-                *origin = UserOrigin::File { base: entries.clone(), takes_password };
+                *origin = UserOrigin::File { base: entries.normalized(), takes_password };
             }
             // It outlasts a time in which the file lacks the user too.
             let is_deletion = [&in_list, &before, &after].iter().all(|users| !users.contains_key(name));

@@ -3,6 +3,7 @@
 //! The entries have no field for an id, and 0.5.0 would refuse one. So an id is derived from the entry's
 //! contents, except the password. When an edit changes that, a record maps the new derived id to the original.
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
 use aws_lc_rs::digest::{SHA256, digest};
@@ -108,9 +109,14 @@ impl UserEdit {
 
 /// Validates and stores the users, who keep their ids.
 fn store(Contents { shared, records }: &mut Contents, users: Vec<(Uuid, Json)>) -> Result<(), EditError> {
-    let (ids, entries): (Vec<Uuid>, Vec<Json>) = users.into_iter().unzip();
-    let list = EditFields::from_iter([(USERS.to_owned(), entries.into())]);
-    shared.global.extend(edit::checked(KeyLevel::Global, &list, &shared.global)?.0);
+    let (ids, mut entries): (Vec<Uuid>, Vec<Json>) = users.into_iter().unzip();
+    // The entries before the first change have been checked, and there may be thousands.
+    let old = shared.global.get(USERS).and_then(Json::as_array).into_iter().flatten();
+    let unchanged = old.zip(&entries).take_while(|(old, new)| old == new).count();
+    let rest = EditFields::from_iter([(USERS.to_owned(), entries.split_off(unchanged).into())]);
+    let (mut checked, _) = edit::checked(KeyLevel::Global, &rest, &shared.global)?;
+    entries.extend(checked.get_mut(USERS).and_then(Json::as_array_mut).map_or_default(std::mem::take));
+    shared.global.insert(USERS.to_owned(), entries.into());
     let pairs = derived_ids(&stored(&shared.global)).into_iter().zip(ids);
     records.user_ids = pairs.filter(|(derived, id)| derived != id).collect();
     Ok(())
@@ -186,13 +192,13 @@ pub fn describe(name: &str) -> String {
 }
 
 /// The entries, or the default ones.
-pub(crate) fn stored(global: &KeyValues) -> Vec<Json> {
-    let list = match global.get(USERS) {
-        Some(list) => list.clone(),
+pub(crate) fn stored(global: &KeyValues) -> Cow<'_, [Json]> {
+    let default = match global.get(USERS) {
+        Some(list) => return list.as_array().map_or_default(Cow::from),
         None if compatibility::is_stated(global) => compatibility::mediamtx_users(),
         None => default_value(&GLOBAL, USERS).as_ref().map(json::of).unwrap_or_default(),
     };
-    if let Json::Array(records) = list { records } else { Vec::new() }
+    if let Json::Array(records) = default { records.into() } else { Cow::default() }
 }
 
 fn identified(global: &KeyValues, records: &Records) -> Vec<(Uuid, Json)> {
@@ -212,7 +218,7 @@ fn identified(global: &KeyValues, records: &Records) -> Vec<(Uuid, Json)> {
             id
         })
     };
-    derived.iter().map(id).zip(entries).collect()
+    derived.iter().map(id).zip(entries.into_owned()).collect()
 }
 
 /// The password is left out, because its hash would allow guessing it. Equal entries are numbered.

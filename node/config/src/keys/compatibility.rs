@@ -105,7 +105,9 @@ pub(crate) fn expanded(stated: &SharedConfig) -> Cow<'_, SharedConfig> {
         return Cow::Borrowed(stated);
     }
     let mut all = stated.clone();
-    all.global = shared::values(&implied(&GLOBAL, GLOBAL_KEYS)).into_iter().chain(all.global).collect();
+    for (key, value) in shared::values(&implied(&GLOBAL, GLOBAL_KEYS)) {
+        all.global.entry(key).or_insert(value);
+    }
     all.path_defaults = shared::values(&implied(&PATH, PATH_KEYS)).into_iter().chain(all.path_defaults).collect();
     Cow::Owned(all)
 }

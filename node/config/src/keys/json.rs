@@ -29,7 +29,7 @@ pub(crate) fn of(value: &Value) -> Json {
         Value::Budget(Budget::Percent(share)) => format!("{share}%").into(),
         Value::Address(address) => address.to_string().into(),
         Value::List(items) => Json::Array(items.iter().map(of).collect()),
-        Value::Records(records) => records.clone(),
+        Value::Records(records) => records.to_vec().into(),
         Value::Present => Json::Null,
     }
 }

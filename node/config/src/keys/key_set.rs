@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
 use super::check::check;
@@ -130,10 +131,10 @@ impl KeySet {
     }
 
     /// A list of maps.
-    pub fn records(&self, name: &str) -> Vec<serde_json::Value> {
+    pub fn records(&self, name: &str) -> Arc<[serde_json::Value]> {
         match self.get(name) {
-            Some(Value::Records(serde_json::Value::Array(records))) => records,
-            _ => Vec::new(),
+            Some(Value::Records(records)) => records,
+            _ => Arc::default(),
         }
     }
 

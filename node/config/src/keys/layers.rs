@@ -5,6 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use parking_lot::Mutex;
 use serde_json::{Value as Json, json};
 use weft_base::text::sanitize;
 use weft_proto::id::PathName;
@@ -71,6 +72,8 @@ pub(crate) struct Layers {
     pub(crate) added: Vec<(&'static str, Origin, Json)>,
     /// Problems that the rules later classify as errors or warnings.
     pub(crate) deferred_problems: Vec<DeferredProblem>,
+    /// The last list of users that has passed its check, in these layers or in a copy of them.
+    pub(crate) checked_users: Arc<Mutex<Option<Arc<[Json]>>>>,
     pub(crate) problems: Vec<Problem>,
     pub(crate) warnings: Vec<Problem>,
 }
@@ -332,7 +335,7 @@ impl Layers {
         self.apply_entry(KeyLevel::Global, "cluster", origin, &wrapped);
     }
 
-    fn set(&mut self, level: KeyLevel<'_>, name: &'static str, value: Value, origin: &Origin) {
+    pub(crate) fn set(&mut self, level: KeyLevel<'_>, name: &'static str, value: Value, origin: &Origin) {
         let values = match level {
             KeyLevel::Global => &mut self.global,
             KeyLevel::PathDefaults => &mut self.path_defaults,

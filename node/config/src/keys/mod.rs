@@ -12,6 +12,7 @@ pub(crate) mod compatibility;
 pub mod docs;
 pub(crate) mod edge_profile;
 pub(crate) mod flat;
+pub(crate) mod global_keys;
 pub(crate) mod hook_names;
 pub(crate) mod json;
 pub(crate) mod key_set;

@@ -9,23 +9,25 @@ use utoipa::ToSchema;
 
 use super::catch_all::ALL_OTHERS;
 use super::edge_profile::EdgeProfile;
-use super::layers::{KeyLevel, Layers, Values};
+use super::global_keys::GlobalKeys;
+use super::layers::{KeyLevel, Layers, Setting, Values};
 use super::stored_keys::{self, PathMap, StoredKeys};
-use super::{ADDED_IN, Key, KeyTable, Scope, json};
+use super::{ADDED_IN, Key, KeyTable, Scope, USERS, json};
 use crate::keys;
 use crate::syntax::error::{Origin, Problem};
 use crate::syntax::url_secrets::REDACTED;
+use crate::syntax::value::Value;
 
 /// Keys and their values.
 pub type KeyValues = BTreeMap<String, Json>;
 
-/// The shared part of a configuration. Copying it costs the same for any number of paths.
+/// The shared part of a configuration. Copying it costs the same for any number of paths and users.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct SharedConfig {
     /// Top-level keys.
-    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    pub global: KeyValues,
+    #[serde(skip_serializing_if = "GlobalKeys::is_empty")]
+    pub global: GlobalKeys,
     /// `pathDefaults`.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub path_defaults: KeyValues,
@@ -97,9 +99,21 @@ impl SharedConfig {
 
     /// The changes from `self` to `to`, sorted by name.
     pub fn differences(&self, to: &Self) -> Vec<Difference> {
+        // A key that this version does not know may be a secret.
+        self.compare(to, |key, value| key.map_or_else(|| REDACTED.into(), |key| json::shown(&key.kind, value)))
+    }
+
+    /// The names of those changes. Their values may have thousands of users.
+    pub(crate) fn differing_keys(&self, to: &Self) -> Vec<String> {
+        self.compare(to, |_, _| Json::Null).into_iter().map(|difference| difference.key).collect()
+    }
+
+    fn compare(&self, to: &Self, show: ShowValue) -> Vec<Difference> {
         let mut all = Vec::new();
-        compare(&mut all, &keys::GLOBAL, "", [&self.global, &to.global]);
-        compare(&mut all, &keys::PATH, "pathDefaults.", [&self.path_defaults, &to.path_defaults]);
+        if self.global != to.global {
+            compare(&mut all, &keys::GLOBAL, "", [&self.global, &to.global], show);
+        }
+        compare(&mut all, &keys::PATH, "pathDefaults.", [&self.path_defaults, &to.path_defaults], show);
         for name in self.changed_paths(to) {
             let sides = [self, to].map(|shared| shared.paths.get(name));
             let [from, to] = sides.map(|keys| keys.map(|_| Json::Object(serde_json::Map::new())));
@@ -107,20 +121,21 @@ impl SharedConfig {
                 all.push(Difference { key: format!("paths.{name}"), from, to });
             }
             let [before, after] = sides.map(|keys| keys.map(StoredKeys::values).unwrap_or_default());
-            compare(&mut all, &keys::PATH, &format!("paths.{name}."), [&before, &after]);
+            compare(&mut all, &keys::PATH, &format!("paths.{name}."), [&before, &after], show);
         }
         all.sort_by(|a, b| a.key.cmp(&b.key));
         all
     }
 }
 
+/// Returns a key's value for display.
+type ShowValue = fn(Option<&Key>, &Json) -> Json;
+
 /// Appends the keys of one level whose values differ.
-fn compare(all: &mut Vec<Difference>, table: &KeyTable, prefix: &str, sides: [&KeyValues; 2]) {
+fn compare(all: &mut Vec<Difference>, table: &KeyTable, prefix: &str, sides: [&KeyValues; 2], show: ShowValue) {
     let names: BTreeSet<&String> = sides.into_iter().flat_map(KeyValues::keys).collect();
     for name in names.into_iter().filter(|name| *name != ADDED_IN && sides[0].get(*name) != sides[1].get(*name)) {
-        // A key that this version does not know may be a secret.
-        let show = |value| table.find(name).map_or_else(|| REDACTED.into(), |key| json::shown(&key.kind, value));
-        let [from, to] = sides.map(|values| values.get(name).map(show));
+        let [from, to] = sides.map(|values| values.get(name).map(|value| show(table.find(name), value)));
         all.push(Difference { key: format!("{prefix}{name}"), from, to });
     }
 }
@@ -137,8 +152,10 @@ impl Layers {
         self.paths.clear();
         self.file_has_paths = true;
         self.edge.clone_from(&shared.edge);
-        for (key, value) in &shared.global {
-            if keys::GLOBAL.find(key).is_none_or(is_shared) {
+        for (key, value) in shared.global.iter() {
+            if key == USERS {
+                self.apply_users(origin, value);
+            } else if keys::GLOBAL.find(key).is_none_or(is_shared) {
                 self.apply_json(KeyLevel::Global, key, origin, value);
             }
         }
@@ -147,6 +164,21 @@ impl Layers {
         }
         for (name, keys) in &shared.paths {
             self.apply_stored(name, keys, origin);
+        }
+    }
+
+    /// Checking thousands of users takes long, and most changes leave them alone.
+    fn apply_users(&mut self, origin: &Origin, list: &Json) {
+        let known = self.checked_users.lock().clone();
+        if let Some(known) = known.filter(|known| list.as_array().is_some_and(|list| **list == **known)) {
+            return self.set(KeyLevel::Global, USERS, Value::Records(known), origin);
+        }
+        let problems = self.problems.len();
+        self.apply_json(KeyLevel::Global, USERS, origin, list);
+        if self.problems.len() == problems
+            && let Some(Setting { value: Value::Records(checked), .. }) = self.global.get(USERS)
+        {
+            *self.checked_users.lock() = Some(checked.clone());
         }
     }
 

@@ -78,7 +78,7 @@ fn contains(value: &Value, needle: &str) -> bool {
     match value {
         Value::Text(text) => text.contains(needle),
         Value::List(items) => items.iter().any(|item| contains(item, needle)),
-        Value::Records(records) => records.to_string().contains(needle),
+        Value::Records(records) => records.iter().any(|record| record.to_string().contains(needle)),
         _ => false,
     }
 }

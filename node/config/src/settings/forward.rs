@@ -101,7 +101,7 @@ impl ForwardConfig {
 
     pub(crate) fn of(keys: &KeySet) -> Self {
         let mut destinations: Vec<Destination> = Vec::new();
-        let records = if keys.is_set("forward") { keys.records("forward") } else { Vec::new() };
+        let records = if keys.is_set("forward") { keys.records("forward") } else { Default::default() };
         // One entry beyond the limit is kept, to report it.
         for record in records.iter().take(FORWARDS_PER_PATH_MAX + 1) {
             let mut destination = Destination::of(record);

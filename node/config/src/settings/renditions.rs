@@ -66,12 +66,12 @@ impl VideoRendition {
 impl RenditionEntry {
     /// Reads a path's entries, and adds the original if they do not name it. Transcoded outputs follow the first.
     pub(crate) fn list(keys: &KeySet) -> Result<Vec<Self>, String> {
-        let records = if keys.is_set(KEY) { keys.records(KEY) } else { Vec::new() };
+        let records = if keys.is_set(KEY) { keys.records(KEY) } else { Default::default() };
         if records.len() > RENDITIONS_PER_PATH_MAX {
             return Err(format!("a path can have at most {RENDITIONS_PER_PATH_MAX} `renditions`"));
         }
         let numbered = |(number, record)| Self::of(record).map_err(|why| format!("entry {number} of `{KEY}` {why}"));
-        let mut entries: Vec<Self> = (1..).zip(&records).map(numbered).collect::<Result<_, _>>()?;
+        let mut entries: Vec<Self> = (1..).zip(records.iter()).map(numbered).collect::<Result<_, _>>()?;
         let is_onvif = keys.is_set("source") && is_onvif(&keys.text("source"));
         if is_onvif && !keys.is_set(KEY) {
             entries.push(Self { name: "sub".to_owned(), camera_profile: Some(2), ..Self::default() });

@@ -73,12 +73,12 @@ impl TranscoderConfig {
 impl TranscodeProfile {
     /// Reads a path's outputs, the largest first.
     pub(crate) fn list(keys: &KeySet) -> Result<Vec<Self>, String> {
-        let records = if keys.is_set(KEY) { keys.records(KEY) } else { Vec::new() };
+        let records = if keys.is_set(KEY) { keys.records(KEY) } else { Default::default() };
         if records.len() > TRANSCODE_OUTPUTS_MAX {
             return Err(format!("`{KEY}` can have at most {TRANSCODE_OUTPUTS_MAX} entries"));
         }
         let numbered = |(number, record)| Self::of(record).map_err(|why| format!("entry {number} of `{KEY}` {why}"));
-        let mut all: Vec<Self> = (1..).zip(&records).map(numbered).collect::<Result<_, _>>()?;
+        let mut all: Vec<Self> = (1..).zip(records.iter()).map(numbered).collect::<Result<_, _>>()?;
         all.sort_by_key(|it| std::cmp::Reverse((it.height.unwrap_or(u16::MAX), it.bitrate.unwrap_or(u32::MAX))));
         Ok(all)
     }

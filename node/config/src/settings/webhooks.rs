@@ -105,7 +105,7 @@ impl fmt::Debug for WebhookConfig {
 pub(crate) fn check(layers: &mut Layers) {
     let records = KeySet::of(&keys::GLOBAL, &[&layers.global]).records("webhooks");
     let mut urls = Vec::new();
-    for (number, record) in (1..).zip(&records).take(WEBHOOKS_MAX + 1) {
+    for (number, record) in (1..).zip(records.iter()).take(WEBHOOKS_MAX + 1) {
         let mistake = match WebhookConfig::parse(record) {
             _ if number > WEBHOOKS_MAX => format!("there can be at most {WEBHOOKS_MAX}"),
             Ok(webhook) if urls.contains(&webhook.url) => "an earlier entry has the same `url`; merge them".to_owned(),

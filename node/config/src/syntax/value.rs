@@ -5,6 +5,7 @@
 use std::fmt;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs};
 use std::path::Path;
+use std::sync::Arc;
 use std::time::Duration;
 
 /// A checked value, in the form its kind prescribes.
@@ -28,8 +29,8 @@ pub enum Value {
     Budget(Budget),
     /// A list of any of these.
     List(Vec<Value>),
-    /// A list of maps, as JSON.
-    Records(serde_json::Value),
+    /// A list of maps, as JSON. That of the users may be long.
+    Records(Arc<[serde_json::Value]>),
     /// A marker that a section or path is present. Its keys are stored separately.
     Present,
 }

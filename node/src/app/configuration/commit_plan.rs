@@ -122,10 +122,6 @@ impl PlanBasis {
         if document.repeats(&self.config.document) {
             return Ok(CommitPlan { outcomes, entry: None, is_minor: true });
         }
-        let changed = document.only(draft.touched().iter().map(String::as_str)).text();
-        if serde_json::from_str::<serde_json::Value>(&changed).is_err() {
-            return Err(invalid("the configuration is nested too deeply".into()));
-        }
         let keyed = accepted.iter().filter_map(|change| Some((change.request.id.clone()?, change.edit.fingerprint())));
         let requests = [(id.to_owned(), String::new())].into_iter().chain(keyed).collect();
         let is_conditional =
@@ -184,12 +180,20 @@ impl PlanBasis {
             note: document.note(),
             items: document.changed_items(stored, draft.touched()),
         };
+        if !amendment.items.iter().filter_map(|(_, text)| text.as_deref()).all(is_readable) {
+            return Err(invalid("the configuration is nested too deeply".into()));
+        }
         if amendment.bytes() > AMENDMENT_BYTES_MAX {
             let (bytes, most) = (amendment.bytes(), AMENDMENT_BYTES_MAX >> 20);
             return Err(invalid(format!("the change has {bytes} bytes; the limit is {most} MB: make it in parts")));
         }
         Ok(amendment)
     }
+}
+
+/// Whether an item stays within the parser's depth. In the text of a document, a path's item is three levels down.
+fn is_readable(item: &str) -> bool {
+    serde_json::from_str::<serde_json::Value>(&format!("[[[{item}]]]")).is_ok()
 }
 
 pub(super) const fn invalid(message: String) -> ConfigError {

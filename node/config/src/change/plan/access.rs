@@ -1,5 +1,6 @@
 //! Finds who gains or loses access by a change. It cannot know what an endpoint or a token allows.
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value as Json, json};
@@ -45,7 +46,16 @@ struct UserNetworks {
 }
 
 pub(super) fn effects(before: &SharedConfig, after: &SharedConfig, edit: Option<&Edit>) -> Vec<ChangeEffect> {
-    let entries = [before, after].map(|shared| entries_in_effect(&shared.global));
+    let names = edit.and_then(Edit::paths).unwrap_or_else(|| before.changed_paths(after).collect());
+    let added = names.into_iter().filter(|name| !before.paths.contains_key(*name) && after.paths.contains_key(*name));
+    let added: BTreeSet<PathName> = added.filter_map(plain_name).collect();
+    let renames = edit.map(Edit::renames).unwrap_or_default();
+    let former_names = renames.iter().filter_map(|(from, _)| plain_name(from));
+    let paths: Vec<PathName> = added.iter().cloned().chain(former_names).collect();
+    let all = [before, after].map(|shared| entries_in_effect(&shared.global));
+    let has_same_rules = compatibility::is_stated(&before.global) == compatibility::is_stated(&after.global);
+    let entries =
+        if has_same_rules { concerned_entries(&all, &paths) } else { all.each_ref().map(|it| it.iter().collect()) };
     let old = permissions(&entries[0], &before.global);
     let new = permissions(&entries[1], &after.global);
     let is_rollback = matches!(edit, Some(Edit::Rollback(..)));
@@ -58,13 +68,6 @@ pub(super) fn effects(before: &SharedConfig, after: &SharedConfig, edit: Option<
     effects.extend(describe(EffectKind::AccessGained, &new - &old));
     effects.extend(describe(EffectKind::AccessLost, &old - &new));
 
-    let names = edit.and_then(Edit::paths).unwrap_or_else(|| before.changed_paths(after).collect());
-    let added = names.into_iter().filter(|name| !before.paths.contains_key(*name) && after.paths.contains_key(*name));
-    let added: BTreeSet<PathName> = added.filter_map(plain_name).collect();
-    if added.is_empty() {
-        return effects;
-    }
-    let renames = edit.map(Edit::renames).unwrap_or_default();
     let mut covered = BTreeSet::new();
     let mut uncovered = BTreeSet::new();
     // It is no news that a permission for all paths covers a new one.
@@ -89,19 +92,36 @@ pub(super) fn effects(before: &SharedConfig, after: &SharedConfig, edit: Option<
     effects
 }
 
+/// Leaves out the users whose entries are unchanged and cover none of the `paths`. There may be thousands of them.
+fn concerned_entries<'a>(sides: &'a [Cow<'_, [Json]>; 2], paths: &[PathName]) -> [Vec<&'a Json>; 2] {
+    let mut users = BTreeMap::<&str, [Vec<&Json>; 2]>::new();
+    for (side, entries) in sides.iter().enumerate() {
+        for entry in entries.iter() {
+            users.entry(name_of(entry)).or_default()[side].push(entry);
+        }
+    }
+    let covers_a_path = |entry: &&Json| {
+        let mut permissions = entry["permissions"].as_array().into_iter().flatten().flat_map(Permission::parse);
+        permissions.any(|permission| paths.iter().any(|path| permission.covers(path)))
+    };
+    users.retain(|_, [old, new]| old != new || !paths.is_empty() && old.iter().any(covers_a_path));
+    [0, 1].map(|side| users.values().flat_map(|entries| &entries[side]).copied().collect())
+}
+
 /// The internal users that count with the configured method, and that method's exclusions as an entry of `any`.
-fn entries_in_effect(global: &KeyValues) -> Vec<Json> {
-    let mut entries = users::stored(global);
+fn entries_in_effect(global: &KeyValues) -> Cow<'_, [Json]> {
+    let stored = users::stored(global);
     let key = match global.get("authMethod").and_then(Json::as_str) {
         Some("http") => "authHTTPExclude",
         Some("jwt") => "authJWTExclude",
-        _ => return entries,
+        _ => return stored,
     };
     let has_users = global.get("authInternalUsersFirst").is_some_and(|value| value == true);
-    entries.retain(|entry| has_users && !is_default_or_wider(entry));
+    let mut entries: Vec<Json> =
+        stored.iter().filter(|entry| has_users && !is_default_or_wider(entry)).cloned().collect();
     let default = || key_set::default_value(&keys::GLOBAL, key).as_ref().map(json::of);
     entries.push(json!({"user": ANYBODY, "permissions": global.get(key).cloned().or_else(default)}));
-    entries
+    entries.into()
 }
 
 /// Whether the entry admits anybody, from at least the networks of the default user.
@@ -137,9 +157,9 @@ fn roles_in_effect(global: &KeyValues) -> impl Iterator<Item = (Grantee, &Json)>
     })
 }
 
-fn permissions(entries: &[Json], global: &KeyValues) -> BTreeSet<UserPermission> {
+fn permissions(entries: &[&Json], global: &KeyValues) -> BTreeSet<UserPermission> {
     let is_like_mediamtx = compatibility::is_stated(global);
-    let users = entries.iter().map(|entry| (Grantee::User(name_of(entry).to_owned()), entry));
+    let users = entries.iter().map(|&entry| (Grantee::User(name_of(entry).to_owned()), entry));
     let mut all = BTreeSet::new();
     for (grantee, entry) in users.chain(roles_in_effect(global)) {
         for permission in entry["permissions"].as_array().into_iter().flatten() {
@@ -156,7 +176,7 @@ fn permissions(entries: &[Json], global: &KeyValues) -> BTreeSet<UserPermission>
     all
 }
 
-fn user_effects(before: &[Json], after: &[Json], is_rollback: bool, without_password: &str) -> Vec<ChangeEffect> {
+fn user_effects(before: &[&Json], after: &[&Json], is_rollback: bool, without_password: &str) -> Vec<ChangeEffect> {
     let mut passwords = BTreeMap::<&str, [BTreeSet<&str>; 2]>::new();
     for (side, entries) in [before, after].into_iter().enumerate() {
         for entry in entries.iter().filter(|entry| name_of(entry) != ANYBODY) {

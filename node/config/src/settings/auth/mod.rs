@@ -59,6 +59,8 @@ pub struct AuthConfig {
     pub incomplete_entries: IncompleteEntries,
     /// Whether that effect has taken `api` from an internal user.
     has_lost_administrator: bool,
+    /// Whether anything was invalid.
+    has_skipped_entries: bool,
     /// The precaution of a node that has just entered a cluster.
     pub precaution: Option<JoinPrecaution>,
 }

@@ -78,6 +78,7 @@ pub(crate) fn read(layers: &Layers, paths: &Paths) -> (AuthConfig, Vec<Problem>)
         users_without_password: reader.users_without_password,
         incomplete_entries,
         has_lost_administrator: reader.has_lost_administrator,
+        has_skipped_entries: !reader.problems.is_empty(),
         precaution: None,
     };
     (config, reader.problems)
@@ -94,14 +95,17 @@ fn ignored_paths(keys: &KeySet, mode: IncompleteEntries) -> Vec<(&'static str, S
     ];
     let mut found = Vec::new();
     for (key, _) in lists.into_iter().filter(|(_, is_used)| *is_used) {
-        for (number, record) in (1..).zip(keys.records(key)) {
-            let permissions = record["permissions"].as_array().map_or(std::slice::from_ref(&record), Vec::as_slice);
-            // A name may be hashed, and is then as secret as a password.
-            let name = record["user"].as_str().filter(|name| !name.contains(':'));
-            let user = name.map(|name| format!(" (user `{}`)", sanitize(name))).unwrap_or_default();
-            let ignored =
-                permissions.iter().flat_map(Permission::parse).filter_map(|permission| permission.ignored_path(mode));
-            found.extend(ignored.map(|warning| (key, format!("entry {number} of `{key}`{user}: {warning}"))));
+        for (number, record) in (1..).zip(keys.records(key).iter()) {
+            let permissions = record["permissions"].as_array().map_or(std::slice::from_ref(record), Vec::as_slice);
+            let has_path =
+                |one: &Json| one["action"].as_str().and_then(Action::from_name).is_some_and(Action::has_path);
+            let parsed = permissions.iter().filter(|one| !has_path(one)).flat_map(Permission::parse);
+            for warning in parsed.filter_map(|permission| permission.ignored_path(mode)) {
+                // A name may be hashed, and is then as secret as a password.
+                let name = record["user"].as_str().filter(|name| !name.contains(':'));
+                let user = name.map(|name| format!(" (user `{}`)", sanitize(name))).unwrap_or_default();
+                found.push((key, format!("entry {number} of `{key}`{user}: {warning}")));
+            }
         }
     }
     found.dedup();
@@ -130,8 +134,8 @@ pub(super) fn path_credentials(layers: &Layers) -> Option<(&'static str, &Settin
 
 /// Explains why all or part of `authInternalUsers` has no effect with an endpoint or JWTs.
 pub(super) fn ignored_users(keys: &KeySet) -> Option<&'static str> {
-    let entries = parse_users(keys);
-    if keys.text("authMethod") == "internal" || entries.is_empty() || is_default_list(&entries) {
+    let entries = if keys.text("authMethod") == "internal" { Vec::new() } else { parse_users(keys) };
+    if entries.is_empty() || is_default_list(&entries) {
         None
     } else if !keys.bool("authInternalUsersFirst") {
         Some(

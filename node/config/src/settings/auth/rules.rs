@@ -15,8 +15,10 @@ use crate::syntax::error::Problem;
 
 /// Adds problems and warnings to the layers.
 pub(crate) fn check(layers: &mut Layers, config: &Config) {
-    let (_, problems) = read(layers, &config.paths);
-    layers.problems.extend(problems);
+    if config.auth.has_skipped_entries {
+        let (_, problems) = read(layers, &config.paths);
+        layers.problems.extend(problems);
+    }
     let keys = KeySet::of(&keys::GLOBAL, &[&layers.global]);
     if keys.bool("rtsp") && keys.lists("rtspAuthMethods", "digest") && !config.auth.accepts_proofs() {
         let message = "`digest` needs `authMethod: internal` and users that are not hashed: write `[basic]`";
