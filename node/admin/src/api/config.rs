@@ -281,7 +281,10 @@ async fn paths(
     let in_force = source.in_force();
     let search = query.search();
     let names = in_force.shared.paths.keys().filter(|name| search.matches(name));
-    Ok(tagged(in_force.settings_revision, window.page_of(names, |name| in_force.shown_path(name, secrets).into())))
+    let show = in_force.path_display(secrets);
+    // As text, a path takes a tenth of the memory.
+    let page = window.page_of(names, |name| serde_json::value::to_raw_value(&show(name)).ok());
+    Ok(tagged(in_force.settings_revision, page))
 }
 
 async fn path(

@@ -23,10 +23,10 @@ pub(super) struct NameSearch(String);
 /// One page of a list, with the totals and the nodes that did not respond.
 #[derive(Debug, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub(super) struct Page {
+pub(super) struct Page<T = Value> {
     item_count: usize,
     page_count: usize,
-    pub(super) items: Vec<Value>,
+    pub(super) items: Vec<T>,
     #[serde(skip_serializing_if = "MissingNodes::is_empty")]
     missing_nodes: MissingNodes,
 }
@@ -77,16 +77,21 @@ impl PageRange {
     }
 
     /// Builds the response body from a whole list. Only the items of the page are rendered.
-    pub(super) fn page_of<T>(self, all: impl IntoIterator<Item = T>, render: impl Fn(T) -> Value) -> Page {
+    pub(super) fn page_of<T, U>(self, all: impl IntoIterator<Item = T>, render: impl Fn(T) -> U) -> Page<U> {
         let (skip, take) = self.range();
-        let mut page = MergedPage::default();
+        let (mut item_count, mut items) = (0, Vec::new());
         for item in all {
-            if page.count >= skip && page.items.len() < take {
-                page.items.push(render(item));
+            if item_count >= skip && items.len() < take {
+                items.push(render(item));
             }
-            page.count += 1;
+            item_count += 1;
         }
-        self.page(page)
+        Page {
+            item_count,
+            page_count: item_count.div_ceil(self.per_page),
+            items,
+            missing_nodes: MissingNodes::default(),
+        }
     }
 
     /// Builds the response body.

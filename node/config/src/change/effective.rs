@@ -275,15 +275,28 @@ impl EffectiveConfig {
 
     /// `pathDefaults` as the API shows them.
     pub fn shown_defaults(&self, secrets: Secrets) -> Map<String, Json> {
-        self.shown_path_keys(&KeyValues::new(), secrets)
+        self.with_earlier_names(self.inherited_keys(secrets))
     }
 
     /// A path as the API shows it: its name and all keys, including inherited ones.
     pub fn shown_path(&self, name: &str, secrets: Secrets) -> Option<Map<String, Json>> {
-        let own = &self.shared.paths.get(name)?.values();
-        let mut shown = Map::from_iter([("name".to_owned(), Json::from(name))]);
-        shown.extend(self.shown_path_keys(own, secrets));
-        Some(shown)
+        self.path_display(secrets)(name)
+    }
+
+    /// [`Self::shown_path`] for many paths. What they inherit is worked out once.
+    pub fn path_display(&self, secrets: Secrets) -> impl Fn(&str) -> Option<Map<String, Json>> {
+        let mut inherited = Map::from_iter([("name".to_owned(), Json::Null)]);
+        inherited.extend(self.inherited_keys(secrets));
+        move |name| {
+            let own = self.shared.paths.get(name)?.values();
+            let mut shown = inherited.clone();
+            shown["name"] = name.into();
+            for (key, value) in &own {
+                let known = keys::PATH.find(key).or_else(|| keys::PATH.kept().find(|kept| kept.name == key));
+                shown.extend(known.map(|known| (key.clone(), secrets.show(&known.kind, value))));
+            }
+            Some(self.with_earlier_names(shown))
+        }
     }
 
     /// A path's `title`; empty if it has none.
@@ -292,9 +305,11 @@ impl EffectiveConfig {
         self.shared.title(path).or_else(|| Some(removed()?.title.clone())).unwrap_or_default()
     }
 
-    fn shown_path_keys(&self, own: &KeyValues, secrets: Secrets) -> Map<String, Json> {
-        let defaults = &compatibility::expanded(&self.shared).path_defaults;
-        let mut shown = edit::all(&keys::PATH, &[own, defaults], |_| None, secrets);
+    fn inherited_keys(&self, secrets: Secrets) -> Map<String, Json> {
+        edit::all(&keys::PATH, &[&compatibility::expanded(&self.shared).path_defaults], |_| None, secrets)
+    }
+
+    fn with_earlier_names(&self, mut shown: Map<String, Json>) -> Map<String, Json> {
         keys::hook_names::add_earlier(&mut shown, self.config.compatibility.matched_release.is_some());
         shown
     }
