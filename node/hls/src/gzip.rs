@@ -9,10 +9,11 @@ use std::io::{self, Read as _, Write as _};
 use std::sync::Arc;
 
 use flate2::read::GzDecoder;
-use flate2::write::{DeflateEncoder, GzEncoder};
+use flate2::write::DeflateEncoder;
 use flate2::{Compression, Crc};
 use parking_lot::Mutex;
 use weft_proto::hls::PlaylistTemplate;
+use weft_web::files::gzip;
 
 /// Enough for the forms of a muxer's current playlists, each with a few lengths of query string.
 const RECENT_MAX: usize = 16;
@@ -48,7 +49,7 @@ impl PlaylistCompressor {
         let filled = playlist.fill(query);
         match self.shared_blocks(playlist, query, &filled) {
             Some(blocks) => Ok(blocks.join(query, &filled)),
-            None => gzip(&filled),
+            None => gzip(filled.as_bytes()),
         }
     }
 
@@ -116,13 +117,6 @@ fn with_placeholders(playlist: &PlaylistTemplate, length: usize) -> Option<Vec<u
     let marked = playlist.fill("\0");
     let pieces: Vec<&[u8]> = marked.split('\0').map(str::as_bytes).collect();
     Some(pieces.join(&placeholder[..]))
-}
-
-/// Compresses a text for one viewer.
-pub(crate) fn gzip(text: &str) -> io::Result<Vec<u8>> {
-    let mut encoder = GzEncoder::new(Vec::new(), Compression::default());
-    encoder.write_all(text.as_bytes())?;
-    encoder.finish()
 }
 
 fn gunzip(bytes: &[u8]) -> io::Result<String> {

@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::ops::Deref;
 
-use axum::http::header::{ACCEPT_ENCODING, COOKIE, ORIGIN, RANGE, REFERER, USER_AGENT};
+use axum::http::header::{COOKIE, ORIGIN, RANGE, REFERER, USER_AGENT};
 use axum::http::{HeaderMap, Request};
 use weft_web::WebRequest;
 
@@ -20,7 +20,6 @@ pub(super) struct RequestHead {
     pub(super) by_script: bool,
     /// The request comes from the native player of an Apple device.
     pub(super) is_apple_player: bool,
-    pub(super) accepts_gzip: bool,
 }
 
 impl RequestHead {
@@ -33,10 +32,6 @@ impl RequestHead {
             keeps_cookies: cookie(headers, "cookieCheck").is_some(),
             by_script: is_by_script(headers),
             is_apple_player: is_apple_player(headers),
-            accepts_gzip: headers
-                .get(ACCEPT_ENCODING)
-                .and_then(|codings| codings.to_str().ok())
-                .is_some_and(|codings| codings.split(',').any(is_gzip)),
         }
     }
 
@@ -51,13 +46,6 @@ impl Deref for RequestHead {
     fn deref(&self) -> &WebRequest {
         &self.common
     }
-}
-
-/// Whether an element of `Accept-Encoding` names gzip, with a weight above zero.
-fn is_gzip(coding: &str) -> bool {
-    let (name, weight) = coding.split_once(';').unwrap_or((coding, ""));
-    let is_refused = weight.split_once('=').is_some_and(|(_, value)| value.trim().parse() == Ok(0.0));
-    name.trim().eq_ignore_ascii_case("gzip") && !is_refused
 }
 
 /// Browsers send `Sec-Fetch-Dest` only to secure origins. Otherwise a script is recognized by `Origin` or `Referer`
@@ -82,15 +70,4 @@ fn cookie<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
         .iter()
         .filter_map(|value| value.to_str().ok())
         .find_map(|cookies| cookies.split(';').find_map(|pair| pair.trim().strip_prefix(name)?.strip_prefix('=')))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn gzip_may_have_a_weight() {
-        let codings = ["gzip", " GZIP", "gzip;q=1.0", "gzip; q=0.5", "gzip;q=0", "gzip;q=0.000", "identity"];
-        assert_eq!(codings.map(is_gzip), [true, true, true, true, false, false, false]);
-    }
 }

@@ -19,6 +19,7 @@ use weft_proto::query::parameter;
 use weft_serve::http::{self, Body, ErrorCode};
 use weft_serve::io::telemetry::refusals::RefusedClient;
 use weft_serve::view::asks_for_keyframes;
+use weft_web::files::FileRequest;
 use weft_web::shown_query;
 
 use super::head::RequestHead;
@@ -138,11 +139,13 @@ impl RequestHead {
             Route::Page(path) if let Some(response) = self.redirect_if_full(server, &path) => Ok(response),
             Route::Page(path) => match Box::pin(self.permit(server, &path, None)).await {
                 Err(HttpError::Auth(error)) => {
-                    self.login_prompt.refused_page(error, page::page(server.has_timeline())).map_err(HttpError::Auth)
+                    // A refusal has its own status, so it needs its body.
+                    let page = page::page(&FileRequest::default(), server.has_timeline());
+                    self.login_prompt.refused_page(error, page).map_err(HttpError::Auth)
                 }
-                permit => permit.map(|_| page::page(server.has_timeline())),
+                permit => permit.map(|_| page::page(&self.file, server.has_timeline())),
             },
-            Route::Script(_) => Ok(page::script(server.has_timeline())),
+            Route::Script(_) => Ok(page::script(&self.file, server.has_timeline())),
             // Boxed because it runs once per viewer and should not enlarge the future of every pending request.
             Route::Multivariant(path) => {
                 let mut response = Box::pin(self.multivariant(local_server, path.clone())).await;

@@ -17,9 +17,9 @@ use weft_serve::session::permit::Permit;
 use weft_serve::session::registry::SessionRecord;
 use weft_serve::session::token::{TokenClaims, TokenSubject};
 use weft_serve::view::ReadTarget;
+use weft_web::files::gzip;
 use weft_web::shown_query;
 
-use super::gzip::gzip;
 use super::head::RequestHead;
 use super::respond::{CACHE_ONE_SECOND, HttpError, HttpResponse, NO_CACHE, ok, redirect, refusal};
 use super::segments::{Muxer, MuxerKey};
@@ -269,7 +269,7 @@ impl HlsViewer {
         // The URIs of the requested path's own tracks differ by name.
         let elsewhere = target.rendition.as_ref().filter(|rendition| rendition.path != target.requested);
         let uri_query = elsewhere.map(|rendition| format!("?rendition={}", rendition.name)).unwrap_or_default();
-        Self { session, target, uri_query, cookie: None, is_cdn: false, accepts_gzip: head.accepts_gzip }
+        Self { session, target, uri_query, cookie: None, is_cdn: false, accepts_gzip: head.file.accepts_gzip }
     }
 
     /// Makes the viewer send `token` in each URI or as a cookie. `is_new` means that it lacks the token so far.
@@ -332,7 +332,8 @@ impl HlsViewer {
 
     /// Like [`Self::playlist`], for the multivariant playlist of a group, which belongs to no muxer.
     pub(super) fn group_playlist(&self, playlist: &PlaylistTemplate) -> HttpResponse {
-        let response = self.respond(playlist, self.playlist_cache(), || gzip(&playlist.fill(&self.uri_query)).ok());
+        let response =
+            self.respond(playlist, self.playlist_cache(), || gzip(playlist.fill(&self.uri_query).as_bytes()).ok());
         self.session.count_sent(response.body().len() as usize);
         response
     }

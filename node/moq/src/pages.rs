@@ -4,8 +4,7 @@ use std::net::SocketAddr;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use axum::http::header::CONTENT_SECURITY_POLICY;
-use axum::http::{HeaderValue, Method, Request, Response, StatusCode};
+use axum::http::{Method, Request, Response, StatusCode};
 use hyper::body::Incoming;
 use serde_json::json;
 use weft_proto::id::PathName;
@@ -63,18 +62,16 @@ impl MoqPages {
             return Ok(ok("text/plain", Body::from(fingerprint(&self.server).ok_or_else(unpinned)?)));
         }
         if let Some(script) = SCRIPTS.into_iter().find(|script| *script == file) {
-            return Ok(ok("text/javascript; charset=utf-8", Body::from(assets::script(script))));
+            return Ok(assets::script(&head.file, script).map(ResponseBody::Live));
         }
         let page = match file {
-            "" => assets::player_page(SCRIPTS[0], ""),
-            "publish" if !folder.is_empty() => assets::publisher_page(SCRIPTS[1]),
+            "" => assets::player_page(&head.file, "moq.html", SCRIPTS[0], ""),
+            "publish" if !folder.is_empty() => assets::publisher_page(&head.file, "moq-publisher.html", SCRIPTS[1]),
             "favicon.ico" => return Err(WebError::new(StatusCode::NOT_FOUND, "not found")),
             _ => return redirect(&http::folder(&head.path, &head.query)),
         };
         PathName::new(folder.trim_start_matches('/')).map_err(Refusal::InvalidPath)?;
-        let mut response = ok("text/html; charset=utf-8", page);
-        response.headers_mut().insert(CONTENT_SECURITY_POLICY, HeaderValue::from_static(assets::POLICY));
-        Ok(response)
+        Ok(page.map(ResponseBody::Live))
     }
 }
 

@@ -3,12 +3,13 @@
 //! Start with `routes`, their table. A protocol's server mounts it on its port as a [`WebPort`]. `stream` serves FLV,
 //! MPEG-TS and MP4 as endless responses and over WebSockets, [`snapshot`] still images, and `camera` PTZ. `playback` passes
 //! on requests for recordings. `request`, `respond` and `body` have the types that they share. [`assets`] has the
-//! player and the pages.
+//! player and the pages, and [`files`] serves them.
 
 pub mod assets;
 mod body;
 mod camera;
 mod data;
+pub mod files;
 mod playback;
 mod port;
 mod request;

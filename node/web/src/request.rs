@@ -19,6 +19,7 @@ use weft_serve::session::Services;
 use weft_serve::session::capacity::{NewViewer, is_redirected};
 use weft_serve::session::permit::{Permit, PermitRequest, Refusal, Role};
 
+use crate::files::FileRequest;
 use crate::port::PortRules;
 use crate::respond::WebError;
 
@@ -55,6 +56,8 @@ pub struct WebRequest {
     pub origin: Option<HeaderValue>,
     /// The request is a CORS preflight.
     pub preflight: bool,
+    /// The forms that the client takes or has.
+    pub file: FileRequest,
 }
 
 impl WebRequest {
@@ -84,6 +87,7 @@ impl WebRequest {
             user_agent: text(USER_AGENT),
             origin: headers.get(ORIGIN).and_then(|origin| HeaderValue::from_bytes(origin.as_bytes()).ok()),
             preflight: request.method() == Method::OPTIONS && headers.contains_key(ACCESS_CONTROL_REQUEST_METHOD),
+            file: FileRequest::of(headers),
         }
     }
 

@@ -14,7 +14,7 @@ use crate::assets::{self, PLAYER_SCRIPT};
 use crate::body::ResponseBody;
 use crate::port::{PortRules, WebPort};
 use crate::request::WebRequest;
-use crate::respond::{WebError, WebResponse, ok, preflight, redirect};
+use crate::respond::{WebError, WebResponse, preflight, redirect};
 use crate::snapshot::{self, SnapshotFile};
 use crate::stream::{self, StreamFormat};
 use crate::{camera, data, playback};
@@ -135,11 +135,11 @@ impl WebPort {
                 head.login_prompt.apply(&mut response);
                 Ok(response.map(ResponseBody::Streamed))
             }
-            WebRoute::Snapshot(path, file) => self.snapshot(&head, &request, &path, file).await,
-            WebRoute::Declarations => Ok(ok("text/plain; charset=utf-8", http::Body::from(assets::PLAYER_TYPES))),
-            WebRoute::Script => {
-                Ok(ok("text/javascript; charset=utf-8", http::Body::from(assets::script(PLAYER_SCRIPT))))
+            WebRoute::Snapshot(path, file) => self.snapshot(&head, &path, file).await,
+            WebRoute::Declarations => {
+                Ok(head.file.answer("weft-player.d.ts", || assets::PLAYER_TYPES).map(ResponseBody::Live))
             }
+            WebRoute::Script => Ok(assets::script(&head.file, PLAYER_SCRIPT).map(ResponseBody::Live)),
         };
         let mut response = result.unwrap_or_else(|failure| {
             head.log_refusal(&failure);
@@ -151,18 +151,11 @@ impl WebPort {
         response
     }
 
-    async fn snapshot(
-        &self,
-        head: &WebRequest,
-        request: &Request<Body>,
-        path: &str,
-        file: SnapshotFile,
-    ) -> Result<WebResponse, WebError> {
+    async fn snapshot(&self, head: &WebRequest, path: &str, file: SnapshotFile) -> Result<WebResponse, WebError> {
         let permit = head.read_permit(&self.services, path, None).await?;
-        let etags = snapshot::if_none_match(request.headers());
-        Ok(snapshot::answer(&self.services, (permit, head.peer.ip()), &head.query, file, etags.as_deref())
-            .await?
-            .map(ResponseBody::Live))
+        let response =
+            snapshot::answer(&self.services, (permit, head.peer.ip()), &head.query, file, &head.file).await?;
+        Ok(response.map(ResponseBody::Live))
     }
 }
 

@@ -6,9 +6,9 @@
 use std::net::IpAddr;
 
 use axum::http::header::{
-    ACCESS_CONTROL_EXPOSE_HEADERS, CACHE_CONTROL, CONTENT_TYPE, ETAG, IF_NONE_MATCH, LAST_MODIFIED, RETRY_AFTER,
+    ACCESS_CONTROL_EXPOSE_HEADERS, CACHE_CONTROL, CONTENT_TYPE, ETAG, LAST_MODIFIED, RETRY_AFTER,
 };
-use axum::http::{HeaderMap, HeaderName, HeaderValue, Response, StatusCode};
+use axum::http::{HeaderName, HeaderValue, Response, StatusCode};
 use weft_base::clock::{from_unix_micros, rfc3339};
 use weft_cluster::path::{Identity, SessionInfo};
 use weft_media::snapshot::{Snapshot, SnapshotError, SnapshotFormat, SnapshotRequest};
@@ -18,6 +18,8 @@ use weft_serve::http::{Body, ErrorCode};
 use weft_serve::session::Services;
 use weft_serve::session::permit::{Permit, Refusal};
 use weft_serve::usage::TrafficKind;
+
+use crate::files::FileRequest;
 
 /// Only the client may cache a snapshot, and it must revalidate it.
 const CACHE: &str = "private, no-cache";
@@ -51,11 +53,6 @@ impl SnapshotFile {
     }
 }
 
-/// Copies the `If-None-Match` header.
-pub fn if_none_match(headers: &HeaderMap) -> Option<Box<str>> {
-    headers.get(IF_NONE_MATCH)?.to_str().ok().map(Box::from)
-}
-
 /// Responds to a request for a snapshot. Ask for the permit without a session id, so that an authentication
 /// endpoint does not spend a single-use ticket on it.
 pub async fn answer(
@@ -63,7 +60,7 @@ pub async fn answer(
     (permit, client): (Permit, IpAddr),
     query: &str,
     file: SnapshotFile,
-    if_none_match: Option<&str>,
+    cached: &FileRequest,
 ) -> Result<Response<Body>, Refusal> {
     let [width, height, max_age] = PARAMETERS.map(|name| parameter(query, name));
     let format = match file {
@@ -79,7 +76,7 @@ pub async fn answer(
         Err(error) => return Ok(failure(&error)),
     };
     services.audit.record(&AuditEvent::viewing(AuditAct::Snapshot, &permit.user, client, permit.path.as_str()));
-    let response = success(snapshot, request.format, if_none_match);
+    let response = success(snapshot, request.format, cached);
     services.hooks.usage.account(&permit.path).add(TrafficKind::Viewers, response.body().len());
     Ok(response)
 }
@@ -112,10 +109,8 @@ async fn take_snapshot(
 }
 
 /// Returns the snapshot, or 304 if the client has it already.
-pub fn success(snapshot: Snapshot, format: SnapshotFormat, if_none_match: Option<&str>) -> Response<Body> {
-    // Proxies may weaken a tag, and the comparison is weak (RFC 9110 section 13.1.2).
-    let matches = |tag: &str| tag == "*" || tag.trim_start_matches("W/") == &*snapshot.etag;
-    let mut response = if if_none_match.is_some_and(|tags| tags.split(',').map(str::trim).any(matches)) {
+pub fn success(snapshot: Snapshot, format: SnapshotFormat, cached: &FileRequest) -> Response<Body> {
+    let mut response = if cached.has(&snapshot.etag) {
         respond(StatusCode::NOT_MODIFIED, format.media_type(), Body::default())
     } else {
         respond(StatusCode::OK, format.media_type(), snapshot.body.into())

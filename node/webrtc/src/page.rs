@@ -1,41 +1,31 @@
 //! The pages that play and publish a path, and the scripts that they and others embed.
 
-use axum::http::HeaderValue;
-use axum::http::header::CONTENT_SECURITY_POLICY;
-use weft_serve::http::{Body, PlayerProtocol};
-use weft_web::assets::{self, POLICY};
+use weft_serve::http::PlayerProtocol;
+use weft_serve::session::permit::Role;
+use weft_web::assets;
+use weft_web::files::FileRequest;
 
-use super::respond::{HttpResponse, ok};
+use super::respond::HttpResponse;
 
 /// The player element reads with WHEP, and talks with WHIP.
 pub(super) static PLAYER: PlayerProtocol = PlayerProtocol { accepts: super::request::is_for_player };
 
-fn answer(page: Body) -> HttpResponse {
-    let mut response = ok("text/html; charset=utf-8", page);
-    response.headers_mut().insert(CONTENT_SECURITY_POLICY, HeaderValue::from_static(POLICY));
-    response
+/// Serves the page that plays a path, or the one that publishes to it.
+pub(super) fn page(request: &FileRequest, role: Role) -> HttpResponse {
+    match role {
+        Role::Reader => assets::player_page(request, "whep.html", script_name(role), ""),
+        Role::Publisher => assets::publisher_page(request, "whip.html", script_name(role)),
+    }
 }
 
-/// Plays a path.
-pub(super) fn reader() -> HttpResponse {
-    answer(assets::player_page("reader.js", ""))
+/// Serves the script of a page. Other pages may embed it too.
+pub(super) fn script(request: &FileRequest, role: Role) -> HttpResponse {
+    assets::script(request, script_name(role))
 }
 
-/// Publishes to a path.
-pub(super) fn publisher() -> HttpResponse {
-    answer(assets::publisher_page("publisher.js"))
-}
-
-fn script(name: &'static str) -> HttpResponse {
-    ok("text/javascript; charset=utf-8", Body::from(assets::script(name)))
-}
-
-/// For embedding.
-pub(super) fn reader_script() -> HttpResponse {
-    script("reader.js")
-}
-
-/// For embedding.
-pub(super) fn publisher_script() -> HttpResponse {
-    script("publisher.js")
+const fn script_name(role: Role) -> &'static str {
+    match role {
+        Role::Reader => "reader.js",
+        Role::Publisher => "publisher.js",
+    }
 }

@@ -20,6 +20,7 @@ use weft_serve::http::{self, Body, ErrorCode};
 use weft_serve::io::telemetry::refusals::RefusedClient;
 use weft_serve::session::capacity::{NewViewer, is_redirected, without_mark};
 use weft_serve::session::permit::{Permit, PermitRequest, Refusal, Role};
+use weft_web::files::FileRequest;
 use weft_web::snapshot::{self, SnapshotFile};
 
 use super::TAKES_REORDERED;
@@ -75,7 +76,7 @@ pub(super) struct RequestHead {
     pub(super) id: Uuid,
     /// The ETag of the targeted ICE session.
     if_match: Option<String>,
-    if_none_match: Option<Box<str>>,
+    file: FileRequest,
     pub(super) user_agent: String,
     /// The client accepts B-frames.
     pub(super) takes_reordered: bool,
@@ -163,7 +164,7 @@ impl RequestHead {
             login_prompt: LoginPrompt::of(headers),
             id: Uuid::new_v4(),
             if_match: text(IF_MATCH),
-            if_none_match: snapshot::if_none_match(headers),
+            file: FileRequest::of(headers),
             user_agent: text(USER_AGENT).unwrap_or_default(),
             takes_reordered: headers.get(TAKES_REORDERED).is_some_and(|value| value == "1"),
             origin: headers.get(ORIGIN).cloned(),
@@ -204,12 +205,11 @@ impl RequestHead {
                 }
                 _ => Err(HttpError::Method),
             },
-            Route::Script(Role::Reader) if is_get => Ok(page::reader_script()),
-            Route::Script(Role::Publisher) if is_get => Ok(page::publisher_script()),
+            Route::Script(role) if is_get => Ok(page::script(&self.file, role)),
             Route::Snapshot(path, file) if is_get => {
-                let (server, etags) = (&local_server.server, self.if_none_match.as_deref());
+                let server = &local_server.server;
                 let permit = self.permit(server, &path, Role::Reader).await?;
-                Ok(snapshot::answer(&server.services, (permit, self.peer.ip()), &self.query, file, etags).await?)
+                Ok(snapshot::answer(&server.services, (permit, self.peer.ip()), &self.query, file, &self.file).await?)
             }
             Route::Bare if is_get => Ok(located(StatusCode::FOUND, &http::folder(&self.path, &self.query))),
             Route::Reader(path) if is_get => self.page(&local_server.server, &path, Role::Reader).await,
@@ -224,10 +224,13 @@ impl RequestHead {
     }
 
     async fn page(&self, server: &WebrtcServer, path: &PathName, role: Role) -> Result<HttpResponse, HttpError> {
-        let page = if role == Role::Reader { page::reader } else { page::publisher };
         match self.permit(server, path, role).await {
-            Err(Refusal::Auth(error)) => self.login_prompt.refused_page(error, page()).map_err(HttpError::Auth),
-            permit => Ok(permit.map(|_| page())?),
+            Err(Refusal::Auth(error)) => {
+                // A refusal has its own status, so it needs its body.
+                let page = page::page(&FileRequest::default(), role);
+                self.login_prompt.refused_page(error, page).map_err(HttpError::Auth)
+            }
+            permit => Ok(permit.map(|_| page::page(&self.file, role))?),
         }
     }
 

@@ -12,7 +12,8 @@ use weft_cluster::Fabric;
 use weft_media::snapshot::{SnapshotError, SnapshotFormat, SnapshotRequest, Snapshots};
 use weft_proto::id::PathName;
 use weft_serve::audit::AuditAct;
-use weft_web::snapshot::{error_code, if_none_match, success};
+use weft_web::files::FileRequest;
+use weft_web::snapshot::{error_code, success};
 
 use super::access::{IMAGES_NEED_LOGIN, User};
 use super::openapi::{Routes, Schema, get};
@@ -52,7 +53,7 @@ async fn snapshot(
         let format = SnapshotFormat::jpeg(query.width.as_deref(), query.height.as_deref())?;
         let request = SnapshotRequest::new(format, query.max_age.as_deref())?;
         let snapshot = snapshots.of_live_path(&fabric, &path, request).await?;
-        Ok(success(snapshot, format, if_none_match(&headers).as_deref()).into_response())
+        Ok(success(snapshot, format, &FileRequest::of(&headers)).into_response())
     };
     Ok(response.await.unwrap_or_else(|error: SnapshotError| {
         failure_with_code(error.status(), error_code(&error), &error.to_string())

@@ -4,13 +4,14 @@
 
 mod linker;
 
-use std::collections::BTreeMap;
-use std::sync::LazyLock;
-
+use axum::http::header::CONTENT_SECURITY_POLICY;
+use axum::http::{HeaderValue, Response};
 use weft_serve::http::Body;
 
+use crate::files::FileRequest;
+
 /// The content security policy: own scripts, inline styles, and connections to any host, for other cluster nodes.
-pub const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'unsafe-inline'; connect-src *; \
+const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'unsafe-inline'; connect-src *; \
      media-src * blob:; img-src 'self' data: blob:; base-uri 'none'; form-action 'none'";
 
 /// The timeline's style sheet.
@@ -47,29 +48,30 @@ const MODULES: &[(&str, &str)] = modules!(
     "webrtc/talk.js" "webrtc/transport.js"
 );
 
-static SCRIPTS: LazyLock<BTreeMap<&str, String>> = LazyLock::new(|| {
-    let entries = MODULES.iter().filter_map(|(path, _)| Some((path.strip_prefix("scripts/")?, *path)));
-    entries.map(|(name, path)| (name, linker::link(MODULES, path).expect("a test links every script"))).collect()
-});
-
-/// Returns a file of `scripts/`, with all that it imports.
-pub fn script(name: &'static str) -> &'static str {
-    &SCRIPTS[name]
+/// Serves a file of `scripts/`, with all that it imports.
+pub fn script(request: &FileRequest, name: &'static str) -> Response<Body> {
+    request.answer(name, || linker::link(MODULES, &format!("scripts/{name}")).expect("a test links every script"))
 }
 
-/// Builds the player page, which loads `script` from the same directory and has a further style sheet.
-pub fn player_page(script: &str, style: &str) -> Body {
-    page(&include_str!("page/player.html").replace("{{script}}", script), style)
+/// Serves the player page, which loads `script` from the same directory and has a further style sheet. See
+/// [`FileRequest::answer`] for `name`.
+pub fn player_page(request: &FileRequest, name: &'static str, script: &str, style: &str) -> Response<Body> {
+    page(request, name, [include_str!("page/player.html"), script, style])
 }
 
-/// Builds the page that publishes a camera or a screen with `script`.
-pub fn publisher_page(script: &str) -> Body {
-    page(&include_str!("page/publisher.html").replace("{{script}}", script), "")
+/// Serves the page that publishes a camera or a screen with `script`.
+pub fn publisher_page(request: &FileRequest, name: &'static str, script: &str) -> Response<Body> {
+    page(request, name, [include_str!("page/publisher.html"), script, ""])
 }
 
-fn page(html: &str, style: &str) -> Body {
-    let style = [include_str!("page/style.css"), style].concat();
-    Body::from(html.replace("{{style}}", &style).replace("{{login}}", include_str!("page/login.html")))
+fn page(request: &FileRequest, name: &'static str, [html, script, style]: [&str; 3]) -> Response<Body> {
+    let mut response = request.answer(name, || {
+        let style = [include_str!("page/style.css"), style].concat();
+        let html = html.replace("{{script}}", script).replace("{{style}}", &style);
+        html.replace("{{login}}", include_str!("page/login.html"))
+    });
+    response.headers_mut().insert(CONTENT_SECURITY_POLICY, HeaderValue::from_static(POLICY));
+    response
 }
 
 #[cfg(test)]
@@ -78,8 +80,10 @@ mod tests {
 
     #[test]
     fn every_script_links_and_every_module_is_used() {
+        let entries = MODULES.iter().filter(|(path, _)| path.starts_with("scripts/"));
+        let scripts: Vec<_> = entries.map(|(path, _)| linker::link(MODULES, path).unwrap()).collect();
         for (path, _) in MODULES {
-            assert!(SCRIPTS.values().any(|script| script.contains(&format!("modules['{path}'] ="))), "{path}");
+            assert!(scripts.iter().any(|script| script.contains(&format!("modules['{path}'] ="))), "{path}");
         }
     }
 

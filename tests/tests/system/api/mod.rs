@@ -8,6 +8,7 @@ mod guarded_keys;
 mod kick;
 mod last_node;
 mod openapi;
+mod pages;
 mod path_edits;
 mod path_parts;
 mod player;

@@ -1,12 +1,14 @@
 //! The console's static files. They contain no data, so they need no authentication.
 
 use axum::Router;
+use axum::http::HeaderMap;
 use axum::response::{IntoResponse, Redirect, Response};
 use axum::routing::get;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use weft_config::Config;
 use weft_web::assets::{PLAYER_SCRIPT, TIMELINE_STYLE, script};
+use weft_web::files::FileRequest;
 
 macro_rules! files {
     ($($name:literal)*) => { &[$(($name, include_str!(concat!("page/", $name)))),*] };
@@ -87,28 +89,19 @@ pub(in crate::api) fn router<S: Clone + Send + Sync + 'static>() -> Router<S> {
     // Relative, because a proxy may serve the API under a path prefix.
     let redirect = get(async || Redirect::temporary("console/"));
     let mut router = Router::new().route("/", redirect.clone()).route("/console", redirect);
-    let shared =
-        [("shared.js", script("shared.js")), (PLAYER_SCRIPT, script(PLAYER_SCRIPT)), ("timeline.css", TIMELINE_STYLE)];
-    for (name, text) in FILES.iter().copied().chain(shared) {
-        let handler = move || async move { file(name, text) };
+    for (name, text) in FILES.iter().copied().chain([("timeline.css", TIMELINE_STYLE)]) {
+        let handler = async move |headers: HeaderMap| with_policy(FileRequest::of(&headers).answer(name, || text));
         router = router.route(&format!("/console/{}", name.trim_end_matches("index.html")), get(handler));
+    }
+    for name in ["shared.js", PLAYER_SCRIPT] {
+        let handler = async move |headers: HeaderMap| with_policy(script(&FileRequest::of(&headers), name));
+        router = router.route(&format!("/console/{name}"), get(handler));
     }
     router
 }
 
-fn file(name: &str, text: &'static str) -> Response {
-    let media_type = match name.rsplit('.').next() {
-        Some("html") => "text/html; charset=utf-8",
-        Some("css") => "text/css; charset=utf-8",
-        Some("svg") => "image/svg+xml",
-        _ => "text/javascript; charset=utf-8",
-    };
-    let headers = [
-        ("content-type", media_type),
-        ("content-security-policy", POLICY),
-        ("x-frame-options", "DENY"),
-        ("referrer-policy", "same-origin"),
-        ("cache-control", "no-cache"),
-    ];
-    (headers, text).into_response()
+fn with_policy(file: impl IntoResponse) -> Response {
+    let headers =
+        [("content-security-policy", POLICY), ("x-frame-options", "DENY"), ("referrer-policy", "same-origin")];
+    (headers, file).into_response()
 }
