@@ -29,7 +29,7 @@ dumpPackets: no
 readTimeout: 10s
 # Disconnect a peer that accepts no data for this long.
 writeTimeout: 10s
-# Delay media for RTSP, RTMP and SRT readers by up to this long, at most 300 ms, and send it in fewer writes. Saves CPU.
+# Delay media for RTSP, RTMP and SRT readers by up to this long, at most 300 ms, and send it in fewer writes. Saves CPU. With 0, a busy node does so for viewers over TCP.
 mergeWrite: 0s
 # How long a draining node fails its readiness checks before it refuses clients; at most half the drain's deadline.
 drainDelay: 5s

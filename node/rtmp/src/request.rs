@@ -81,7 +81,8 @@ impl Session {
         }
         let egress = self.server.egresses.of(subscription.stream());
         let player = Player::new(subscription, &self.worker, egress, outputs, pending.stream_id()).with_data(forms);
-        let player = if capabilities.is_enhanced() { player.with_colors(&self.server.colors) } else { player };
+        let mut player = if capabilities.is_enhanced() { player.with_colors(&self.server.colors) } else { player };
+        player.reading.mark_tcp_viewer();
         player.send_metadata(&mut self.connection.write_queue);
         self.activity = Activity::Playing(Box::new(player));
         Ok(())

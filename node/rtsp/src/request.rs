@@ -410,6 +410,9 @@ impl Session {
         let subscription = subscription.relying_on(sender.tracks().map(|(id, _)| id));
         let path_micros = self.path_micros(subscription.stream());
         let mut player = Player::new(Reading::for_rtp(subscription, &self.local.worker), sender);
+        if player.sender.is_interleaved() {
+            player.reading.mark_tcp_viewer();
+        }
         let rtp_info = player.begin(path_micros);
         self.activity = Activity::Playing(Box::new(player));
         self.report_soon();

@@ -69,6 +69,12 @@ impl Reading {
         self.waker.wake();
     }
 
+    /// Marks a viewer whose media goes over TCP. A busy worker delays those to serve more of them. Long bursts of datagrams
+    /// would overflow a client's buffer instead.
+    pub fn mark_tcp_viewer(&mut self) {
+        self.waker_registration.mark_tcp_viewer(self.subscription.stream());
+    }
+
     /// Lets the worker delay this reader's units, to send several in one write.
     pub fn allow_delay(&mut self, merge_write: Duration) {
         self.waker_registration.set_patient(self.subscription.stream(), merge_write, true);

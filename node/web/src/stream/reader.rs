@@ -72,7 +72,8 @@ impl StreamReader {
     ) -> Self {
         let path = subscription.stream().path();
         info!(%path, session = %record.id, peer = %record.peer, protocol = record.kind.protocol, format = format.name(), user = record.user(), "reader joined");
-        let reading = Reading::new(subscription, &port.worker);
+        let mut reading = Reading::new(subscription, &port.worker);
+        reading.mark_tcp_viewer();
         Self { reading, port, record, format, writer, current: None, told_languages: languages.clone(), languages }
     }
 

@@ -26,7 +26,7 @@ pub(crate) static GENERAL: &[Key] = &[
         "mergeWrite",
         Duration(0, 300),
         "0s",
-        "Delay media for RTSP, RTMP and SRT readers by up to this long, at most 300 ms, and send it in fewer writes. Saves CPU.",
+        "Delay media for RTSP, RTMP and SRT readers by up to this long, at most 300 ms, and send it in fewer writes. Saves CPU. With 0, a busy node does so for viewers over TCP.",
     )
     .served(),
     key(

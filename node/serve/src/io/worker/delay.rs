@@ -16,6 +16,9 @@ const AVERAGE_TIME: Duration = Duration::from_millis(500);
 /// A longer wait counts as this long, so that a suspended machine is not taken to be behind for long afterwards.
 const WAIT_MAX: Duration = Duration::from_secs(1);
 
+/// TCP viewers wait on purpose. With this allowance, a node is full when they wait for 300 ms.
+const MERGE_ALLOWANCE: Duration = Duration::from_millis(200);
+
 /// The average delay of one worker. Any thread can read it.
 #[derive(Debug)]
 pub struct WorkerDelay(Mutex<DelayProbe>);
@@ -46,8 +49,10 @@ impl DelayProbe {
         self.average.mul_f64(kept) + wait.mul_f64(1.0 - kept)
     }
 
-    /// Notes that the probe has run, and is due again after `interval`.
-    fn run(&mut self, now: Instant, interval: Duration) {
+    /// Notes that the probe has run, and is due again after `interval`. The wait of the next TCP viewer counts too, as far
+    /// as it exceeds the allowance.
+    fn run(&mut self, now: Instant, interval: Duration, merging_since: Option<Instant>) {
+        self.due = merging_since.map_or(self.due, |since| self.due.min(since + MERGE_ALLOWANCE));
         *self = Self { average: self.average_at(now), ran_at: now, last_wait: now - self.due, due: now + interval };
     }
 }
@@ -69,7 +74,7 @@ impl WorkerDelay {
         loop {
             let interval = after_probe(self.get());
             let now = Instant::now();
-            self.0.lock().run(now, interval);
+            self.0.lock().run(now, interval, worker.merging_since());
             sleep_until(now + interval).await;
             worker.take_turn().await;
         }
@@ -89,7 +94,7 @@ mod tests {
         for millis in 0..10_000 {
             peak = peak.max(probe.average_at(at(millis)));
             if millis % period >= busy && at(millis) >= probe.due {
-                probe.run(at(millis), Duration::from_millis(25));
+                probe.run(at(millis), Duration::from_millis(25), None);
             }
         }
         peak.as_millis()
@@ -101,6 +106,19 @@ mod tests {
         assert_eq!([peak(150, 2000), peak(100, 200), peak(3000, 10_000)], [0; 3], "keyframes, HLS parts, a stall");
         // A node is full at 100 ms.
         assert!((120..=125).contains(&peak(149, 150)));
+    }
+
+    #[test]
+    fn merged_writes_count_beyond_their_allowance() {
+        let average = |wait_millis| {
+            let start = Instant::now() + Duration::from_secs(1);
+            let mut probe = DelayProbe::new(start);
+            for now in (0..400).map(|step| start + Duration::from_millis(25 * step)) {
+                probe.run(now, Duration::from_millis(25), Some(now - Duration::from_millis(wait_millis)));
+            }
+            (probe.average.as_secs_f64() * 1000.0).round()
+        };
+        assert_eq!([50, 200, 310].map(average), [0.0, 0.0, 110.0]);
     }
 
     #[actix::test]

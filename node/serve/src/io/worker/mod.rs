@@ -5,6 +5,7 @@ pub mod admission;
 pub mod bind;
 pub mod delay;
 mod faults;
+mod merge;
 mod pool;
 pub(crate) mod proxy_protocol;
 pub mod read_batch;

@@ -8,10 +8,12 @@ use std::time::Duration;
 
 use actix_rt::{Arbiter, ArbiterHandle};
 use tokio::runtime::{Builder, Runtime};
+use tokio::time::Instant;
 use weft_base::rate::has_busy_input;
 use weft_cluster::stream::{Stream, StreamKey, WorkerReaders, WorkerWaker};
 use weft_cluster::task::spawn_local;
 
+use super::merge::MergePace;
 use super::waker::{QueuedReader, ReaderQueue, ReaderWaker};
 
 /// A worker with many publishers collects events for this long when it runs out of work, instead of waking for each.
@@ -30,6 +32,8 @@ pub struct Worker {
     gate: Arc<WorkerWaker>,
     audience: RefCell<WorkerReaders<QueuedReader>>,
     queue: Rc<ReaderQueue>,
+    /// The queue of TCP viewers, in which no other reader has to wait.
+    merging_queue: Rc<ReaderQueue>,
 }
 
 thread_local!(static WORKER: OnceCell<Rc<Worker>> = const { OnceCell::new() });
@@ -112,9 +116,13 @@ impl Worker {
 
     /// A worker on the current thread.
     pub(crate) fn start(index: usize) -> Rc<Self> {
+        let [queue, merging_queue] = [None, Some(MergePace::default())].map(|pace| {
+            let queue = Rc::<ReaderQueue>::default();
+            spawn_local(queue.clone().run(pace));
+            queue
+        });
         let worker =
-            Rc::new(Self { index, gate: WorkerWaker::new(), audience: RefCell::default(), queue: Rc::default() });
-        spawn_local(worker.queue.clone().run());
+            Rc::new(Self { index, gate: WorkerWaker::new(), audience: RefCell::default(), queue, merging_queue });
         spawn_local(worker.clone().pump());
         worker
     }
@@ -133,12 +141,17 @@ impl Worker {
     pub fn listen(self: &Rc<Self>, key: StreamKey, waker: &Rc<ReaderWaker>) -> WakerRegistration {
         let reader = self.queue.reader(waker.clone());
         self.audience.borrow_mut().add(key, &reader);
-        WakerRegistration { worker: self.clone(), key, reader, is_patient: false }
+        WakerRegistration { worker: self.clone(), key, reader, is_patient: false, is_tcp_viewer: false }
     }
 
     /// Waits as long as a reader would whose stream has data now.
     pub(super) async fn take_turn(&self) {
         self.queue.take_turn().await;
+    }
+
+    /// Since when the next TCP viewer waits for its turn.
+    pub(super) fn merging_since(&self) -> Option<Instant> {
+        self.merging_queue.waiting_since()
     }
 
     /// Passes the wake-ups of streams on to the sessions that read them.
@@ -154,22 +167,38 @@ pub struct WakerRegistration {
     key: StreamKey,
     reader: Rc<QueuedReader>,
     is_patient: bool,
+    is_tcp_viewer: bool,
 }
 
 impl WakerRegistration {
+    /// Lets the worker merge this reader's writes as far as its load asks for.
+    pub(crate) fn mark_tcp_viewer(&mut self, stream: &Arc<Stream>) {
+        self.is_tcp_viewer = true;
+        self.register_again(stream, true);
+    }
+
     /// Sets whether the worker may wake this reader late, to save writes. `merge_write` applies to all such readers on it.
     pub(crate) fn set_patient(&mut self, stream: &Arc<Stream>, merge_write: Duration, is_patient: bool) {
-        let mut audience = self.worker.audience.borrow_mut();
-        audience.set_merge_write(merge_write);
-        match (std::mem::replace(&mut self.is_patient, is_patient), is_patient) {
-            (false, true) => audience.allow_delay(self.key, &self.reader, stream),
-            (true, false) => {
-                audience.remove(self.key, &self.reader);
-                audience.add(self.key, &self.reader);
-                self.reader.waker.wake();
-            }
-            _ => {}
+        self.worker.audience.borrow_mut().set_merge_write(merge_write);
+        // A delay that the operator has chosen does not grow with the load.
+        let merges = self.is_tcp_viewer && merge_write.is_zero();
+        let was_patient = std::mem::replace(&mut self.is_patient, is_patient);
+        if was_patient != is_patient || merges != self.reader.waits_in(&self.worker.merging_queue) {
+            self.register_again(stream, merges);
         }
+    }
+
+    fn register_again(&mut self, stream: &Arc<Stream>, merges: bool) {
+        let Worker { audience, queue, merging_queue, .. } = &*self.worker;
+        let mut audience = audience.borrow_mut();
+        audience.remove(self.key, &self.reader);
+        self.reader = if merges { merging_queue } else { queue }.reader(self.reader.waker.clone());
+        audience.add(self.key, &self.reader);
+        if self.is_patient {
+            audience.allow_delay(self.key, &self.reader, stream);
+        }
+        // It may have been waiting in its old place.
+        self.reader.waker.wake();
     }
 }
 

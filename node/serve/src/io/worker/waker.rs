@@ -9,7 +9,10 @@ use std::future::poll_fn;
 use std::rc::{Rc, Weak};
 use std::task::{Context, Poll, Waker};
 
+use tokio::time::{Instant, sleep_until};
 use weft_cluster::stream::WakeReader;
+
+use super::merge::MergePace;
 
 /// This many readers take about a millisecond. The worker polls its sockets between two such turns.
 const READERS_PER_TURN: usize = 32;
@@ -24,7 +27,8 @@ pub struct ReaderWaker {
 /// The readers of one worker that wait for their turn.
 #[derive(Debug, Default)]
 pub(super) struct ReaderQueue {
-    waiting: RefCell<VecDeque<Weak<QueuedReader>>>,
+    /// With the time since when each waits.
+    waiting: RefCell<VecDeque<(Weak<QueuedReader>, Instant)>>,
     has_readers: ReaderWaker,
 }
 
@@ -87,12 +91,24 @@ impl ReaderQueue {
         reader.waker.woken().await;
     }
 
-    /// Wakes the waiting readers in order. Never returns.
-    pub(super) async fn run(self: Rc<Self>) {
+    /// Since when the next reader waits.
+    pub(super) fn waiting_since(&self) -> Option<Instant> {
+        self.waiting.borrow().front().map(|(_, since)| *since)
+    }
+
+    /// Wakes the waiting readers in order. With a `pace`, it rests between their turns. Never returns.
+    pub(super) async fn run(self: Rc<Self>, mut pace: Option<MergePace>) {
         loop {
             self.has_readers.woken().await;
             while self.wake_some() {
+                let start = Instant::now();
                 tokio::task::yield_now().await;
+                let Some((pace, since)) = pace.as_mut().zip(self.waiting_since()) else { continue };
+                let end = Instant::now();
+                let next_turn = pace.after_turn(start..end, end - since);
+                if next_turn > end {
+                    sleep_until(next_turn).await;
+                }
             }
         }
     }
@@ -101,11 +117,17 @@ impl ReaderQueue {
     fn wake_some(&self) -> bool {
         let mut waiting = self.waiting.borrow_mut();
         let count = waiting.len().min(READERS_PER_TURN);
-        for reader in waiting.drain(..count).filter_map(|reader| reader.upgrade()) {
+        for reader in waiting.drain(..count).filter_map(|(reader, _)| reader.upgrade()) {
             reader.is_waiting.set(false);
             reader.waker.wake();
         }
         !waiting.is_empty()
+    }
+}
+
+impl QueuedReader {
+    pub(super) fn waits_in(&self, queue: &Rc<ReaderQueue>) -> bool {
+        Rc::ptr_eq(&self.queue, queue)
     }
 }
 
@@ -115,7 +137,7 @@ impl WakeReader for QueuedReader {
             return;
         }
         let mut waiting = self.queue.waiting.borrow_mut();
-        waiting.push_back(self.this.clone());
+        waiting.push_back((self.this.clone(), Instant::now()));
         if waiting.len() == 1 {
             self.queue.has_readers.wake();
         }
@@ -131,7 +153,7 @@ mod tests {
     #[actix::test]
     async fn other_tasks_do_not_wait_for_all_readers() {
         let queue = Rc::<ReaderQueue>::default();
-        spawn_local(queue.clone().run());
+        spawn_local(queue.clone().run(None));
         let readers: Vec<_> = (0..1000).map(|_| queue.reader(ReaderWaker::new())).collect();
         let woken = || readers.iter().filter(|reader| reader.waker.woken.get()).count();
         // A reader that waits already keeps its place.
