@@ -14,6 +14,9 @@ use super::protection::is_protected;
 use super::twins::{HeldSegment, TwinRule};
 use super::{Archive, ArchiveError, ArchiveScope, Gathered};
 
+/// How many segments of each holder are listed at first in the search for copies.
+const NEAR_SEGMENTS_USUAL: u32 = 16;
+
 /// One page of a path's segments.
 #[derive(Debug, Default)]
 pub struct SegmentList {
@@ -173,7 +176,16 @@ impl Archive {
         let rule = self.twin_rule(path);
         let near = &rule.starts_near(start_micros);
         let holders = self.holders(scope, Some(path));
-        let answers = holders.ask(|holder| async move { holder.first_segments(path, near, u32::MAX).await }).await?;
+        let ask = |limit| holders.ask(move |holder| async move { holder.first_segments(path, near, limit).await });
+        // Files may be far shorter than `recordSegmentDuration`, and thousands of them are then near.
+        let mut answers = ask(NEAR_SEGMENTS_USUAL).await?;
+        let named = answers.found.iter().flat_map(|(_, (files, _))| files).filter(|it| it.start_micros == start_micros);
+        let length = named.filter_map(|it| it.duration_micros).max().unwrap_or(0);
+        let may_hide_copy =
+            |next: i64| next < start_micros.saturating_add(length) || rule.begin_together(next, start_micros);
+        if answers.found.iter().any(|(_, (_, next))| next.is_some_and(may_hide_copy)) {
+            answers = ask(u32::MAX).await?;
+        }
         Ok(answers.map(|answers| {
             let mut files = Vec::new();
             for (holder, (segments, _)) in answers {

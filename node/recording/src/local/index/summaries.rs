@@ -13,12 +13,12 @@ use super::folder::is_settled;
 use crate::files::{FoundSegment, SegmentReader};
 use crate::limits::RECORDING_SUMMARIES_MAX;
 
-/// Summaries by file name. When `recent` is full it replaces `older`, so unused ones are dropped.
+/// One in this many summaries is dropped when the cache is full.
+const DROPPED_ONE_IN: usize = 16;
+
+/// Summaries by file name.
 #[derive(Default)]
-pub(super) struct SummaryCache {
-    recent: HashMap<String, (FileVersion, SegmentSummary)>,
-    older: HashMap<String, (FileVersion, SegmentSummary)>,
-}
+pub(super) struct SummaryCache(HashMap<String, (FileVersion, SegmentSummary)>);
 
 /// The inputs of a summary.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -44,22 +44,20 @@ pub(super) fn summarize(cache: &Mutex<SummaryCache>, segment: FoundSegment) -> i
 
 impl SummaryCache {
     pub(super) fn forget(&mut self, file: &str) {
-        self.recent.remove(file);
-        self.older.remove(file);
+        self.0.remove(file);
     }
 
-    fn get(&mut self, file: &str, version: FileVersion) -> Option<SegmentSummary> {
-        if let Some((version, summary)) = self.older.remove(file) {
-            self.insert(version, summary);
-        }
-        self.recent.get(file).filter(|(known, _)| *known == version).map(|(_, summary)| summary.clone())
+    fn get(&self, file: &str, version: FileVersion) -> Option<SegmentSummary> {
+        self.0.get(file).filter(|(known, _)| *known == version).map(|(_, summary)| summary.clone())
     }
 
     fn insert(&mut self, version: FileVersion, summary: SegmentSummary) {
-        if self.recent.len() >= RECORDING_SUMMARIES_MAX / 2 {
-            self.older = std::mem::take(&mut self.recent);
+        if self.0.len() >= RECORDING_SUMMARIES_MAX {
+            // The map's order is random. Dropping the oldest would leave nothing for a repeated scan that is too long.
+            let mut turns = (0..DROPPED_ONE_IN).cycle();
+            self.0.retain(|_, _| turns.next() != Some(0));
         }
-        self.recent.insert(summary.file.clone(), (version, summary));
+        self.0.insert(summary.file.clone(), (version, summary));
     }
 }
 
@@ -70,15 +68,39 @@ mod tests {
     use super::super::{FileChange, SegmentIndex};
     use super::*;
 
+    const VERSION: FileVersion =
+        FileVersion { start: WallClock::from_unix_micros(0), length: 1, modified: SystemTime::UNIX_EPOCH };
+
+    fn summary(file: &str) -> SegmentSummary {
+        SegmentSummary { file: file.into(), start_micros: 0, duration_micros: 1, link: None, tracks_checksum: 0 }
+    }
+
+    #[test]
+    fn repeated_scan_finds_most_of_what_fits() {
+        for (percent, found_min) in [(90, 90), (110, 70)] {
+            let mut cache = SummaryCache::default();
+            let mut scan = || {
+                let mut found = 0;
+                for file in (0..RECORDING_SUMMARIES_MAX * percent / 100).map(|number| number.to_string()) {
+                    match cache.get(&file, VERSION) {
+                        Some(_) => found += 1,
+                        None => cache.insert(VERSION, summary(&file)),
+                    }
+                }
+                found * 100 / RECORDING_SUMMARIES_MAX
+            };
+            let [_, found] = [scan(), scan()];
+            assert!(found >= found_min, "{found} of {percent}");
+            assert!(cache.0.len() <= RECORDING_SUMMARIES_MAX);
+        }
+    }
+
     #[test]
     fn removed_file_is_forgotten() {
         let index = SegmentIndex::default();
         let file = "cam/1.mp4";
-        let version = FileVersion { start: WallClock::default(), length: 1, modified: SystemTime::UNIX_EPOCH };
-        let summary =
-            SegmentSummary { file: file.into(), start_micros: 0, duration_micros: 1, link: None, tracks_checksum: 0 };
-        index.summaries.lock().insert(version, summary);
+        index.summaries.lock().insert(VERSION, summary(file));
         index.change(&FileTemplate::new("%path/%s", "mp4").unwrap(), file, FileChange::Remove, || Ok(())).unwrap();
-        assert_eq!(index.summaries.lock().get(file, version), None);
+        assert_eq!(index.summaries.lock().get(file, VERSION), None);
     }
 }
