@@ -1,0 +1,94 @@
+"""A server under measurement, and the CPU time of what it does."""
+
+import resource
+import statistics
+import time
+from contextlib import closing
+from http.client import HTTPConnection
+
+from kit import api, commands
+from kit.node import Endpoints, Node
+from kit.waiting import wait
+
+# Precedes the name of a case, for the cost of its plain baseline.
+BASELINE = "baseline of "
+
+ADMIN = {
+    "user": "admin",
+    "pass": "secret",
+    "permissions": [{"action": action} for action in ("api", "metrics", "publish", "read", "playback")],
+}
+
+# A server has finished when it takes less than a tenth of a core for this long. MediaMTX answers a change early.
+QUIET_SECONDS = 0.05
+
+
+class Server(Node):
+    """Weft or MediaMTX, with all listeners that the cases use."""
+
+    login = "admin:secret"
+
+    def __init__(self, processes, program):
+        self.is_weft = program.name.startswith("weft")
+        ports = {name: next(processes.ports) for name in ("api", "metrics", "playback", "rtsp", "hls", "webrtc")}
+        settings = Endpoints(ports).settings("127.0.0.1") | dict.fromkeys(["api", "metrics", "playback"], True)
+        settings |= {"logLevel": "error", "moq": False, "rtspTransports": ["tcp"], "authInternalUsers": [ADMIN]}
+        settings["webrtcLocalUDPAddress"] = processes.free_address()
+        super().__init__(processes, [program], ports, settings | ({"dataDir": "data"} if self.is_weft else {}))
+
+    def launch(self, **settings):
+        """Starts the server, and returns the cost of that."""
+        self.configure(**settings)
+        self.start()
+        wait("the API", lambda: self.get("api", "/v3/info"), seconds=300, interval=0.05)
+        return self.settled_cpu()
+
+    def cpu(self):
+        # The id of another process's CPU clock, as clock_getcpuclockid(3) makes it.
+        return time.clock_gettime(~self.process.pid << 3 | 2) * 1000
+
+    def settled_cpu(self):
+        while True:
+            before = self.cpu()
+            time.sleep(QUIET_SECONDS)
+            if self.cpu() - before < QUIET_SECONDS * 100:
+                return self.cpu()
+
+    def cost(self, action, runs=5):
+        """The median cost of an action, which gets the number of its run."""
+        costs = []
+        for run in range(runs):
+            before = self.settled_cpu()
+            action(run)
+            costs.append(self.settled_cpu() - before)
+        return statistics.median(costs)
+
+    def fetch(self, listener, rest, body=None):
+        response = api.request(self.url(listener, rest), self.login, body, timeout=300)
+        assert 200 <= response.status < 300, f"{rest}: {response.status} {response.body[:200]!r}"
+        return response.body
+
+    def raw_get(self, listener, rest, authorization, **headers):
+        """Returns the status, the headers and the body as it was sent."""
+        with closing(HTTPConnection(self.address(listener))) as connection:
+            connection.request("GET", rest, headers={"Authorization": authorization} | headers)
+            response = connection.getresponse()
+            return response.status, response.headers, response.read()
+
+    def request_cost(self, listener, rest, runs=5, batch=1):
+        """A `batch` keeps the idle server's own work out of the figure for a cheap request."""
+        return self.cost(lambda _: [len(self.fetch(listener, rest)) for _ in range(batch)], runs) / batch
+
+    def command_cost(self, *words):
+        """The cost of a command of the CLI, in its own process and in the server."""
+        own = []
+        command = [*self.program, *words, "--api", self.url("api"), "--user", self.login]
+        served = self.cost(lambda _: own.append(program_cost(*command)), runs=1)
+        return served + own[0]
+
+
+def program_cost(*command):
+    """The CPU time of a command in milliseconds."""
+    before = sum(resource.getrusage(resource.RUSAGE_CHILDREN)[:2])
+    commands.run(*command)
+    return (sum(resource.getrusage(resource.RUSAGE_CHILDREN)[:2]) - before) * 1000

@@ -1,0 +1,72 @@
+"""Times each feature through its interface: tests/benchmarks/run interfaces WEFT [--against PROGRAM]… [--only SUBJECT]…
+
+Each subject runs on a usual input and on one ten times larger. A figure is the server's CPU time in milliseconds,
+unless its name has another unit. The other programs may be MediaMTX, or builds of Weft whose names begin with `weft`.
+The ratio compares the large input with MediaMTX, or else with the case's plain baseline.
+"""
+
+import argparse
+from collections import defaultdict
+from pathlib import Path
+
+from interface_cases import access, footage, live, pages, paths
+from interface_cases.server import BASELINE, Server
+from kit.processes import Processes
+from measuring import allow_descriptors
+
+# Each has its usual size.
+SUBJECTS = {
+    "paths": (paths.many_paths, 1000),
+    "users": (access.many_users, 100),
+    "tokens": (access.token_with_patterns, 10),
+    "pages": (pages.visits, 1),
+    "segments": (footage.many_segments, 9000),
+    "minutes": (footage.long_segment, 6),
+    "messages": (live.messages, 100),
+    "events": (live.events, 100),
+}
+
+
+def measure(subject, program, size):
+    """Returns the figures by case."""
+    with Processes(quiet=True) as processes:
+        return dict(subject(Server(processes, program), size))
+
+
+def cell(figure):
+    if figure is None:
+        return "–"
+    return f"{figure:,.0f}" if figure >= 20 else f"{figure:.2g}" if figure < 1 else f"{figure:.1f}"
+
+
+def print_subject(name, weft, others):
+    subject, size = SUBJECTS[name]
+    sizes = [size, 10 * size] if size > 1 else [size, size]
+    small, large = (measure(subject, weft, size) for size in sizes)
+    figures = defaultdict(dict, {program: measure(subject, program, sizes[1]) for program in others})
+    peer = next((program for program in others if not program.name.startswith("weft")), None)
+    inputs = f", {sizes[0]:,} / {sizes[1]:,} {name}" if size > 1 else ""
+    for case in (case for case in large if not case.startswith(BASELINE)):
+        baseline = large.get(BASELINE + case)
+        reference = figures[peer].get(case, baseline)
+        ratio = large[case] / reference if reference else None
+        row = [small[case], large[case], *(figures[program].get(case) for program in others), baseline, ratio]
+        print(f"| {case}{inputs} | {' | '.join(map(cell, row))} |", flush=True)
+        inputs = ""
+
+
+def main():
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("weft", type=lambda name: Path(name).resolve())
+    parser.add_argument("--against", type=lambda name: Path(name).resolve(), action="append", default=[])
+    parser.add_argument("--only", choices=SUBJECTS, action="append")
+    arguments = parser.parse_args()
+    allow_descriptors()
+    columns = ["Case", "Usual", "Large", *(program.name for program in arguments.against), "Baseline", "Ratio"]
+    print(f"| {' | '.join(columns)} |\n|{'---|' * len(columns)}")
+    for name in arguments.only or SUBJECTS:
+        print_subject(name, arguments.weft, arguments.against)
+
+
+if __name__ == "__main__":
+    main()
