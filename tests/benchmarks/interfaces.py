@@ -9,21 +9,28 @@ import argparse
 from collections import defaultdict
 from pathlib import Path
 
-from interface_cases import access, footage, live, pages, paths
+from interface_cases import access, footage, live, media, pages, paths
 from interface_cases.server import BASELINE, Server
 from kit.processes import Processes
 from measuring import allow_descriptors
 
-# Each has its usual size.
+# Each has its usual size, if it has one.
 SUBJECTS = {
     "paths": (paths.many_paths, 1000),
     "users": (access.many_users, 100),
-    "tokens": (access.token_with_patterns, 10),
-    "pages": (pages.visits, 1),
+    "patterns": (access.token_with_patterns, 10),
+    "endpoint": (access.endpoint, None),
+    "pages": (pages.visits, None),
     "segments": (footage.many_segments, 9000),
     "minutes": (footage.long_segment, 6),
     "messages": (live.messages, 100),
     "events": (live.events, 100),
+    "records": (live.usage, 100),
+    "streams": (media.publishers, 3),
+    "cameras": (media.absent_cameras, 100),
+    "viewers": (media.http_viewers, 20),
+    "conversions": (media.conversions, 1),
+    "megapixels": (media.snapshots, 0.8),
 }
 
 
@@ -41,11 +48,11 @@ def cell(figure):
 
 def print_subject(name, weft, others):
     subject, size = SUBJECTS[name]
-    sizes = [size, 10 * size] if size > 1 else [size, size]
+    sizes = [size, size and round(10 * size)]
     small, large = (measure(subject, weft, size) for size in sizes)
     figures = defaultdict(dict, {program: measure(subject, program, sizes[1]) for program in others})
     peer = next((program for program in others if not program.name.startswith("weft")), None)
-    inputs = f", {sizes[0]:,} / {sizes[1]:,} {name}" if size > 1 else ""
+    inputs = f", {sizes[0]:,} / {sizes[1]:,} {name}" if size else ""
     for case in (case for case in large if not case.startswith(BASELINE)):
         baseline = large.get(BASELINE + case)
         reference = figures[peer].get(case, baseline)

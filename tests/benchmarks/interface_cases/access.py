@@ -41,9 +41,29 @@ def many_users(server, count):
     yield "A request", server.request_cost("api", "/v3/info", batch=50)
 
 
-class QuietFiles(SimpleHTTPRequestHandler):
+class Backend(SimpleHTTPRequestHandler):
+    """Serves files, and accepts whatever is posted."""
+
+    def do_POST(self):
+        self.rfile.read(int(self.headers["Content-Length"]))
+        self.send_response(204)
+        self.end_headers()
+
     def log_message(self, *_):
         pass
+
+
+def start_backend(server):
+    """Returns its URL."""
+    backend = ThreadingHTTPServer(("127.0.0.1", 0), partial(Backend, directory=server.folder))
+    threading.Thread(target=backend.serve_forever, daemon=True).start()
+    server.processes.callback(backend.shutdown)
+    return f"http://127.0.0.1:{backend.server_port}"
+
+
+def endpoint(server, _):
+    server.launch(authMethod="http", authHTTPAddress=start_backend(server), authHTTPExclude=[])
+    yield "A request that an endpoint decides", server.request_cost("api", "/v3/info", batch=50)
 
 
 def encoded(data):
@@ -65,10 +85,7 @@ def signed_token(folder, claims):
 def token_with_patterns(server, count):
     granted = [permissions(number)[1] for number in range(count)]
     token = signed_token(server.folder, {"exp": int(time.time()) + 3600, "mediamtx_permissions": granted})
-    issuer = ThreadingHTTPServer(("127.0.0.1", 0), partial(QuietFiles, directory=server.folder))
-    threading.Thread(target=issuer.serve_forever, daemon=True).start()
-    server.processes.callback(issuer.shutdown)
-    jwks = f"http://127.0.0.1:{issuer.server_port}/jwks.json"
+    jwks = f"{start_backend(server)}/jwks.json"
     server.launch(authMethod="jwt", authJWTJWKS=jwks, authJWTExclude=[{"action": "api"}], paths={"all_others": {}})
 
     def requests(_):
@@ -76,4 +93,4 @@ def token_with_patterns(server, count):
             status, *_ = server.raw_get("playback", f"/list?path=shop{count - 1}/door", f"Bearer {token}")
             assert status in (400, 404), status
 
-    yield "A request with a JWT, by its patterns", server.cost(requests) / 50
+    yield "A request with a JWT", server.cost(requests) / 50

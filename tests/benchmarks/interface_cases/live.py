@@ -1,8 +1,12 @@
-"""Timed data and events. Their baseline is the cheapest request of the API."""
+"""Timed data, events and usage. Their baseline is the cheapest request of the API."""
+
+import os
 
 from kit import api
+from kit.rtsp import RtspClient
 from kit.waiting import wait
 
+from .access import start_backend
 from .footage import FFMPEG
 from .server import ADMIN, BASELINE
 
@@ -40,3 +44,19 @@ def events(server, count):
     yield "Post an event", server.cost(lambda _: [server.fetch("api", route, event) for _ in range(count)], 1) / count
     yield f"{BASELINE}Post an event", server.request_cost("api", "/v3/info", batch=50)
     yield "Search a page of 100", server.request_cost("playback", "/events/search?label=person", batch=5)
+
+
+def usage(server, count):
+    """A node that stops sends the record of each path, as it does each minute."""
+    if not server.is_weft:
+        return
+    webhook = {"url": start_backend(server), "secret": "secret", "events": ["usage"]}
+    server.launch(webhooks=[webhook], paths={"all_others": {}})
+    for number in range(count):
+        with RtspClient(server.address("rtsp"), f"cam{number}", f"Authorization: {api.basic(server.login)}") as client:
+            client.publish()
+    yield f"{BASELINE}A record of usage", server.request_cost("api", "/v3/info", batch=50)
+    before = server.settled_cpu()
+    server.process.terminate()
+    *_, used = os.wait4(server.process.pid, 0)
+    yield "A record of usage", ((used.ru_utime + used.ru_stime) * 1000 - before) / count

@@ -1,5 +1,7 @@
 """The configuration and its lists."""
 
+import json
+
 from kit.waiting import wait
 
 from .server import program_cost
@@ -22,3 +24,6 @@ def many_paths(server, count):
     if server.is_weft:
         yield "`weft config check`", program_cost(*server.program, "config", "check", server.folder / "weft.yml")
         yield "`weft config export`", server.command_cost("config", "export")
+        imported = server.folder / "imported.yml"
+        imported.write_text(json.dumps({"paths": {f"imported/{name}": keys for name, keys in paths.items()}}))
+        yield "`weft config import`", server.command_cost("config", "import", "--merge", "--yes", imported)

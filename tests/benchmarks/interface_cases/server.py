@@ -1,13 +1,15 @@
 """A server under measurement, and the CPU time of what it does."""
 
+import re
 import resource
 import statistics
 import time
 from contextlib import closing
 from http.client import HTTPConnection
+from pathlib import Path
 
 from kit import api, commands
-from kit.node import Endpoints, Node
+from kit.node import DEFAULT_SERVERS, Endpoints, Node
 from kit.waiting import wait
 
 # Precedes the name of a case, for the cost of its plain baseline.
@@ -30,18 +32,32 @@ class Server(Node):
 
     def __init__(self, processes, program):
         self.is_weft = program.name.startswith("weft")
-        ports = {name: next(processes.ports) for name in ("api", "metrics", "playback", "rtsp", "hls", "webrtc")}
+        ports = {name: next(processes.ports) for name in ("metrics", "playback", *DEFAULT_SERVERS)}
         settings = Endpoints(ports).settings("127.0.0.1") | dict.fromkeys(["api", "metrics", "playback"], True)
         settings |= {"logLevel": "error", "moq": False, "rtspTransports": ["tcp"], "authInternalUsers": [ADMIN]}
         settings["webrtcLocalUDPAddress"] = processes.free_address()
         super().__init__(processes, [program], ports, settings | ({"dataDir": "data"} if self.is_weft else {}))
 
-    def launch(self, **settings):
-        """Starts the server, and returns the cost of that."""
+    def launch(self, settles=True, **settings):
+        """Starts the server, and returns the cost of that. One that has media to pull never `settles`."""
         self.configure(**settings)
         self.start()
         wait("the API", lambda: self.get("api", "/v3/info"), seconds=300, interval=0.05)
-        return self.settled_cpu()
+        return self.settled_cpu() if settles else self.cpu()
+
+    def wait_readers(self, path, count):
+        wait(f"the readers of {path}", lambda: len(self.poll(f"/v3/paths/get/{path}").get("readers", [])) >= count)
+
+    def share_of_core(self, seconds=4):
+        """In percent, after a moment for new clients to settle."""
+        time.sleep(1.5)
+        before = self.cpu()
+        time.sleep(seconds)
+        return (self.cpu() - before) / seconds / 10
+
+    def context_switches(self):
+        files = Path(f"/proc/{self.process.pid}").glob("task/*/status")
+        return sum(int(re.search(r"^voluntary_ctxt_switches:\s*(\d+)", file.read_text(), re.M)[1]) for file in files)
 
     def cpu(self):
         # The id of another process's CPU clock, as clock_getcpuclockid(3) makes it.
