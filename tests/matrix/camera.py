@@ -61,11 +61,13 @@ class Camera:
         if self.feed.uses_rtmp:
             self._publish_rtmp(node.url("rtmp", f"/{path}"))
             return
+        # It may have to encode the clip first, which takes longer than a node waits for a request.
+        description = self.description
         start = 0
         while start < clips.SECONDS - 1 and not self.clock.is_stopped:
             with rtsp.RtspClient(node.address("rtsp"), path) as client:
                 client.socket.settimeout(None)
-                client.publish(self.description)
+                client.publish(description)
                 self._send(client.socket, start)
             start = max(self.clock.now(), self.feed.video_gap[1])
             self.clock.wait_until(start)
