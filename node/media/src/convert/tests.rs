@@ -150,7 +150,8 @@ async fn waiting_starts_do_not_delay_running_conversions() {
 
 #[actix::test]
 async fn aac_is_resampled_on_request() {
-    let node = start_node();
+    // The clock stands until the frames are in, because their path time decides how many precede timestamp zero.
+    let node = TestFabric::start("");
     let of_format = |rate, channels| {
         let codec = Codec::Aac(config_from_asc(build_asc(2, rate, channels).unwrap()).unwrap());
         Tracks::new(vec![Track { codec, clock_rate: ClockRate::new(rate).unwrap() }]).unwrap()
@@ -161,6 +162,7 @@ async fn aac_is_resampled_on_request() {
         path.publication.push(Unit { pts: ticks, dts: ticks, payload, ..frame(0) });
     }
     path.publication.flush().unwrap();
+    tokio::time::resume();
     assert_eq!(*path.read_as(&node, AudioTarget::Aac).await.tracks(), of_format(16_000, 1));
     let spec =
         ConversionSpec::of_track(AudioTarget::Aac, &of_format(16_000, 1), weft_proto::media::TrackId(0)).unwrap();
