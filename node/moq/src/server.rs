@@ -93,6 +93,10 @@ impl ProtocolServer for MoqServer {
     }
 
     fn listen(self: Arc<Self>, worker: Rc<Worker>, mut listeners: Listeners) {
+        // A node without MoQ then maps next to none of this crate's code. Endpoints of an earlier configuration must be closed.
+        if listeners.is_empty() && self.endpoints.lock().is_empty() {
+            return;
+        }
         let local = Rc::new(LocalServer { server: self.clone(), worker: worker.clone(), feeds: Feeds::default() });
         let pages = Rc::new(MoqPages {
             server: self.clone(),
