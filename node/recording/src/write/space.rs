@@ -50,8 +50,8 @@ pub(super) struct SpaceGuard {
     is_stopped: bool,
     segment_bytes_max: u64,
     must_close: bool,
-    /// The latest segment that ends early to be deleted, while the disk is short of space.
-    closed_early: Option<String>,
+    /// The latest segment that ends early to be deleted, and the free bytes then, while the disk is short of space.
+    closed_early: Option<(String, u64)>,
     /// Whether the recorder writes fallback footage now.
     pub(super) is_fallback: bool,
 }
@@ -111,13 +111,12 @@ impl SpaceGuard {
         } else {
             requests.demand(&disk, &need, may_borrow, settings.deletes_oldest)
         };
-        if !need.is_due(volume.free_bytes) {
-            self.closed_early = None;
-        }
+        // The shortage is over only if space has come back. The need also falls when the disk's other files have been counted.
+        self.closed_early.take_if(|(_, free_bytes)| volume.free_bytes > *free_bytes && !need.is_due(volume.free_bytes));
         // Only open segments are left to delete.
         let must_close = makes_way && (was_refused || !has_space) && length > 0 && self.may_close_early(file);
         if must_close {
-            self.closed_early = Some(file.to_owned());
+            self.closed_early = Some((file.to_owned(), volume.free_bytes));
             disk.note_closing_segment();
         }
         let fits = has_space || may_borrow && settings.deletes_oldest && disk.has_closing_segment();
@@ -146,7 +145,7 @@ impl SpaceGuard {
 
     /// Closing has not helped while the previous segment remains, and each keyframe would begin another file.
     fn may_close_early(&self, file: &str) -> bool {
-        self.closed_early.as_deref().is_none_or(|closed| closed == file || !Path::new(closed).exists())
+        self.closed_early.as_ref().is_none_or(|(closed, _)| closed == file || !Path::new(closed).exists())
     }
 }
 
