@@ -48,11 +48,12 @@ def cell(figure):
 
 def print_subject(name, weft, others):
     subject, size = SUBJECTS[name]
-    sizes = [size, size and round(10 * size)]
-    small, large = (measure(subject, weft, size) for size in sizes)
-    figures = defaultdict(dict, {program: measure(subject, program, sizes[1]) for program in others})
+    large_size = size and round(10 * size)
+    small = measure(subject, weft, size)
+    large = measure(subject, weft, large_size) if size else small
+    figures = defaultdict(dict, {program: measure(subject, program, large_size) for program in others})
     peer = next((program for program in others if not program.name.startswith("weft")), None)
-    inputs = f", {sizes[0]:,} / {sizes[1]:,} {name}" if size else ""
+    inputs = f", {size:,} / {large_size:,} {name}" if size else ""
     for case in (case for case in large if not case.startswith(BASELINE)):
         baseline = large.get(BASELINE + case)
         reference = figures[peer].get(case, baseline)

@@ -38,7 +38,7 @@ def many_users(server, count):
     if server.is_weft:
         link = {"path": "shop0/door", "action": "read", "validForSeconds": 3600}
         yield "Add a link", server.cost(lambda _: server.call("POST", "/v3/links/add", link))
-    yield "A request", server.request_cost("api", "/v3/info", batch=50)
+    yield "A request", server.plain_request_cost()
 
 
 class Backend(SimpleHTTPRequestHandler):
@@ -63,7 +63,7 @@ def start_backend(server):
 
 def endpoint(server, _):
     server.launch(authMethod="http", authHTTPAddress=start_backend(server), authHTTPExclude=[])
-    yield "A request that an endpoint decides", server.request_cost("api", "/v3/info", batch=50)
+    yield "A request that an endpoint decides", server.plain_request_cost()
 
 
 def encoded(data):

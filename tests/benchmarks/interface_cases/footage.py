@@ -72,6 +72,6 @@ def long_segment(server, minutes):
     yield "`weft recordings export`", server.command_cost("recordings", "export", *export)
     yield f"{BASELINE}`weft recordings export`", copy
     query = f"from={date(0)}&to={date(60 * minutes)}&rateControl=no"
-    replay = ["-rtsp_transport", "tcp", "-i", f"rtsp://{server.login}@{server.address('rtsp')}/cam?{query}"]
+    replay = ["-rtsp_transport", "tcp", "-i", server.rtsp_url(f"cam?{query}")]
     yield "Replay over RTSP", server.cost(lambda _: commands.run(*FFMPEG, *replay, "-c", "copy", "-f", "null", "-"), 1)
     yield f"{BASELINE}Replay over RTSP", copy

@@ -15,7 +15,7 @@ def launch_with_camera(server, **path):
     administrator = ADMIN | {"permissions": [*ADMIN["permissions"], {"action": "data"}]}
     server.launch(authInternalUsers=[administrator], paths={"cam": path})
     source = ["-re", "-f", "lavfi", "-i", "testsrc=s=64x64:r=5", "-c:v", "libx264", "-tune", "zerolatency", "-g", "5"]
-    url = f"rtsp://{server.login}@{server.address('rtsp')}/cam"
+    url = server.rtsp_url("cam")
     server.processes.start(*FFMPEG, *source, "-pix_fmt", "yuv420p", "-f", "rtsp", "-rtsp_transport", "tcp", url)
     server.wait_online("cam")
 
@@ -32,7 +32,7 @@ def messages(server, count):
 
     cost = server.cost(lambda _: [wait("a message to be taken", post, interval=0.05) for _ in range(count)], runs=1)
     yield "Post a message", cost / count
-    yield f"{BASELINE}Post a message", server.request_cost("api", "/v3/info", batch=50)
+    yield f"{BASELINE}Post a message", server.plain_request_cost()
 
 
 def events(server, count):
@@ -42,7 +42,7 @@ def events(server, count):
     event = {"label": "person", "score": 0.9, "data": {"box": [0.1, 0.2, 0.3, 0.5]}}
     route = "/v3/recordings/events/start/cam?after=1"
     yield "Post an event", server.cost(lambda _: [server.fetch("api", route, event) for _ in range(count)], 1) / count
-    yield f"{BASELINE}Post an event", server.request_cost("api", "/v3/info", batch=50)
+    yield f"{BASELINE}Post an event", server.plain_request_cost()
     yield "Search a page of 100", server.request_cost("playback", "/events/search?label=person", batch=5)
 
 
@@ -55,7 +55,7 @@ def usage(server, count):
     for number in range(count):
         with RtspClient(server.address("rtsp"), f"cam{number}", f"Authorization: {api.basic(server.login)}") as client:
             client.publish()
-    yield f"{BASELINE}A record of usage", server.request_cost("api", "/v3/info", batch=50)
+    yield f"{BASELINE}A record of usage", server.plain_request_cost()
     before = server.settled_cpu()
     server.process.terminate()
     *_, used = os.wait4(server.process.pid, 0)

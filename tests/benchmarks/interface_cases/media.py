@@ -24,15 +24,11 @@ def clip(server, name, size="640x360", codec=X264):
     return file
 
 
-def rtsp_url(server, rest):
-    return f"rtsp://{server.login}@{server.address('rtsp')}/{rest}"
-
-
 def publish(server, file, paths, protocol="RTSP"):
     """Returns the publishers, once all are online."""
     user, password = server.login.split(":")
     targets = {
-        "RTSP": lambda path: ["rtsp", "-rtsp_transport", "tcp", rtsp_url(server, path)],
+        "RTSP": lambda path: ["rtsp", "-rtsp_transport", "tcp", server.rtsp_url(path)],
         "RTMP": lambda path: ["flv", server.url("rtmp", f"/{path}?user={user}&pass={password}")],
         "SRT": lambda path: ["mpegts", server.url("srt", f"?streamid=publish:{path}:{server.login}&pkt_size=1316")],
     }
@@ -55,7 +51,7 @@ def publishers(server, count):
     publish(server, file, paths)
     yield "Published over RTSP, in %", server.share_of_core()
 
-    sources = {"RTSP": rtsp_url(server, "{}"), "HLS": f"http://{server.login}@{server.address('hls')}/{{}}/index.m3u8"}
+    sources = {"RTSP": server.rtsp_url("{}"), "HLS": f"http://{server.login}@{server.address('hls')}/{{}}/index.m3u8"}
     for protocol, source in sources.items():
         puller = Server(server.processes, server.program[0])
         puller.launch(settles=False, paths={path: {"source": source.format(path)} for path in paths})
@@ -104,7 +100,7 @@ def conversions(server, count):
     publish(server, file, paths)
     plain = server.share_of_core()
     for path in paths:
-        reader = ["-rtsp_transport", "tcp", "-i", rtsp_url(server, f"{path}?audio=opus"), "-c", "copy", "-f", "null"]
+        reader = ["-rtsp_transport", "tcp", "-i", server.rtsp_url(f"{path}?audio=opus"), "-c", "copy", "-f", "null"]
         server.processes.start(*FFMPEG, *reader, "-")
         server.wait_readers(path, 1)
     yield "AAC to Opus for each, in %", (server.share_of_core() - plain) / count

@@ -45,6 +45,9 @@ class Server(Node):
         wait("the API", lambda: self.get("api", "/v3/info"), seconds=300, interval=0.05)
         return self.settled_cpu() if settles else self.cpu()
 
+    def rtsp_url(self, rest):
+        return f"rtsp://{self.login}@{self.address('rtsp')}/{rest}"
+
     def wait_readers(self, path, count):
         wait(f"the readers of {path}", lambda: len(self.poll(f"/v3/paths/get/{path}").get("readers", [])) >= count)
 
@@ -94,6 +97,10 @@ class Server(Node):
     def request_cost(self, listener, rest, runs=5, batch=1):
         """A `batch` keeps the idle server's own work out of the figure for a cheap request."""
         return self.cost(lambda _: [len(self.fetch(listener, rest)) for _ in range(batch)], runs) / batch
+
+    def plain_request_cost(self):
+        """The cost of the API's cheapest request."""
+        return self.request_cost("api", "/v3/info", batch=50)
 
     def command_cost(self, *words):
         """The cost of a command of the CLI, in its own process and in the server."""
