@@ -18,6 +18,7 @@ import subprocess
 import sys
 import threading
 import time
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from kit.processes import Processes
@@ -105,7 +106,9 @@ def measure(protocol, count, loss_percent):
         if protocol == "WebSocket":
             node.wait_online("load")
             context = ssl.create_default_context(cafile=certificate)
-            viewers = [WebSocketViewer(node, context) for _ in range(count)]
+            # A lost SYN takes a second, so joining one by one would outlast the warm-up.
+            with ThreadPoolExecutor(20) as pool:
+                viewers = list(pool.map(lambda _: WebSocketViewer(node, context), range(count)))
         assert load.wait() == 0, load.log()
         report = json.loads(load.log())
         rate = report["delivered"]["gbit_per_second"] * 1000 / count
