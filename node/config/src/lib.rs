@@ -35,6 +35,7 @@ pub use self::change::viewers::VideoPermission;
 pub use self::change::{edge, formation, protected, users};
 pub use self::keys::compatibility::Compatibility;
 pub use self::keys::flat::ChangedKey;
+pub use self::keys::global_keys::GlobalKeys;
 pub use self::keys::json::{EditFields, Secrets};
 pub use self::keys::key_set::KeySet;
 pub use self::keys::listener::{Encryption, Listener};

@@ -109,18 +109,18 @@ async fn document(State(source): ConfigState) -> ConfigResult {
     let revision = Revision { number: in_force.settings_revision, note: RevisionNote::of(&in_force.document) };
     let mut shown = described(&revision);
     shown.shared = Some(json!({
-        "global": redacted(&in_force, |shared| &shared.global),
-        "pathDefaults": redacted(&in_force, |shared| &shared.path_defaults),
+        "global": redacted(&in_force, in_force.shared.global.keys()),
+        "pathDefaults": redacted(&in_force, in_force.shared.path_defaults.keys().map(String::as_str)),
         "paths": in_force.shared.paths.size(),
     }));
     shown.file = Some(file(&in_force));
     Ok(tagged(in_force.settings_revision, shown))
 }
 
-fn redacted(in_force: &EffectiveConfig, part: impl Fn(&SharedConfig) -> &KeyValues) -> Value {
+fn redacted<'a>(in_force: &EffectiveConfig, keys: impl Iterator<Item = &'a str>) -> Value {
     let all = [in_force.shown_global(), in_force.shown_defaults(weft_config::Secrets::Redacted)];
-    let shown = |key: &String| all.iter().find_map(|keys| keys.get(key)).cloned().unwrap_or_default();
-    part(&in_force.shared).keys().map(|key| (key.clone(), shown(key))).collect::<serde_json::Map<_, _>>().into()
+    let shown = |key: &str| all.iter().find_map(|keys| keys.get(key)).cloned().unwrap_or_default();
+    keys.map(|key| (key.to_owned(), shown(key))).collect::<serde_json::Map<_, _>>().into()
 }
 
 fn file(in_force: &EffectiveConfig) -> FileView {

@@ -4,7 +4,6 @@
 //! applied on top of the node's file, such as an added path or a changed key. Unknown fields are ignored, so that an
 //! older node can read documents from a newer one.
 
-use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use serde::{Deserialize, Serialize};
@@ -219,7 +218,7 @@ impl Document {
             let Edits { global, path_defaults, paths, .. } = document.edits.only(names());
             (
                 document.whole.is_some(),
-                global.keys().filter(|key| *key != USERS).cloned().collect::<Vec<_>>(),
+                global.keys().filter(|key| *key != USERS).map(str::to_owned).collect::<Vec<_>>(),
                 path_defaults,
                 paths,
             )
@@ -266,7 +265,7 @@ impl Edits {
         };
         let paths = file.changed_paths(wanted).map(|name| (name.to_owned(), edit(name))).collect();
         Self {
-            global: between(&file.global, &wanted.global).into(),
+            global: file.global.edits_to(&wanted.global),
             path_defaults: between(&file.path_defaults, &wanted.path_defaults),
             paths,
             ..Self::default()
@@ -299,12 +298,7 @@ impl Edits {
         let _ = clear_reused_names(contents, |key| self.global.contains_key(key));
         let Contents { shared, records } = contents;
         if let Some(edited) = &self.users {
-            let list = users::stored(&shared.global);
-            let merged = edited.merge(&list, &file.global);
-            if matches!(merged, Cow::Owned(_)) || !shared.global.contains_key(USERS) {
-                let merged = merged.into_owned().into();
-                shared.global.insert(USERS.to_owned(), merged);
-            }
+            shared.global.set_users(edited.merge(&users::stored(&shared.global), &file.global));
         }
         let is_deleted = |name: &str| self.linked_paths.contains(name) && !shared.paths.contains_key(name);
         records.links.retain(|link| !is_deleted(link.path.as_str()));
@@ -314,7 +308,7 @@ impl Edits {
     fn note_access(&mut self, earlier: &Self, wanted: &Contents, file: &SharedConfig) {
         let linked = wanted.records.links.iter().map(|link| link.path.to_string());
         self.linked_paths = linked.filter(|name| wanted.shared.paths.contains_key(name)).collect();
-        let Some(Json::Array(after)) = wanted.shared.global.get(USERS) else { return };
+        let Some(after) = wanted.shared.global.users() else { return };
         let has_list = self.global.contains_key(USERS);
         if !has_list && !earlier.global.contains_key(USERS) && earlier.users.is_none() {
             // The users still follow the file.
@@ -324,7 +318,7 @@ impl Edits {
         let edited = earlier.users.clone().unwrap_or_else(|| EditedUsers::of_whole_list(&list, &file.global));
         let edited = edited.after_edit(&list, after, &file.global);
         if !edited.is_empty() || has_list {
-            self.global.entry(USERS.to_owned()).or_insert_with(|| after.clone().into());
+            self.global.set_users(after.clone());
             self.users = Some(edited);
         }
     }
@@ -347,9 +341,9 @@ impl Edits {
 
     /// The edited settings, except those of paths that `file` lacks.
     pub(crate) fn places(&self, file: &SharedConfig) -> Vec<KeyPlace> {
-        let follows_file = |key: &&String| *key == USERS && self.users.as_ref().is_some_and(EditedUsers::is_empty);
+        let follows_file = |key: &str| key == USERS && self.users.as_ref().is_some_and(EditedUsers::is_empty);
         let mut places: Vec<_> =
-            self.global.keys().filter(|key| !follows_file(key)).cloned().map(KeyPlace::Global).collect();
+            self.global.keys().filter(|key| !follows_file(key)).map(|key| KeyPlace::Global(key.to_owned())).collect();
         places.extend(self.path_defaults.keys().cloned().map(KeyPlace::Defaults));
         for name in self.paths_in(file) {
             match self.paths.get(name) {

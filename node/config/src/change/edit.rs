@@ -190,13 +190,14 @@ impl Edit {
         let Contents { shared: config, records } = contents;
         match self {
             Self::Global(fields) => {
-                let (set, unset) = checked(KeyLevel::Global, fields, &config.global)?;
+                let old = config.global.filtered(|key| fields.contains_key(key)).to_values();
+                let (set, unset) = checked(KeyLevel::Global, fields, &old)?;
                 config.global.extend(set);
                 for key in unset {
                     // Unsetting reverts the edit, so the file's value applies again.
-                    match file.and_then(|file| file.global.get(&key)) {
-                        Some(value) => drop(config.global.insert(key, value.clone())),
-                        None => drop(config.global.remove(&key)),
+                    match file.and_then(|file| file.global.value(&key)) {
+                        Some(value) => config.global.insert(key, value),
+                        None => config.global.remove(&key),
                     }
                 }
             }

@@ -262,7 +262,7 @@ impl EffectiveConfig {
             _ if is_shared(key) => None,
             _ => self.local.layers.global.get(key.name).map(|setting| json::of(&setting.value)),
         };
-        edit::all(&keys::GLOBAL, &[&compatibility::expanded(&self.shared).global], own, Secrets::Redacted)
+        edit::all(&keys::GLOBAL, &[&compatibility::expanded(&self.shared).global.to_values()], own, Secrets::Redacted)
     }
 
     /// Removes from a PATCH of top-level keys what the client has only sent back: the records, and the unchanged keys of an

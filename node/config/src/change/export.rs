@@ -12,7 +12,7 @@ use crate::syntax::yaml_writer::Yaml;
 impl EffectiveConfig {
     /// The keys that are set, in the order of the reference. Only a standalone node includes its node keys.
     pub fn export(&self, secrets: Secrets) -> String {
-        let mut global = self.shared.global.clone();
+        let mut global = self.shared.global.to_values();
         if self.document.whole.is_none() {
             global.extend(self.local.own());
         }

@@ -46,7 +46,7 @@ impl FileSummary {
         let auth = &config.config.auth;
         let has_rule = |action| auth.anonymous.iter().any(|rule| rule.mentions(action));
         let (access_keys, others): (KeyValues, KeyValues) =
-            KeyValues::clone(&shared.global).into_iter().partition(|(key, _)| is_access_key(key));
+            shared.global.to_values().into_iter().partition(|(key, _)| is_access_key(key));
         Self {
             node: node.to_owned(),
             openness: OPEN_BY_DEFAULT.map(|action| (is_unrestricted(auth, action), has_rule(action))),
@@ -70,7 +70,7 @@ impl FileSummary {
     pub fn apply_access(&self, settings: &mut SharedConfig) {
         // A file that restricts access in its paths alone has nothing to replace them with.
         if !self.access_keys.is_empty() {
-            settings.global.retain(|key, _| !is_access_key(key));
+            settings.global = settings.global.filtered(|key| !is_access_key(key));
             settings.global.extend(self.access_keys.clone());
         }
     }
@@ -84,7 +84,7 @@ impl SharedConfig {
 
     /// Adds the keys and paths of an `earlier` file that this one lacks.
     pub fn completed_from(&self, mut earlier: Self) -> Self {
-        earlier.global.extend(KeyValues::clone(&self.global));
+        earlier.global.extend(self.global.to_values());
         earlier.path_defaults.extend(self.path_defaults.clone());
         if self.has_paths() {
             for (name, keys) in &self.paths {
@@ -103,9 +103,7 @@ impl SharedConfig {
 impl EffectiveConfig {
     /// Whether the API or the cluster has set access keys to something else than this node's file says.
     pub fn has_own_access_rules(&self) -> bool {
-        let [in_effect, in_file] =
-            [&self.shared, &self.local.shared].map(|shared| shared.global.iter().filter(|(key, _)| is_access_key(key)));
-        !in_effect.eq(in_file)
+        self.shared.global.differing(&self.local.shared.global).any(is_access_key)
     }
 
     /// Drops the cluster's rules that open all paths to more anonymous clients than this node's file does. A rule for
@@ -131,7 +129,8 @@ impl EffectiveConfig {
                 let users =
                     if let AuthMethod::Internal(users) = &mut auth.method { users } else { &mut auth.first_users };
                 let own_users = self.local.users.iter().filter(|user| user.rule.mentions(action));
-                users.extend(own_users.map(|user| UserConfig { rule: user.rule.limited_to(action), ..user.clone() }));
+                let own_users = own_users.map(|user| UserConfig { rule: user.rule.limited_to(action), ..user.clone() });
+                *users = users.iter().cloned().chain(own_users).collect();
             }
             self.withheld.push(action);
         }

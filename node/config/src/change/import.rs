@@ -2,18 +2,18 @@
 
 use std::collections::BTreeSet;
 
-use serde_json::Value as Json;
-
 use super::effective::EffectiveConfig;
 use super::supplied::{SuppliedSetting, Supplier};
-use super::users::{self, name_of};
+use super::users;
 use super::{edit, names};
 use crate::keys::catch_all::ALL_OTHERS;
+use crate::keys::global_keys::GlobalKeys;
 use crate::keys::key_set::default_value;
 use crate::keys::place::KeyPlace;
 use crate::keys::shared::{self, KeyValues, SharedConfig};
 use crate::keys::stored_keys::StoredKeys;
-use crate::keys::{GLOBAL, USERS, json};
+use crate::keys::user_list::{StoredUser, UserList};
+use crate::keys::{GLOBAL, json};
 use crate::limits::PROBLEMS_LISTED;
 use crate::load;
 use crate::records::Contents;
@@ -119,14 +119,14 @@ fn invalid(mut errors: ConfigErrors) -> EditError {
 /// A password may be missing because it came from a variable that is gone, or that this node does not have. While
 /// variables set users, one of them may also be meant for a user that the file adds or renames.
 fn refuse_lost_passwords(
-    present: &KeyValues,
-    imported: &KeyValues,
+    present: &GlobalKeys,
+    imported: &GlobalKeys,
     variables_set_users: bool,
 ) -> Result<(), EditError> {
-    let names = |global: &KeyValues, has_password: bool| -> BTreeSet<String> {
+    let names = |global: &GlobalKeys, has_password: bool| -> BTreeSet<String> {
         let users = users::stored(global);
         let users = users.iter().filter(|user| user.get("pass").is_some() == has_password);
-        users.map(|user| name_of(user).to_owned()).filter(|name| name != "any").collect()
+        users.map(|user| user.name().to_owned()).filter(|name| name != "any").collect()
     };
     let guarded = names(present, true);
     for name in &names(imported, false) - &names(present, false) {
@@ -151,19 +151,18 @@ fn merged(mut current: Contents, file: &SharedConfig, has_implicit_path: bool) -
     // This comes before the file's users, who keep every permission that it lists.
     names::clear_reused_names(&mut current, |_| true)?;
     let mut merged = current.shared;
-    let listed = file.global.get(USERS).and_then(Json::as_array);
-    let users = listed.map(|listed| (USERS.to_owned(), merge_users(&merged.global, listed).into()));
-    merged.global.extend(KeyValues::clone(&file.global).into_iter().chain(users));
+    let users = file.global.users().map(|listed| merge_users(&merged.global, listed));
+    merged.global.extend(file.global.others().clone());
+    users.into_iter().for_each(|users| merged.global.set_users(users));
     merged.path_defaults.extend(file.path_defaults.clone());
     Ok(merged)
 }
 
 /// Replaces users by name. Anonymous access is never kept, because a list of users is expected to end it.
-fn merge_users(current: &KeyValues, listed: &[Json]) -> Vec<Json> {
-    let mut merged = users::stored(current).into_owned();
-    merged.retain(|user| name_of(user) != "any" && listed.iter().all(|new| name_of(new) != name_of(user)));
-    merged.extend_from_slice(listed);
-    merged
+fn merge_users(current: &GlobalKeys, listed: &UserList) -> UserList {
+    let replaced: BTreeSet<&str> = listed.iter().map(StoredUser::name).chain(["any"]).collect();
+    let current = users::stored(current);
+    current.iter().filter(|user| !replaced.contains(user.name())).chain(listed.iter()).cloned().collect()
 }
 
 #[cfg(test)]

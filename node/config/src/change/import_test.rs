@@ -89,7 +89,11 @@ fn merge_gives_a_reused_name_only_to_those_that_the_file_lists() {
         let mut node = TestNode::new(&format!("{users}paths: {{door: }}"));
         node.apply(&Edit::RenamePath("door".into(), "gate".into())).unwrap();
         node.import(&format!("{listed}paths: {{door: }}"), true).unwrap();
-        assert_eq!(node.config.shared.global[USERS].to_string().contains("door"), may_play, "{listed}");
+        assert_eq!(
+            node.config.shared.global.to_values()[crate::keys::USERS].to_string().contains("door"),
+            may_play,
+            "{listed}"
+        );
     }
 }
 

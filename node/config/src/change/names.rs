@@ -131,10 +131,17 @@ fn edit_permissions(
     mut edit: impl FnMut(&mut Vec<Json>),
 ) -> Result<(), EditError> {
     for key in ["authHTTPExclude", "authJWTExclude"].into_iter().filter(|key| may_edit(key)) {
-        contents.shared.global.get_mut(key).and_then(Json::as_array_mut).into_iter().for_each(&mut edit);
+        contents.shared.global.others_mut().get_mut(key).and_then(Json::as_array_mut).into_iter().for_each(&mut edit);
     }
     if may_edit("authJWTRoles") {
-        let roles = contents.shared.global.get_mut("authJWTRoles").and_then(Json::as_array_mut).into_iter().flatten();
+        let roles = contents
+            .shared
+            .global
+            .others_mut()
+            .get_mut("authJWTRoles")
+            .and_then(Json::as_array_mut)
+            .into_iter()
+            .flatten();
         roles.filter_map(|role| role.get_mut("permissions")?.as_array_mut()).for_each(&mut edit);
     }
     if may_edit(USERS) { users::edit_permissions(contents, edit) } else { Ok(()) }

@@ -6,8 +6,6 @@ use serde_json::Value as Json;
 use super::edit::Edit;
 use super::effective::{EffectiveConfig, LocalConfig};
 use super::user_merge::EditedUsers;
-use super::users::name_of;
-use crate::keys::USERS;
 use crate::keys::place::KeyPlace;
 use crate::keys::shared::{Difference, KeyValues, SharedConfig};
 
@@ -37,10 +35,7 @@ impl PathOrUser {
     pub fn is_in(&self, shared: &SharedConfig) -> bool {
         match self {
             Self::Path(name) => shared.paths.contains_key(name),
-            Self::User(name) => {
-                let users = shared.global.get(USERS).and_then(Json::as_array);
-                users.is_some_and(|users| users.iter().any(|user| name_of(user) == name))
-            }
+            Self::User(name) => shared.global.users().is_some_and(|users| users.iter().any(|user| user.name() == name)),
         }
     }
 }

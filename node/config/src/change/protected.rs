@@ -12,6 +12,7 @@ use crate::keys::key_set::default_value;
 use crate::keys::protocols::LOCAL_CAMERA;
 use crate::keys::shared::{KeyValues, SharedConfig};
 use crate::keys::stored_keys::StoredKeys;
+use crate::keys::user_list::UserList;
 use crate::keys::{GLOBAL, KeyTable, PATH, USERS, json};
 
 /// Whether a key could make a caller, or a web page, pass for one of [`PRIVILEGED_IPS`]. Such keys are protected while
@@ -33,12 +34,10 @@ pub fn is_protected(key: &str) -> bool {
 
 /// The dotted names of the protected keys that differ. A missing path counts as having the defaults.
 pub(crate) fn shared_changes(before: &SharedConfig, after: &SharedConfig) -> Vec<String> {
-    let mut found = changes(&GLOBAL, "", [&before.global, &after.global], None);
+    let mut found = changes(&GLOBAL, "", [before.global.others(), after.global.others()], None);
     found.extend(changes(&PATH, "pathDefaults.", [&before.path_defaults, &after.path_defaults], None));
     // Backends manage publishers and readers by their address.
-    let (old, new) = (api_logins(before), api_logins(after));
-    // Without any login, the next setup link would make its holder the administrator.
-    if !new.is_subset(&old) || new.is_empty() && !old.is_empty() || drops_api_password(before, after) {
+    if before.global.users() != after.global.users() && changes_api_logins(before, after) {
         found.push(USERS.to_owned());
     }
     for name in before.changed_paths(after) {
@@ -49,10 +48,16 @@ pub(crate) fn shared_changes(before: &SharedConfig, after: &SharedConfig) -> Vec
     found
 }
 
+fn changes_api_logins(before: &SharedConfig, after: &SharedConfig) -> bool {
+    let [old, new] = [before, after].map(api_logins);
+    // Without any login, the next setup link would make its holder the administrator.
+    !new.is_subset(&old) || new.is_empty() && !old.is_empty() || drops_api_password(before, after)
+}
+
 /// Whether a name loses its password for the API. With `compatibility`, it would then get in with any.
 fn drops_api_password(before: &SharedConfig, after: &SharedConfig) -> bool {
     let names = |shared: &SharedConfig, has_password: bool| -> BTreeSet<String> {
-        let users = shared.global.get(USERS).and_then(Json::as_array).into_iter().flatten().filter(has_api);
+        let users = shared.global.users().into_iter().flat_map(UserList::records).filter(has_api);
         users
             .filter(|user| normalized(&user["pass"]).is_null() != has_password)
             .map(|user| user["user"].to_string())
@@ -68,7 +73,7 @@ fn has_api(user: &&Json) -> bool {
 /// The name, password, networks and API permission of each entry that has a password and whose name may use the API.
 /// The name's other entries count because a guess stored in one could be compared with a copy of the real password.
 fn api_logins(shared: &SharedConfig) -> BTreeSet<([String; 3], bool)> {
-    let users = shared.global.get(USERS).and_then(Json::as_array).into_iter().flatten();
+    let users = shared.global.users().into_iter().flat_map(UserList::records);
     let has_password = |user: &&Json| !normalized(&user["pass"]).is_null();
     let with_api = users.clone().filter(has_api).filter(has_password);
     let names: BTreeSet<_> = with_api.map(|user| user["user"].as_str()).collect();

@@ -7,9 +7,10 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value as Json};
 
 use super::users::{self, name_of};
+use crate::keys::global_keys::GlobalKeys;
 use crate::keys::layers::{KeyLevel, Layers};
 use crate::keys::place::KeyPlace;
-use crate::keys::shared::{KeyValues, SharedConfig, is_shared};
+use crate::keys::shared::{SharedConfig, is_shared};
 use crate::keys::{USERS, json};
 use crate::syntax::error::Origin;
 
@@ -112,7 +113,7 @@ impl SuppliedSetting {
         let base = self
             .base
             .as_ref()
-            .map_or_else(|| users::stored(&KeyValues::new()).into_owned(), |it| entries(Some(it)).to_vec());
+            .map_or_else(|| users::stored(&GlobalKeys::default()).to_json(), |it| entries(Some(it)).to_vec());
         let supplied = entries(Some(&self.value));
         for (index, entry) in supplied.iter().enumerate().filter(|(index, entry)| base.get(*index) != Some(entry)) {
             let name = name_of(entry);

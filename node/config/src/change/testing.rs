@@ -106,7 +106,7 @@ impl TestNode {
     /// Each user as `name:password`, sorted.
     pub(super) fn logins(&self) -> String {
         let login = |user: &Json| format!("{}:{}", users::name_of(user), user["pass"].as_str().unwrap_or_default());
-        let mut logins: Vec<_> = users::stored(&self.config.shared.global).iter().map(login).collect();
+        let mut logins: Vec<_> = users::stored(&self.config.shared.global).records().map(login).collect();
         logins.sort();
         logins.dedup();
         logins.join(" ")

@@ -3,17 +3,17 @@
 //! A document stores the whole merged list, as 0.5.0 expects after a downgrade. [`EditedUsers`] says which names
 //! the API has edited. The file decides all others, and whatever the API has left alone in those.
 
-use std::borrow::Cow;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 
 use super::protected::normalized;
-use super::users::{name_of, stored};
+use super::users::stored;
 use crate::keys::USERS;
 use crate::keys::compatibility::mediamtx_users;
-use crate::keys::shared::KeyValues;
+use crate::keys::global_keys::GlobalKeys;
+use crate::keys::user_list::{StoredUser, UserList};
 use crate::settings::auth::Action;
 
 const LOGIN_FIELDS: [&str; 2] = ["pass", "ips"];
@@ -41,11 +41,11 @@ enum UserOrigin {
 
 /// The entries of one name. Fields that are empty do not count in a comparison.
 #[derive(Default)]
-struct UserEntries<'a>(Vec<&'a Json>);
+struct UserEntries<'a>(Vec<&'a StoredUser>);
 
 impl UserEntries<'_> {
     fn normalized(&self) -> Vec<Json> {
-        self.0.iter().copied().map(normalized).collect()
+        self.0.iter().map(|user| normalized(user)).collect()
     }
 }
 
@@ -55,10 +55,10 @@ impl PartialEq for UserEntries<'_> {
     }
 }
 
-fn by_name(records: &[Json]) -> BTreeMap<&str, UserEntries<'_>> {
-    let mut users = BTreeMap::<_, UserEntries<'_>>::new();
-    for record in records {
-        users.entry(name_of(record)).or_default().0.push(record);
+fn by_name(records: &UserList) -> HashMap<&str, UserEntries<'_>> {
+    let mut users = HashMap::<_, UserEntries<'_>>::with_capacity(records.len());
+    for record in records.iter() {
+        users.entry(record.name()).or_default().0.push(record);
     }
     users
 }
@@ -66,13 +66,13 @@ fn by_name(records: &[Json]) -> BTreeMap<&str, UserEntries<'_>> {
 /// Whether these normalized entries are a default list.
 fn is_default(entries: &[Json]) -> bool {
     // The list may have been stored under the other default: with `compatibility`, or by release 0.5.0.
-    let defaults = [stored(&KeyValues::new()).into_owned(), mediamtx_users().as_array().cloned().unwrap_or_default()];
-    defaults.iter().any(|default| default.iter().map(normalized).eq(entries.iter().cloned()))
+    let defaults = [stored(&GlobalKeys::default()), mediamtx_users()];
+    defaults.iter().any(|default| default.records().map(normalized).eq(entries.iter().cloned()))
 }
 
 impl EditedUsers {
     /// For a list that has replaced the file's users as a whole. Merging it gives the same list.
-    pub(crate) fn of_whole_list(list: &[Json], file: &KeyValues) -> Self {
+    pub(crate) fn of_whole_list(list: &UserList, file: &GlobalKeys) -> Self {
         let mut edited = Self::default().after_edit(&stored(file), list, file);
         for origin in edited.0.values_mut().filter(|origin| **origin == UserOrigin::Api && file.contains_key(USERS)) {
             *origin = UserOrigin::Unknown;
@@ -81,7 +81,7 @@ impl EditedUsers {
     }
 
     /// Returns the users in effect, given the stored `list`.
-    pub(crate) fn merge<'a>(&self, list: &'a [Json], file: &KeyValues) -> Cow<'a, [Json]> {
+    pub(crate) fn merge(&self, list: &UserList, file: &GlobalKeys) -> UserList {
         let file_records = stored(file);
         let in_file = by_name(&file_records);
         let in_list = by_name(list);
@@ -111,16 +111,16 @@ impl EditedUsers {
             replaced.insert(*name, entries);
         }
         if replaced.is_empty() {
-            return list.into();
+            return list.clone();
         }
-        let kept = list.iter().filter(|record| !replaced.contains_key(name_of(record)));
-        let merged: Vec<Json> = kept.chain(replaced.values().flatten()).cloned().collect();
+        let kept = list.iter().filter(|record| !replaced.contains_key(record.name())).cloned();
+        let merged: UserList = kept.chain(replaced.values().flatten().cloned().map(StoredUser::from)).collect();
         // A file that has come to agree also decides the order.
-        if by_name(&merged) == in_file { file_records.to_vec().into() } else { merged.into() }
+        if by_name(&merged) == in_file { file_records.clone() } else { merged }
     }
 
     /// Notes a change from the stored `list` to `after`. A user who is the same as in the file follows the file again.
-    pub(crate) fn after_edit(self, list: &[Json], after: &[Json], file: &KeyValues) -> Self {
+    pub(crate) fn after_edit(self, list: &UserList, after: &UserList, file: &GlobalKeys) -> Self {
         let before = self.merge(list, file);
         let file_records = stored(file);
         let [in_list, before, after, in_file] = [list, &before, after, &file_records].map(by_name);

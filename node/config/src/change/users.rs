@@ -3,8 +3,7 @@
 //! The entries have no field for an id, and 0.5.0 would refuse one. So an id is derived from the entry's
 //! contents, except the password. When an edit changes that, a record maps the new derived id to the original.
 
-use std::borrow::Cow;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeSet, HashMap, HashSet};
 
 use aws_lc_rs::digest::{SHA256, digest};
 use serde::Serialize;
@@ -15,10 +14,12 @@ use weft_base::text::sanitize;
 use super::edit;
 use super::effective::EffectiveConfig;
 use super::protected::normalized;
+use crate::keys::global_keys::GlobalKeys;
 use crate::keys::json::{self, EditFields};
-use crate::keys::key_set::default_value;
+use crate::keys::key_set::KeySet;
 use crate::keys::layers::KeyLevel;
 use crate::keys::shared::KeyValues;
+use crate::keys::user_list::{StoredUser, UserList};
 use crate::keys::{GLOBAL, USERS, compatibility};
 use crate::limits::LOGIN_BYTES_MAX;
 use crate::records::{Contents, Records};
@@ -74,7 +75,7 @@ impl UserEdit {
             Self::Password(ids, _) => ids.first().copied().unwrap_or_default(),
         };
         let user = identified(&before.shared.global, &before.records).into_iter().find(|(known, _)| *known == id);
-        user.map_or_else(|| id.to_string(), |(_, user)| name_of(&user).to_owned())
+        user.map_or_else(|| id.to_string(), |(_, user)| user.name().to_owned())
     }
 
     pub(crate) fn apply(&self, contents: &mut Contents) -> Result<(), EditError> {
@@ -86,12 +87,12 @@ impl UserEdit {
             Self::Patch(id, fields) | Self::Replace(id, fields) => {
                 let at = position(id)?;
                 let old = &users[at].1;
-                let base = if matches!(self, Self::Patch(..)) { old.clone() } else { json!({}) };
+                let base = if matches!(self, Self::Patch(..)) { Json::clone(old) } else { json!({}) };
                 users[at].1 = changed(base, fields, &old["pass"])?;
             }
             Self::Password(ids, fields) => {
                 for at in ids.iter().map(position).collect::<Result<Vec<_>, _>>()? {
-                    users[at].1 = changed(users[at].1.take(), fields, &Json::Null)?;
+                    users[at].1 = changed(Json::clone(&users[at].1), fields, &Json::Null)?;
                 }
             }
             Self::Delete(id) => drop(users.remove(position(id)?)),
@@ -99,48 +100,55 @@ impl UserEdit {
                 // Anybody may have made a link without a login.
                 let links = &mut contents.records.links;
                 links.retain(|link| !link.user.is_empty() || kept.iter().any(|it| it == link.action.as_str()));
-                users.retain_mut(|(_, user)| user["user"] != "any" || keep_actions(user, kept));
+                for (_, user) in users.iter_mut().filter(|(_, user)| user.name() == "any") {
+                    edit_user(user, |all| all.retain(|one| kept.iter().any(|action| one["action"] == **action)))?;
+                }
+                users.retain(|(_, user)| user.name() != "any" || !user["permissions"][0].is_null());
                 users.push((*id, changed(json!({}), fields, &Json::Null)?));
             }
         }
-        store(contents, users)
+        store(contents, users);
+        Ok(())
     }
 }
 
-/// Validates and stores the users, who keep their ids.
-fn store(Contents { shared, records }: &mut Contents, users: Vec<(Uuid, Json)>) -> Result<(), EditError> {
-    let (ids, mut entries): (Vec<Uuid>, Vec<Json>) = users.into_iter().unzip();
-    // The entries before the first change have been checked, and there may be thousands.
-    let old = shared.global.get(USERS).and_then(Json::as_array).into_iter().flatten();
-    let unchanged = old.zip(&entries).take_while(|(old, new)| old == new).count();
-    let rest = EditFields::from_iter([(USERS.to_owned(), entries.split_off(unchanged).into())]);
-    let (mut checked, _) = edit::checked(KeyLevel::Global, &rest, &shared.global)?;
-    entries.extend(checked.get_mut(USERS).and_then(Json::as_array_mut).map_or_default(std::mem::take));
-    shared.global.insert(USERS.to_owned(), entries.into());
-    let pairs = derived_ids(&stored(&shared.global)).into_iter().zip(ids);
+/// Stores the users, who keep their ids.
+fn store(Contents { shared, records }: &mut Contents, users: Vec<(Uuid, StoredUser)>) {
+    let list: UserList = users.iter().map(|(_, user)| user.clone()).collect();
+    let pairs = derived_ids(&list).into_iter().zip(users.into_iter().map(|(id, _)| id));
     records.user_ids = pairs.filter(|(derived, id)| derived != id).collect();
-    Ok(())
+    shared.global.set_users(list);
 }
 
 /// Edits the permissions of each user.
-pub(crate) fn edit_permissions(contents: &mut Contents, edit: impl FnMut(&mut Vec<Json>)) -> Result<(), EditError> {
+pub(crate) fn edit_permissions(contents: &mut Contents, mut edit: impl FnMut(&mut Vec<Json>)) -> Result<(), EditError> {
     let before = identified(&contents.shared.global, &contents.records);
     let mut users = before.clone();
-    users.iter_mut().filter_map(|(_, user)| user.get_mut("permissions")?.as_array_mut()).for_each(edit);
-    if users == before { Ok(()) } else { store(contents, users) }
+    users.iter_mut().try_for_each(|(_, user)| edit_user(user, &mut edit))?;
+    if users != before {
+        store(contents, users);
+    }
+    Ok(())
 }
 
-/// Removes a user's permissions for other actions. Returns whether any are left.
-fn keep_actions(user: &mut Json, actions: &[String]) -> bool {
-    user["permissions"].as_array_mut().is_some_and(|permissions| {
-        permissions.retain(|permission| actions.iter().any(|action| permission["action"] == **action));
-        !permissions.is_empty()
-    })
+/// Edits the permissions of one user.
+fn edit_user(user: &mut StoredUser, edit: impl FnOnce(&mut Vec<Json>)) -> Result<(), EditError> {
+    let Some(before) = user["permissions"].as_array() else { return Ok(()) };
+    let mut permissions = before.clone();
+    edit(&mut permissions);
+    if permissions != *before {
+        let mut record = Json::clone(user);
+        record["permissions"] = permissions.into();
+        *user = checked(&record)?;
+    }
+    Ok(())
 }
 
 /// Returns the users in order, with their ids and without their passwords.
 pub fn shown(config: &EffectiveConfig) -> Vec<(Uuid, Json)> {
-    let show = |record| GLOBAL.find(USERS).map_or(Json::Null, |key| json::shown(&key.kind, &json!([record]))[0].take());
+    let show = |record: StoredUser| {
+        GLOBAL.find(USERS).map_or(Json::Null, |key| json::shown(&key.kind, &json!([*record]))[0].take())
+    };
     identified(&config.shared.global, &config.records).into_iter().map(|(id, record)| (id, show(record))).collect()
 }
 
@@ -161,7 +169,7 @@ pub fn id_of(text: &str) -> Uuid {
 }
 
 /// Sets a request's fields in a record. Clients send back what they have read, including the id and the placeholder.
-fn changed(mut record: Json, fields: &EditFields, old_password: &Json) -> Result<Json, EditError> {
+fn changed(mut record: Json, fields: &EditFields, old_password: &Json) -> Result<StoredUser, EditError> {
     for (name, value) in fields.iter().filter(|(name, value)| !value.is_null() && *name != "id" && *name != "pos") {
         if (name == "user" || name == "pass") && value.as_str().is_some_and(|text| text.len() > LOGIN_BYTES_MAX) {
             return Err(EditError::Invalid(format!("`{name}` can have at most {LOGIN_BYTES_MAX} bytes")));
@@ -173,7 +181,15 @@ fn changed(mut record: Json, fields: &EditFields, old_password: &Json) -> Result
             value.clone()
         };
     }
-    Ok(record)
+    checked(&record)
+}
+
+/// Validates an entry, and converts it to its stored form.
+fn checked(record: &Json) -> Result<StoredUser, EditError> {
+    let list = EditFields::from_iter([(USERS.to_owned(), json!([record]))]);
+    let (mut set, _) = edit::checked(KeyLevel::Global, &list, &KeyValues::new())?;
+    let user = set.get_mut(USERS).and_then(|list| list.as_array_mut()?.pop());
+    user.map(StoredUser::from).ok_or_else(|| EditError::Invalid("`user` is missing".into()))
 }
 
 /// The `user` of an entry.
@@ -192,23 +208,23 @@ pub fn describe(name: &str) -> String {
 }
 
 /// The entries, or the default ones.
-pub(crate) fn stored(global: &KeyValues) -> Cow<'_, [Json]> {
-    let default = match global.get(USERS) {
-        Some(list) => return list.as_array().map_or_default(Cow::from),
+pub(crate) fn stored(global: &GlobalKeys) -> UserList {
+    match global.users() {
+        Some(users) => users.clone(),
+        None if global.contains_key(USERS) => UserList::default(),
         None if compatibility::is_stated(global) => compatibility::mediamtx_users(),
-        None => default_value(&GLOBAL, USERS).as_ref().map(json::of).unwrap_or_default(),
-    };
-    if let Json::Array(records) = default { records.into() } else { Cow::default() }
+        None => KeySet::of(&GLOBAL, &[]).users(),
+    }
 }
 
-fn identified(global: &KeyValues, records: &Records) -> Vec<(Uuid, Json)> {
+fn identified(global: &GlobalKeys, records: &Records) -> Vec<(Uuid, StoredUser)> {
     let mut originals = records.user_ids.clone();
     let entries = stored(global);
     let derived = derived_ids(&entries);
-    let present: BTreeSet<&Uuid> = derived.iter().collect();
+    let present: HashSet<&Uuid> = derived.iter().collect();
     originals.retain(|derived, _| present.contains(derived));
     // The list may have been edited as a whole, and now hold a user who looks like an edited one did before.
-    let mut taken: BTreeSet<Uuid> = originals.values().copied().collect();
+    let mut taken: HashSet<Uuid> = originals.values().copied().collect();
     let id = |derived: &Uuid| {
         originals.get(derived).copied().unwrap_or_else(|| {
             let mut id = *derived;
@@ -218,20 +234,27 @@ fn identified(global: &KeyValues, records: &Records) -> Vec<(Uuid, Json)> {
             id
         })
     };
-    derived.iter().map(id).zip(entries.into_owned()).collect()
+    derived.iter().map(id).zip(entries.iter().cloned()).collect()
 }
 
-/// The password is left out, because its hash would allow guessing it. Equal entries are numbered.
-fn derived_ids(records: &[Json]) -> Vec<Uuid> {
-    let mut counts: BTreeMap<String, usize> = BTreeMap::new();
-    let id = |record: &Json| {
-        let permissions = record["permissions"].as_array().into_iter().flatten();
-        let permissions: Vec<Json> = permissions.map(|it| json!([it["action"], it["path"]])).collect();
-        let contents = normalized(&json!([record["user"], record["ips"], permissions])).to_string();
-        let count = counts.entry(contents.clone()).and_modify(|count| *count += 1).or_default();
-        id_of(&format!("{count} {contents}"))
+/// Equal entries are numbered.
+fn derived_ids(users: &UserList) -> Vec<Uuid> {
+    let mut counts = HashMap::with_capacity(users.len());
+    let id = |user: &StoredUser| {
+        let first = user.id_or_init(|| derived_id(user, 0));
+        match *counts.entry(first).and_modify(|count| *count += 1).or_default() {
+            0 => first,
+            count => derived_id(user, count),
+        }
     };
-    records.iter().map(id).collect()
+    users.iter().map(id).collect()
+}
+
+/// The password is left out, because its hash would allow guessing it.
+fn derived_id(record: &Json, count: usize) -> Uuid {
+    let permissions = record["permissions"].as_array().into_iter().flatten();
+    let permissions: Vec<Json> = permissions.map(|it| json!([it["action"], it["path"]])).collect();
+    id_of(&format!("{count} {}", normalized(&json!([record["user"], record["ips"], permissions]))))
 }
 
 #[cfg(test)]
@@ -267,7 +290,7 @@ mod tests {
         let expected = json!([
             {"pass": "y", "user": "d"}, {"ips": ["10.0.0.1"], "pass": "z", "user": "c"}, {"pass": "w", "user": "b"}
         ]);
-        assert_eq!(edited.shared.global[USERS], expected);
+        assert_eq!(edited.shared.global.value(USERS), Some(expected));
         assert_eq!(UserEdit::Delete(first).apply(&mut edited), Err(EditError::NoUser));
     }
 

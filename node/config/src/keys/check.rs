@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use weft_base::text::sanitize;
 
-use super::{Kind, RENDITIONS, TRANSCODE, json, spelling};
+use super::{Kind, RENDITIONS, TRANSCODE, USERS, json, spelling};
 use crate::limits::PROBLEMS_LISTED;
 use crate::syntax::error::{Origin, Problem, SourceFile, may_hold_a_secret, suggestion};
 use crate::syntax::tree::{self, Quoting, YamlEntry, YamlNode, YamlValue};
@@ -163,7 +163,8 @@ fn check_list(node: &YamlNode, name: &str, kind: &Kind, problems: &mut Vec<Probl
                 wrong(node, name, kind, &format!("more than {} MB of them", RECORDS_BYTES_MAX >> 20), problems);
                 return None;
             }
-            Value::Records(items.iter().filter(|item| !item.is_empty()).map(|item| json::of_node(item)).collect())
+            let records = items.iter().filter(|item| !item.is_empty()).map(|item| json::of_node(item));
+            if name == USERS { Value::Users(records.collect()) } else { Value::Records(records.collect()) }
         }
         _ => {
             if let Kind::Numbers(count) = kind
@@ -211,7 +212,17 @@ fn add_size(node: &YamlNode, bytes: &mut usize) {
 }
 
 /// Users and their permissions take a few hundred bytes each.
-const RECORDS_BYTES_MAX: usize = 1 << 20;
+pub(super) const RECORDS_BYTES_MAX: usize = 1 << 20;
+
+/// The share of [`RECORDS_BYTES_MAX`] that a record takes, or `None` if checking would refuse or change it.
+pub(super) fn checked_record_bytes(record: &serde_json::Value, fields: &[&str]) -> Option<usize> {
+    let node = json::node(record, &Origin::Default);
+    let mut problems = Vec::new();
+    check_record(&node, "", fields, &mut problems);
+    let mut bytes = 0;
+    add_size(&node, &mut bytes);
+    (problems.is_empty() && !node.is_empty() && json::of_node(&node) == *record).then_some(bytes)
+}
 
 fn check_record(item: &YamlNode, name: &str, fields: &[&str], problems: &mut Vec<Problem>) {
     let YamlValue::Map(entries) = &item.body else {

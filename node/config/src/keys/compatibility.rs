@@ -8,9 +8,11 @@ use std::borrow::Cow;
 use serde_json::Value as Json;
 
 use super::check::check;
+use super::global_keys::GlobalKeys;
 use super::key_set::KeySet;
 use super::layers::{Layers, Setting, Values};
-use super::shared::{self, KeyValues, SharedConfig};
+use super::shared::{self, SharedConfig};
+use super::user_list::UserList;
 use super::{GLOBAL, KeyTable, PATH, USERS};
 use crate::syntax::error::Origin;
 use crate::syntax::tree::YamlNode;
@@ -106,20 +108,22 @@ pub(crate) fn expanded(stated: &SharedConfig) -> Cow<'_, SharedConfig> {
     }
     let mut all = stated.clone();
     for (key, value) in shared::values(&implied(&GLOBAL, GLOBAL_KEYS)) {
-        all.global.entry(key).or_insert(value);
+        if !all.global.contains_key(&key) {
+            all.global.insert(key, value);
+        }
     }
     all.path_defaults = shared::values(&implied(&PATH, PATH_KEYS)).into_iter().chain(all.path_defaults).collect();
     Cow::Owned(all)
 }
 
 /// MediaMTX's default for `authInternalUsers`.
-pub(crate) fn mediamtx_users() -> Json {
-    shared::values(&implied(&GLOBAL, GLOBAL_KEYS)).remove(USERS).unwrap_or_default()
+pub(crate) fn mediamtx_users() -> UserList {
+    KeySet::of(&GLOBAL, &[&implied(&GLOBAL, GLOBAL_KEYS)]).users()
 }
 
 /// Whether these top-level keys turn it on.
-pub(crate) fn is_stated(global: &KeyValues) -> bool {
-    global.get(KEY).and_then(Json::as_str) == Some(MEDIAMTX)
+pub(crate) fn is_stated(global: &GlobalKeys) -> bool {
+    global.others().get(KEY).and_then(Json::as_str) == Some(MEDIAMTX)
 }
 
 pub(crate) fn is_on(layers: &Layers) -> bool {

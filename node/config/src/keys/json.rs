@@ -30,6 +30,7 @@ pub(crate) fn of(value: &Value) -> Json {
         Value::Address(address) => address.to_string().into(),
         Value::List(items) => Json::Array(items.iter().map(of).collect()),
         Value::Records(records) => records.to_vec().into(),
+        Value::Users(users) => users.to_json().into(),
         Value::Present => Json::Null,
     }
 }

@@ -9,6 +9,7 @@ use std::time::Duration;
 use super::check::check;
 use super::layers::{Layers, Values};
 use super::listener::Encryption;
+use super::user_list::UserList;
 use super::{Key, KeyTable, Kind};
 use crate::syntax::error::Origin;
 use crate::syntax::tree::YamlNode;
@@ -130,11 +131,19 @@ impl KeySet {
         }
     }
 
-    /// A list of maps.
+    /// A list of maps, other than that of the users.
     pub fn records(&self, name: &str) -> Arc<[serde_json::Value]> {
         match self.get(name) {
             Some(Value::Records(records)) => records,
             _ => Arc::default(),
+        }
+    }
+
+    /// `authInternalUsers`.
+    pub(crate) fn users(&self) -> UserList {
+        match self.get(super::USERS) {
+            Some(Value::Users(users)) => users,
+            _ => UserList::default(),
         }
     }
 

@@ -5,7 +5,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use parking_lot::Mutex;
 use serde_json::{Value as Json, json};
 use weft_base::text::sanitize;
 use weft_proto::id::PathName;
@@ -72,8 +71,6 @@ pub(crate) struct Layers {
     pub(crate) added: Vec<(&'static str, Origin, Json)>,
     /// Problems that the rules later classify as errors or warnings.
     pub(crate) deferred_problems: Vec<DeferredProblem>,
-    /// The last list of users that has passed its check, in these layers or in a copy of them.
-    pub(crate) checked_users: Arc<Mutex<Option<Arc<[Json]>>>>,
     pub(crate) problems: Vec<Problem>,
     pub(crate) warnings: Vec<Problem>,
 }

@@ -58,7 +58,7 @@ impl SharedConfig {
     /// The value of a setting, if it is set.
     pub(crate) fn get(&self, place: &KeyPlace) -> Option<Json> {
         match place {
-            KeyPlace::Global(key) => self.global.get(key).cloned(),
+            KeyPlace::Global(key) => self.global.value(key),
             KeyPlace::Defaults(key) => self.path_defaults.get(key).cloned(),
             KeyPlace::Path(name) => self.paths.get(name).map(|_| Map::new().into()),
             KeyPlace::PathKey(name, key) => self.paths.get(name)?.values().remove(key),
@@ -68,7 +68,7 @@ impl SharedConfig {
     /// Sets a value. A key of a missing path is skipped.
     pub(crate) fn set(&mut self, place: &KeyPlace, value: Json) {
         match place {
-            KeyPlace::Global(key) => drop(self.global.insert(key.clone(), value)),
+            KeyPlace::Global(key) => self.global.insert(key.clone(), value),
             KeyPlace::Defaults(key) => drop(self.path_defaults.insert(key.clone(), value)),
             KeyPlace::Path(name) if self.paths.contains_key(name) => {}
             KeyPlace::Path(name) => self.paths.insert_mut(name.clone(), StoredKeys::default()),

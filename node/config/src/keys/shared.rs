@@ -10,8 +10,9 @@ use utoipa::ToSchema;
 use super::catch_all::ALL_OTHERS;
 use super::edge_profile::EdgeProfile;
 use super::global_keys::GlobalKeys;
-use super::layers::{KeyLevel, Layers, Setting, Values};
+use super::layers::{KeyLevel, Layers, Values};
 use super::stored_keys::{self, PathMap, StoredKeys};
+use super::user_list::UserList;
 use super::{ADDED_IN, Key, KeyTable, Scope, USERS, json};
 use crate::keys;
 use crate::syntax::error::{Origin, Problem};
@@ -100,18 +101,25 @@ impl SharedConfig {
     /// The changes from `self` to `to`, sorted by name.
     pub fn differences(&self, to: &Self) -> Vec<Difference> {
         // A key that this version does not know may be a secret.
-        self.compare(to, |key, value| key.map_or_else(|| REDACTED.into(), |key| json::shown(&key.kind, value)))
+        let show: ShowValue = |key, value| key.map_or_else(|| REDACTED.into(), |key| json::shown(&key.kind, value));
+        self.compare(to, GlobalKeys::value, show)
     }
 
     /// The names of those changes. Their values may have thousands of users.
     pub(crate) fn differing_keys(&self, to: &Self) -> Vec<String> {
-        self.compare(to, |_, _| Json::Null).into_iter().map(|difference| difference.key).collect()
+        self.compare(to, |_, _| None, |_, _| Json::Null).into_iter().map(|difference| difference.key).collect()
     }
 
-    fn compare(&self, to: &Self, show: ShowValue) -> Vec<Difference> {
+    fn compare(
+        &self,
+        to: &Self,
+        global_value: fn(&GlobalKeys, &str) -> Option<Json>,
+        show: ShowValue,
+    ) -> Vec<Difference> {
         let mut all = Vec::new();
-        if self.global != to.global {
-            compare(&mut all, &keys::GLOBAL, "", [&self.global, &to.global], show);
+        for key in self.global.differing(&to.global) {
+            let [from, to] = [self, to].map(|it| Some(show(keys::GLOBAL.find(key), &global_value(&it.global, key)?)));
+            all.push(Difference { key: key.to_owned(), from, to });
         }
         compare(&mut all, &keys::PATH, "pathDefaults.", [&self.path_defaults, &to.path_defaults], show);
         for name in self.changed_paths(to) {
@@ -152,10 +160,11 @@ impl Layers {
         self.paths.clear();
         self.file_has_paths = true;
         self.edge.clone_from(&shared.edge);
-        for (key, value) in shared.global.iter() {
-            if key == USERS {
-                self.apply_users(origin, value);
-            } else if keys::GLOBAL.find(key).is_none_or(is_shared) {
+        if let Some(users) = shared.global.users() {
+            self.apply_users(origin, users);
+        }
+        for (key, value) in shared.global.others() {
+            if keys::GLOBAL.find(key).is_none_or(is_shared) {
                 self.apply_json(KeyLevel::Global, key, origin, value);
             }
         }
@@ -168,17 +177,11 @@ impl Layers {
     }
 
     /// Checking thousands of users takes long, and most changes leave them alone.
-    fn apply_users(&mut self, origin: &Origin, list: &Json) {
-        let known = self.checked_users.lock().clone();
-        if let Some(known) = known.filter(|known| list.as_array().is_some_and(|list| **list == **known)) {
-            return self.set(KeyLevel::Global, USERS, Value::Records(known), origin);
-        }
-        let problems = self.problems.len();
-        self.apply_json(KeyLevel::Global, USERS, origin, list);
-        if self.problems.len() == problems
-            && let Some(Setting { value: Value::Records(checked), .. }) = self.global.get(USERS)
-        {
-            *self.checked_users.lock() = Some(checked.clone());
+    fn apply_users(&mut self, origin: &Origin, users: &UserList) {
+        if users.is_checked() {
+            self.set(KeyLevel::Global, USERS, Value::Users(users.clone()), origin);
+        } else {
+            self.apply_json(KeyLevel::Global, USERS, origin, &users.to_json().into());
         }
     }
 

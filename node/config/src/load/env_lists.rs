@@ -63,7 +63,9 @@ impl Layers {
         };
         match self.stated_list(dotted) {
             Some(list) => Some(list),
-            None if dotted == USERS && compatibility::is_on(self) => Some(compatibility::mediamtx_users()),
+            None if dotted == USERS && compatibility::is_on(self) => {
+                Some(compatibility::mediamtx_users().to_json().into())
+            }
             None => default().as_ref().map(json::of),
         }
     }

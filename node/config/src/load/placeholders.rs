@@ -79,6 +79,7 @@ fn contains(value: &Value, needle: &str) -> bool {
         Value::Text(text) => text.contains(needle),
         Value::List(items) => items.iter().any(|item| contains(item, needle)),
         Value::Records(records) => records.iter().any(|record| record.to_string().contains(needle)),
+        Value::Users(users) => users.iter().any(|user| user.to_string().contains(needle)),
         _ => false,
     }
 }

@@ -4,14 +4,15 @@ use serde::Deserialize;
 use serde_json::{Value as Json, json};
 
 use super::Records;
+use crate::keys::global_keys::GlobalKeys;
 use crate::keys::json;
-use crate::keys::shared::KeyValues;
 use crate::keys::{Key, RECORD_KEYS, RecordKeys};
 use crate::settings::auth::AccessLink;
 
 impl Records {
     /// Takes the records out of stored top-level keys. An entry that cannot be read is dropped, which grants nothing.
-    pub fn take_from(global: &mut KeyValues) -> Self {
+    pub fn take_from(global: &mut GlobalKeys) -> Self {
+        let global = global.others_mut();
         let mut take = |key: &Key| match global.remove(key.name) {
             Some(Json::Array(entries)) => entries,
             _ => Vec::new(),
@@ -37,7 +38,7 @@ impl Records {
 
     /// Adds the records to top-level keys that are about to be stored. In edits, an empty list of links keeps those of a
     /// file from returning with a downgrade.
-    pub(crate) fn store_in(&self, global: &mut KeyValues, are_edits: bool) {
+    pub(crate) fn store_in(&self, global: &mut GlobalKeys, are_edits: bool) {
         let hides_file = |key: &Key| are_edits && key.name == RECORD_KEYS.links.name;
         let mut lists = self.lists();
         if let [.., (_, Json::Array(names))] = &mut lists {

@@ -8,6 +8,8 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::keys::user_list::UserList;
+
 /// A checked value, in the form its kind prescribes.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Value {
@@ -29,8 +31,10 @@ pub enum Value {
     Budget(Budget),
     /// A list of any of these.
     List(Vec<Value>),
-    /// A list of maps, as JSON. That of the users may be long.
+    /// A list of maps, as JSON.
     Records(Arc<[serde_json::Value]>),
+    /// That of `authInternalUsers`, which may be long.
+    Users(UserList),
     /// A marker that a section or path is present. Its keys are stored separately.
     Present,
 }

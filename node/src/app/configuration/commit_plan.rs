@@ -191,9 +191,24 @@ impl PlanBasis {
     }
 }
 
+/// `serde_json` refuses deeper nesting.
+const JSON_DEPTH_MAX: usize = 127;
+
 /// Whether an item stays within the parser's depth. In the text of a document, a path's item is three levels down.
 fn is_readable(item: &str) -> bool {
-    serde_json::from_str::<serde_json::Value>(&format!("[[[{item}]]]")).is_ok()
+    // Parsing an item that has all users would take longer than the rest of a change.
+    let (mut depth, mut is_in_string) = (3, false);
+    let mut bytes = item.bytes();
+    while let Some(byte) = bytes.next().filter(|_| depth <= JSON_DEPTH_MAX) {
+        match byte {
+            b'"' => is_in_string = !is_in_string,
+            b'\\' => drop(bytes.next()),
+            b'[' | b'{' if !is_in_string => depth += 1,
+            b']' | b'}' if !is_in_string => depth -= 1,
+            _ => {}
+        }
+    }
+    depth <= JSON_DEPTH_MAX
 }
 
 pub(super) const fn invalid(message: String) -> ConfigError {

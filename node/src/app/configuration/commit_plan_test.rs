@@ -168,3 +168,13 @@ fn history_and_keys_survive_the_conversion() {
     let expected = [("add path a", 2), ("add path b", 3), ("add path c", 4)];
     assert_eq!(Vec::from_iter(revisions), expected.map(|(what, paths)| (what.to_owned(), paths)));
 }
+
+#[test]
+fn depth_check_agrees_with_the_parser() {
+    let mut value = json!(["[[\\", "\"{{", "]]"]);
+    for _ in 0..140 {
+        value = json!({"a]": [], "b": value});
+        let parsed = serde_json::from_str::<serde_json::Value>(&format!("[[[{value}]]]"));
+        assert_eq!(is_readable(&value.to_string()), parsed.is_ok(), "{value}");
+    }
+}

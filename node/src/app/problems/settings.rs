@@ -8,10 +8,10 @@ use weft_admin::problems::{ProblemCode, ProblemFinding, SubjectKind};
 use weft_base::state::files::{FILE_ACCESS, FILE_SETTINGS};
 use weft_base::state::{DataFolder, StateFile};
 use weft_cluster::membership::Cluster;
-use weft_config::EffectiveConfig;
 use weft_config::auth::Action;
 use weft_config::formation::is_access_key;
 use weft_config::users::describe;
+use weft_config::{EffectiveConfig, GlobalKeys};
 
 use super::access;
 use super::file_access::AppliedAccess;
@@ -28,6 +28,8 @@ pub(super) struct SettingsCheck {
     cluster: Option<String>,
     is_edge: bool,
     applied: AppliedAccess,
+    /// The file's keys, if all of them have taken effect.
+    applied_file: Option<GlobalKeys>,
     overrides: OverrideCheck,
     checked: Weak<EffectiveConfig>,
     findings: Vec<ProblemFinding>,
@@ -81,6 +83,7 @@ impl SettingsCheck {
             cluster: cluster.mesh().map(|mesh| u128::from_be_bytes(mesh.cluster().0).to_string()),
             is_edge: cluster.is_edge(),
             applied: file.load().unwrap_or_default(),
+            applied_file: None,
             file,
             overrides: OverrideCheck::new(folder),
             checked: Weak::new(),
@@ -100,18 +103,29 @@ impl SettingsCheck {
         &self.findings
     }
 
+    fn pending_access(&mut self, config: &EffectiveConfig) -> Vec<String> {
+        let file = &config.local.shared.global;
+        // Only a change of the file can be pending, and hashing thousands of users takes long.
+        if self.applied_file.as_ref() == Some(file) {
+            return Vec::new();
+        }
+        let before = self.applied.clone();
+        let in_effect = config.shared.global.to_values();
+        let pending = self.applied.update(&file.to_values(), &in_effect, self.cluster.as_deref());
+        if self.applied != before {
+            // Without the record, the next start compares the file with the settings alone.
+            drop(self.file.save_in_background(&self.applied));
+        }
+        self.applied_file = pending.is_empty().then(|| file.clone());
+        pending
+    }
+
     fn unapplied_access(&mut self, config: &EffectiveConfig) -> Option<ProblemFinding> {
         // An edge lacks the secrets to compare, and a new cluster has not chosen a file yet.
         if self.is_edge || self.cluster.is_some() && config.document.whole.is_none() {
             return None;
         }
-        let before = self.applied.clone();
-        let mut pending =
-            self.applied.update(&config.local.shared.global, &config.shared.global, self.cluster.as_deref());
-        if self.applied != before {
-            // Without the record, the next start compares the file with the settings alone.
-            drop(self.file.save_in_background(&self.applied));
-        }
+        let mut pending = self.pending_access(config);
         let unknown = config.document.edits.users.iter().flat_map(|users| users.of_unknown_origin());
         pending.extend(unknown.map(describe));
         pending.sort();

@@ -159,7 +159,7 @@ fn inheritance(source: &LoadSource, layout: &ServiceLayout) -> io::Result<Result
 /// Whether the file of the node's last run has restricted access, and this one does not.
 fn lacks_the_last_users(here: &LoadedConfig) -> bool {
     let last = StateFile::<KeyValues>::new(&DataFolder::at(&here.config.data_dir), FILE_ACCESS).load();
-    let has_access_keys = LocalConfig::of(here).shared.global.keys().any(|key| is_access_key(key));
+    let has_access_keys = LocalConfig::of(here).shared.global.keys().any(is_access_key);
     !has_access_keys && last.is_some_and(|last| !last.is_empty())
 }
 

@@ -36,7 +36,7 @@ impl PasswordHashes {
 impl EdgeProjection<'_> {
     /// Returns `None` if the users have no effect.
     pub(super) fn users(&self) -> Option<Json> {
-        let is_first = self.shared.global.get("authInternalUsersFirst").is_some_and(|value| value == true);
+        let is_first = self.shared.global.others().get("authInternalUsersFirst").is_some_and(|value| value == true);
         let user = |record: &Json| {
             let relevant = self.with_relevant_permissions(record)?;
             let (name, password) = (text(&record["user"]), text(&record["pass"]));
@@ -96,11 +96,11 @@ impl EdgeProjection<'_> {
     }
 
     fn is_internal(&self) -> bool {
-        self.shared.global.get("authMethod").is_none_or(|method| method == "internal")
+        self.shared.global.others().get("authMethod").is_none_or(|method| method == "internal")
     }
 
     fn records(&self) -> impl Iterator<Item = &Json> {
-        self.shared.global.get("authInternalUsers").and_then(Json::as_array).into_iter().flatten()
+        self.shared.global.users().into_iter().flat_map(|users| users.records())
     }
 }
 

@@ -59,7 +59,8 @@ pub struct EdgeProjection<'a> {
 impl EdgeProjection<'_> {
     /// Blocks, for some tens of milliseconds for each password that has no hash yet.
     pub fn derive(&self) -> SharedConfig {
-        let global = self.shared.global.iter().filter_map(|(key, value)| Some((key.clone(), self.global(key, value)?)));
+        let stated = self.shared.global.to_values();
+        let global = stated.iter().filter_map(|(key, value)| Some((key.clone(), self.global(key, value)?)));
         let edge = EdgeProfile { scope: self.site.scope.patterns(), accepts_proofs: self.accepts_proofs() };
         SharedConfig { global: global.collect(), path_defaults: self.defaults(), paths: self.paths(), edge: Some(edge) }
     }

@@ -1,7 +1,6 @@
 //! Finds who gains or loses access by a change. It cannot know what an endpoint or a token allows.
 
-use std::borrow::Cow;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use serde_json::{Value as Json, json};
 use weft_base::text::sanitize;
@@ -11,7 +10,9 @@ use super::{ChangeEffect, EffectKind};
 use crate::change::edit::Edit;
 use crate::change::names::name_before;
 use crate::change::users::{self, name_of};
-use crate::keys::shared::{KeyValues, SharedConfig};
+use crate::keys::global_keys::GlobalKeys;
+use crate::keys::shared::SharedConfig;
+use crate::keys::user_list::{StoredUser, UserList};
 use crate::keys::{self, compatibility, json, key_set};
 use crate::settings::auth::{AccessRule, Action, Permission, parse_networks};
 use crate::settings::paths::plain_name;
@@ -55,7 +56,7 @@ pub(super) fn effects(before: &SharedConfig, after: &SharedConfig, edit: Option<
     let all = [before, after].map(|shared| entries_in_effect(&shared.global));
     let has_same_rules = compatibility::is_stated(&before.global) == compatibility::is_stated(&after.global);
     let entries =
-        if has_same_rules { concerned_entries(&all, &paths) } else { all.each_ref().map(|it| it.iter().collect()) };
+        if has_same_rules { concerned_entries(&all, &paths) } else { all.each_ref().map(|it| it.records().collect()) };
     let old = permissions(&entries[0], &before.global);
     let new = permissions(&entries[1], &after.global);
     let is_rollback = matches!(edit, Some(Edit::Rollback(..)));
@@ -93,35 +94,35 @@ pub(super) fn effects(before: &SharedConfig, after: &SharedConfig, edit: Option<
 }
 
 /// Leaves out the users whose entries are unchanged and cover none of the `paths`. There may be thousands of them.
-fn concerned_entries<'a>(sides: &'a [Cow<'_, [Json]>; 2], paths: &[PathName]) -> [Vec<&'a Json>; 2] {
-    let mut users = BTreeMap::<&str, [Vec<&Json>; 2]>::new();
+fn concerned_entries<'a>(sides: &'a [UserList; 2], paths: &[PathName]) -> [Vec<&'a Json>; 2] {
+    let mut users = HashMap::<&str, [Vec<&StoredUser>; 2]>::new();
     for (side, entries) in sides.iter().enumerate() {
         for entry in entries.iter() {
-            users.entry(name_of(entry)).or_default()[side].push(entry);
+            users.entry(entry.name()).or_default()[side].push(entry);
         }
     }
-    let covers_a_path = |entry: &&Json| {
-        let mut permissions = entry["permissions"].as_array().into_iter().flatten().flat_map(Permission::parse);
-        permissions.any(|permission| paths.iter().any(|path| permission.covers(path)))
+    let may_cover_a_path = |entry: &&StoredUser| {
+        let Ok(entry) = entry.parsed() else { return true };
+        entry.rule().permissions.iter().any(|permission| paths.iter().any(|path| permission.covers(path)))
     };
-    users.retain(|_, [old, new]| old != new || !paths.is_empty() && old.iter().any(covers_a_path));
-    [0, 1].map(|side| users.values().flat_map(|entries| &entries[side]).copied().collect())
+    users.retain(|_, [old, new]| old != new || !paths.is_empty() && old.iter().any(may_cover_a_path));
+    [0, 1].map(|side| users.values().flat_map(|entries| &entries[side]).map(|&entry| &**entry).collect())
 }
 
 /// The internal users that count with the configured method, and that method's exclusions as an entry of `any`.
-fn entries_in_effect(global: &KeyValues) -> Cow<'_, [Json]> {
+fn entries_in_effect(global: &GlobalKeys) -> UserList {
     let stored = users::stored(global);
+    let global = global.others();
     let key = match global.get("authMethod").and_then(Json::as_str) {
         Some("http") => "authHTTPExclude",
         Some("jwt") => "authJWTExclude",
         _ => return stored,
     };
     let has_users = global.get("authInternalUsersFirst").is_some_and(|value| value == true);
-    let mut entries: Vec<Json> =
-        stored.iter().filter(|entry| has_users && !is_default_or_wider(entry)).cloned().collect();
+    let users = stored.iter().filter(|entry| has_users && !is_default_or_wider(entry)).cloned();
     let default = || key_set::default_value(&keys::GLOBAL, key).as_ref().map(json::of);
-    entries.push(json!({"user": ANYBODY, "permissions": global.get(key).cloned().or_else(default)}));
-    entries.into()
+    let excluded = json!({"user": ANYBODY, "permissions": global.get(key).cloned().or_else(default)});
+    users.chain([excluded.into()]).collect()
 }
 
 /// Whether the entry admits anybody, from at least the networks of the default user.
@@ -145,7 +146,8 @@ fn text(value: &Json) -> &str {
 }
 
 /// The entries of `authJWTRoles`, if they count with the configured method.
-fn roles_in_effect(global: &KeyValues) -> impl Iterator<Item = (Grantee, &Json)> {
+fn roles_in_effect(global: &GlobalKeys) -> impl Iterator<Item = (Grantee, &Json)> {
+    let global = global.others();
     let accepts_jwts = match global.get("authMethod").and_then(Json::as_str) {
         Some("http") => global.get("authJWTFirst").is_some_and(|value| value == true),
         method => method == Some("jwt"),
@@ -157,7 +159,7 @@ fn roles_in_effect(global: &KeyValues) -> impl Iterator<Item = (Grantee, &Json)>
     })
 }
 
-fn permissions(entries: &[&Json], global: &KeyValues) -> BTreeSet<UserPermission> {
+fn permissions(entries: &[&Json], global: &GlobalKeys) -> BTreeSet<UserPermission> {
     let is_like_mediamtx = compatibility::is_stated(global);
     let users = entries.iter().map(|&entry| (Grantee::User(name_of(entry).to_owned()), entry));
     let mut all = BTreeSet::new();

@@ -10,6 +10,7 @@ mod secret;
 #[cfg(test)]
 mod tests;
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use hyper::header::HeaderName;
@@ -18,7 +19,7 @@ use weft_proto::id::PathName;
 
 pub use self::link::{AccessLink, LinkEdit};
 pub use self::permission::{Access, AccessRule, Action, IncompleteEntries, Permission, is_localhost};
-pub(crate) use self::read::{depends_on_paths, login_revision, parse_networks, read};
+pub(crate) use self::read::{UserEntry, depends_on_paths, login_revision, parse_networks, read};
 pub use self::role::RoleConfig;
 pub(crate) use self::rules::check;
 pub use self::saved_login::{LoginEdit, SavedLogin};
@@ -34,7 +35,7 @@ pub struct AuthConfig {
     /// The method that checks all other access.
     pub method: AuthMethod,
     /// Users that are checked before an endpoint or JWTs: `authInternalUsersFirst`.
-    pub first_users: Vec<UserConfig>,
+    pub first_users: Arc<[UserConfig]>,
     /// Issuers whose tokens are checked before an endpoint: `authJWTFirst`.
     pub first_issuers: Vec<IssuerConfig>,
     /// `authJWTRoles`; empty unless JWTs are accepted.
@@ -77,8 +78,8 @@ pub enum JoinPrecaution {
 /// `authMethod` with its keys.
 #[derive(Clone, Debug, PartialEq)]
 pub enum AuthMethod {
-    /// Named internal users.
-    Internal(Vec<UserConfig>),
+    /// Named internal users. Copies of a configuration share them.
+    Internal(Arc<[UserConfig]>),
     /// An HTTP endpoint.
     Http(EndpointConfig),
     /// JWTs from these issuers.

@@ -18,6 +18,7 @@ use super::{
 use crate::keys::catch_all::is_catch_all;
 use crate::keys::key_set::KeySet;
 use crate::keys::layers::{Layers, Setting};
+use crate::keys::user_list::{StoredUser, UserList};
 use crate::keys::{self, compatibility};
 use crate::settings::paths::Paths;
 use crate::settings::{rules, sources};
@@ -42,14 +43,16 @@ pub(crate) fn read(layers: &Layers, paths: &Paths) -> (AuthConfig, Vec<Problem>)
     };
     let (mut anonymous, method) = match reader.keys.text("authMethod").as_str() {
         // A newer release may have committed a value that this one cannot read. Using the default would fail open.
-        _ if layers.refused.iter().any(|key| restricts_access(key)) => (Vec::new(), AuthMethod::Internal(Vec::new())),
+        _ if layers.refused.iter().any(|key| restricts_access(key)) => {
+            (Vec::new(), AuthMethod::Internal(Arc::default()))
+        }
         "http" => (reader.exclusions("authHTTPExclude"), reader.endpoint()),
         "jwt" => (reader.exclusions("authJWTExclude"), AuthMethod::Jwt(reader.issuers())),
         _ => reader.users(paths),
     };
-    let mut first_users = Vec::new();
+    let mut first_users = Arc::default();
     if reader.keys.bool("authInternalUsersFirst") && !matches!(method, AuthMethod::Internal(_)) {
-        let entries = reader.each("authInternalUsers", UserEntry::parse);
+        let entries = reader.user_entries();
         let (rules, users) = reader.apply(entries);
         first_users = users;
         // Sample files spell out the default entry, and the API stores it. It would admit clients before the method runs.
@@ -95,7 +98,14 @@ fn ignored_paths(keys: &KeySet, mode: IncompleteEntries) -> Vec<(&'static str, S
     ];
     let mut found = Vec::new();
     for (key, _) in lists.into_iter().filter(|(_, is_used)| *is_used) {
-        for (number, record) in (1..).zip(keys.records(key).iter()) {
+        let users = if key == keys::USERS { keys.users() } else { UserList::default() };
+        let records = keys.records(key);
+        // Reading the JSON of thousands of users would take long, and few of them have such an action.
+        let is_concerned = |user: &StoredUser| {
+            user.parsed().as_ref().map_or(true, |it| it.rule().permissions.iter().any(|one| !one.action.has_path()))
+        };
+        let users = (1..).zip(users.iter()).filter(|(_, user)| is_concerned(user));
+        for (number, record) in users.map(|(number, user)| (number, &**user)).chain((1..).zip(records.iter())) {
             let permissions = record["permissions"].as_array().map_or(std::slice::from_ref(record), Vec::as_slice);
             let has_path =
                 |one: &Json| one["action"].as_str().and_then(Action::from_name).is_some_and(Action::has_path);
@@ -134,7 +144,7 @@ pub(super) fn path_credentials(layers: &Layers) -> Option<(&'static str, &Settin
 
 /// Explains why all or part of `authInternalUsers` has no effect with an endpoint or JWTs.
 pub(super) fn ignored_users(keys: &KeySet) -> Option<&'static str> {
-    let entries = if keys.text("authMethod") == "internal" { Vec::new() } else { parse_users(keys) };
+    let entries = if keys.text("authMethod") == "internal" { Vec::new() } else { parse_users(&keys.users()) };
     if entries.is_empty() || is_default_list(&entries) {
         None
     } else if !keys.bool("authInternalUsersFirst") {
@@ -149,15 +159,14 @@ pub(super) fn ignored_users(keys: &KeySet) -> Option<&'static str> {
     }
 }
 
-fn parse_users(keys: &KeySet) -> Vec<UserEntry> {
-    keys.records("authInternalUsers").iter().flat_map(UserEntry::parse).collect()
+fn parse_users(users: &UserList) -> Vec<UserEntry> {
+    users.iter().flat_map(StoredUser::parsed).cloned().collect()
 }
 
 /// Whether the entries are Weft's or MediaMTX's default, which configures nothing.
 fn is_default_list(entries: &[UserEntry]) -> bool {
-    let mediamtx = compatibility::mediamtx_users();
-    let mediamtx: Vec<_> = mediamtx.as_array().into_iter().flatten().flat_map(UserEntry::parse).collect();
-    entries == mediamtx || entries == parse_users(&KeySet::of(&keys::GLOBAL, &[]))
+    let defaults = [compatibility::mediamtx_users(), KeySet::of(&keys::GLOBAL, &[]).users()];
+    defaults.iter().any(|default| entries == parse_users(default))
 }
 
 fn restricts_access(key: &str) -> bool {
@@ -174,15 +183,16 @@ struct AuthReader<'a> {
     has_lost_administrator: bool,
 }
 
-#[derive(PartialEq)]
-enum UserEntry {
+/// The meaning of an entry of `authInternalUsers`.
+#[derive(Clone, PartialEq)]
+pub(crate) enum UserEntry {
     Anybody(AccessRule),
     Named(UserConfig),
 }
 
 impl AuthReader<'_> {
     fn users(&mut self, paths: &Paths) -> (Vec<AccessRule>, AuthMethod) {
-        let mut entries = self.each("authInternalUsers", UserEntry::parse);
+        let mut entries = self.user_entries();
         let is_default = is_default_list(&entries);
         if let Some((key, setting)) = path_credentials(self.layers) {
             if is_default {
@@ -206,7 +216,7 @@ impl AuthReader<'_> {
     }
 
     /// Returns the rules for anonymous clients and the named users, without what incomplete entries fail to grant.
-    fn apply(&mut self, entries: Vec<UserEntry>) -> (Vec<AccessRule>, Vec<UserConfig>) {
+    fn apply(&mut self, entries: Vec<UserEntry>) -> (Vec<AccessRule>, Arc<[UserConfig]>) {
         let mut anonymous = Vec::new();
         let mut users = Vec::new();
         for entry in entries {
@@ -224,7 +234,7 @@ impl AuthReader<'_> {
                 }
             }
         }
-        (anonymous, users)
+        (anonymous, users.into())
     }
 
     fn effective(&mut self, mut rule: AccessRule) -> AccessRule {
@@ -271,7 +281,7 @@ impl AuthReader<'_> {
 
     fn endpoint(&mut self) -> AuthMethod {
         let Some(server) = self.server(["authHTTPAddress", "authHTTPFingerprint"]) else {
-            return AuthMethod::Internal(Vec::new());
+            return AuthMethod::Internal(Arc::default());
         };
         AuthMethod::Http(EndpointConfig {
             server,
@@ -325,19 +335,33 @@ impl AuthReader<'_> {
         read.map_err(|why| self.problems.push(Problem::new(&origin, why))).ok()
     }
 
-    /// Parses the entries of a list, reporting and skipping invalid ones.
+    fn user_entries(&mut self) -> Vec<UserEntry> {
+        self.valid(keys::USERS, self.keys.users().iter().map(|user| user.parsed().clone()))
+    }
+
     fn each<T>(&mut self, key: &str, parse: impl Fn(&Json) -> Result<T, String>) -> Vec<T> {
-        let (records, origin) = (self.keys.records(key), rules::origin(self.layers, key));
-        let entry = |(record, number): (&Json, usize)| {
+        self.valid(key, self.keys.records(key).iter().map(parse))
+    }
+
+    /// Reports and skips the invalid entries of a list.
+    fn valid<T>(&mut self, key: &str, entries: impl Iterator<Item = Result<T, String>>) -> Vec<T> {
+        let origin = rules::origin(self.layers, key);
+        let entry = |(entry, number): (Result<T, String>, usize)| {
             let problem = |why| Problem::new(&origin, format!("entry {number} of `{key}`: {why}"));
-            parse(record).map_err(|why| self.problems.push(problem(why))).ok()
+            entry.map_err(|why| self.problems.push(problem(why))).ok()
         };
-        records.iter().zip(1..).filter_map(entry).collect()
+        entries.zip(1..).filter_map(entry).collect()
     }
 }
 
 impl UserEntry {
-    fn parse(record: &Json) -> Result<Self, String> {
+    pub(crate) const fn rule(&self) -> &AccessRule {
+        match self {
+            Self::Anybody(rule) | Self::Named(UserConfig { rule, .. }) => rule,
+        }
+    }
+
+    pub(crate) fn parse(record: &Json) -> Result<Self, String> {
         Self::with_permissions(record, parse_permissions(record)?)
     }
 
@@ -416,12 +440,12 @@ fn issuer(
     }
 }
 
-/// Viewers' tokens carry the revision between nodes, so this hash must not change between releases.
 /// The [`UserConfig::revision`] of an entry of `authInternalUsers`.
 pub(crate) fn login_revision(record: &Json) -> Option<u64> {
     Some(revision(&[&text(record, "user").ok()?, &text(record, "pass").ok()?]))
 }
 
+/// Viewers' tokens carry the revision between nodes, so this hash must not change between releases.
 pub(super) fn revision(parts: &[&str]) -> u64 {
     let hash = StoredSecret::sha256(&parts.join("\0"));
     u64::from_be_bytes(std::array::from_fn(|at| hash[at]))
