@@ -16,7 +16,7 @@ use super::{FoundSegment, SegmentReader};
 pub(crate) const ZONE_ERROR_MICROS_MAX: i64 = 26 * 3_600_000_000;
 
 /// The offset of every time zone is a multiple of this.
-const ZONE_STEP_MICROS: i64 = 15 * 60_000_000;
+pub(crate) const ZONE_STEP_MICROS: i64 = 15 * 60_000_000;
 
 /// A name differs from its true time by less than this, apart from the zone. A file is created with its first part.
 const SLACK_MICROS: i64 = 60_000_000;

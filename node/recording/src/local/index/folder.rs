@@ -18,7 +18,7 @@ use weft_proto::recording::{FileTemplate, NamedSegment};
 use weft_proto::time::WallClock;
 
 use super::FileChange;
-use crate::files::zone::{self, ZONE_ERROR_MICROS_MAX};
+use crate::files::zone::{self, ZONE_ERROR_MICROS_MAX, ZONE_STEP_MICROS};
 use crate::files::{FALLBACK_SUFFIX, FoundSegment};
 use crate::limits::RECORDING_SEARCH_ENTRIES_MAX;
 
@@ -37,6 +37,9 @@ const DATED_MIN: usize = 64;
 
 /// The number of files with a provisional date that a query checks again. Further ones keep their date.
 const PROVISIONAL_MAX: usize = 64;
+
+/// How far before a range a query first looks for the segments that precede it.
+const LEAD_MICROS_MIN: i64 = 4_000_000;
 
 const MINUTE_MICROS: i64 = 60_000_000;
 
@@ -161,13 +164,40 @@ impl IndexedFolder {
         all.map(|(path, segment)| (path.clone(), self.found(segment, segment.named_micros(), is_linked))).collect()
     }
 
-    /// Finds the true start of the segments that may start in a range. Returns `false` if the deadline came first.
-    pub(super) fn date(&mut self, path: &PathName, range: &Range<i64>, deadline: Option<Instant>) -> bool {
+    /// Finds the true start of the segments that may start in a range, or be among the `earlier` ones before it. Returns
+    /// `false` if the deadline came first.
+    pub(super) fn date(
+        &mut self,
+        path: &PathName,
+        range: &Range<i64>,
+        earlier: usize,
+        deadline: Option<Instant>,
+    ) -> bool {
+        let mut lead = 0;
+        loop {
+            let from = range.start.saturating_sub(lead);
+            if !self.date_range(path, &(from..range.end), deadline) {
+                return false;
+            }
+            // With a whole step, every segment nearby has been dated.
+            if lead >= ZONE_STEP_MICROS || self.starts(path, &(from..range.start)).take(earlier).count() == earlier {
+                return true;
+            }
+            lead = (4 * lead).max(LEAD_MICROS_MIN);
+        }
+    }
+
+    fn date_range(&mut self, path: &PathName, range: &Range<i64>, deadline: Option<Instant>) -> bool {
         let Some(segments) = self.segments.get_mut(path).filter(|_| self.template.is_local_time()) else { return true };
         let near = range.start.saturating_sub(ZONE_ERROR_MICROS_MAX)..range.end.saturating_add(ZONE_ERROR_MICROS_MAX);
         let (mut dated, mut provisional, mut has_moved, mut is_complete) = (0, 0, false, true);
         let near = positions(segments, &near);
-        for segment in segments.range_mut(near).filter(|segment| segment.dating != Dating::Final) {
+        // Zones differ by whole steps, so a short range rules out most names. In a copied archive, each costs a read.
+        let length = range.end.saturating_sub(range.start);
+        let may_be_in_range = |start: i64| start.saturating_sub(range.start).rem_euclid(ZONE_STEP_MICROS) < length;
+        for segment in
+            segments.range_mut(near).filter(|it| it.dating != Dating::Final && may_be_in_range(it.start_micros))
+        {
             if segment.dating == Dating::Unknown {
                 if dated >= DATED_MIN && deadline.is_some_and(|deadline| deadline <= Instant::now()) {
                     is_complete = false;

@@ -111,7 +111,7 @@ impl SegmentIndex {
         let (range, mut segments) = (from..until.get(), Vec::new());
         for (folder, is_linked) in folders {
             let mut folder = folder.lock();
-            if !folder.date(path, &range, deadline) {
+            if !folder.date(path, &range, earlier, deadline) {
                 return Ok(SegmentPage { segments: Vec::new(), next: Some(from) });
             }
             segments.extend(folder.segments(path, &range, earlier, is_linked));

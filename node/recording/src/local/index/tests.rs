@@ -146,3 +146,13 @@ fn expired_deadline_still_makes_progress() {
     let pages = [(); 4].map(|()| indexed.page(&selection)).map(|(starts, next)| (starts.len(), next));
     assert_eq!(pages, [(0, Some(START)), (0, Some(START)), (0, Some(START)), (200, None)]);
 }
+
+#[test]
+fn short_query_dates_few_files() {
+    let indexed = Indexed::new(LOCAL_TIME, (0..1800).map(|number| START + number * 2 * SECOND));
+    let from = START + HOUR / 2;
+    // After its deadline, a query that has many files to date returns nothing.
+    let selection = SegmentSelection::all(from..from + 4 * SECOND);
+    let selection = SegmentSelection { earlier: 1, deadline: Some(Instant::now()), ..selection };
+    assert_eq!(indexed.page(&selection), (vec![from - 2 * SECOND, from, from + 2 * SECOND], None));
+}
