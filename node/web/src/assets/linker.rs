@@ -33,7 +33,7 @@ impl ScriptLinker<'_> {
         self.begun.push(path);
         let mut lines = Vec::new();
         let mut exports = Vec::new();
-        for line in text.lines() {
+        for line in code_lines(text) {
             let unsupported = || format!("{path}: `{line}` is not supported");
             if line.starts_with("import ") {
                 let (names, target) = parse_import(line, path).ok_or_else(unsupported)?;
@@ -57,6 +57,21 @@ impl ScriptLinker<'_> {
         self.finished.push(path);
         Ok(exports)
     }
+}
+
+/// Leaves out the comments that have lines of their own. They would be a third of a compressed script.
+fn code_lines(text: &str) -> impl Iterator<Item = &str> {
+    let mut is_in_block = false;
+    text.lines().filter(move |line| {
+        let line = line.trim_start();
+        if !is_in_block && !line.starts_with("/**") {
+            return !line.starts_with("//");
+        }
+        let after = line.split_once("*/").map(|(_, after)| after);
+        is_in_block = after.is_none();
+        // A cast precedes its code on the same line.
+        after.is_some_and(|after| !after.is_empty())
+    })
 }
 
 /// Returns the imported names and the path of their module. Every module is one folder deep.
@@ -93,6 +108,12 @@ mod tests {
         let returns: Vec<_> = script.lines().filter(|line| line.starts_with("return {")).collect();
         assert_eq!(returns, ["return { N };", "return { f };", "return { f, N };"]);
         assert!(script.contains("export const { f, N } = "), "{script}");
+    }
+
+    #[test]
+    fn comments_are_left_out() {
+        let text = "// a\n/**\n * b\n */\nf('//');\n  /** c */\n  /** @type {T} */ (x).y\n  * 2;";
+        assert_eq!(Vec::from_iter(code_lines(text)), ["f('//');", "  /** @type {T} */ (x).y", "  * 2;"]);
     }
 
     #[test]
