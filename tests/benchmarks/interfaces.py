@@ -3,13 +3,15 @@
 Each subject runs on a usual input and on one ten times larger. A figure is the server's CPU time in milliseconds,
 unless its name has another unit. The other programs may be MediaMTX, or builds of Weft whose names begin with `weft`.
 The ratio compares the large input with MediaMTX, or else with the case's plain baseline.
+`weft-chaos` must be beside WEFT.
 """
 
 import argparse
+import sys
 from collections import defaultdict
 from pathlib import Path
 
-from interface_cases import access, footage, live, media, pages, paths
+from interface_cases import access, footage, generated, live, media, pages, paths
 from interface_cases.server import BASELINE, Server
 from kit.processes import Processes
 from measuring import allow_descriptors
@@ -20,6 +22,7 @@ SUBJECTS = {
     "users": (access.many_users, 100),
     "patterns": (access.token_with_patterns, 10),
     "endpoint": (access.endpoint, None),
+    "hashes": (access.hashed_password, None),
     "pages": (pages.visits, None),
     "segments": (footage.many_segments, 9000),
     "minutes": (footage.long_segment, 6),
@@ -27,17 +30,28 @@ SUBJECTS = {
     "events": (live.events, 100),
     "records": (live.usage, 100),
     "streams": (media.publishers, 3),
+    "publishers": (generated.publishers, 3),
+    "Mbit/s": (generated.high_bitrate, 5),
     "cameras": (media.absent_cameras, 100),
-    "viewers": (media.http_viewers, 20),
+    "viewers": (generated.http_viewers, 20),
+    "players": (generated.moq_viewers, 10),
     "conversions": (media.conversions, 1),
     "megapixels": (media.snapshots, 0.8),
 }
 
 
-def measure(subject, program, size):
-    """Returns the figures by case."""
-    with Processes(quiet=True) as processes:
-        return dict(subject(Server(processes, program), size))
+def measure(subject, program, size, may_fail=False):
+    """Returns the figures by case. A peer or an older release may lack a feature, which ends its subject."""
+    figures = {}
+    try:
+        with Processes(quiet=True) as processes:
+            for case, figure in subject(Server(processes, program), size):
+                figures[case] = figure
+    except Exception as error:
+        if not may_fail:
+            raise
+        print(f"{program.name} failed in {subject.__name__}: {str(error)[-300:]}", file=sys.stderr)
+    return figures
 
 
 def cell(figure):
@@ -51,7 +65,7 @@ def print_subject(name, weft, others):
     large_size = size and round(10 * size)
     small = measure(subject, weft, size)
     large = measure(subject, weft, large_size) if size else small
-    figures = defaultdict(dict, {program: measure(subject, program, large_size) for program in others})
+    figures = defaultdict(dict, {program: measure(subject, program, large_size, may_fail=True) for program in others})
     peer = next((program for program in others if not program.name.startswith("weft")), None)
     inputs = f", {size:,} / {large_size:,} {name}" if size else ""
     for case in (case for case in large if not case.startswith(BASELINE)):
@@ -70,6 +84,7 @@ def main():
     parser.add_argument("--only", choices=SUBJECTS, action="append")
     arguments = parser.parse_args()
     allow_descriptors()
+    Server.generator = arguments.weft.with_name("weft-chaos")
     columns = ["Case", "Usual", "Large", *(program.name for program in arguments.against), "Baseline", "Ratio"]
     print(f"| {' | '.join(columns)} |\n|{'---|' * len(columns)}")
     for name in arguments.only or SUBJECTS:

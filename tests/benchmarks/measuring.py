@@ -3,6 +3,7 @@
 import resource
 from pathlib import Path
 
+from kit import commands
 from kit.node import Node
 from kit.waiting import wait
 
@@ -31,3 +32,12 @@ def cpu_seconds(process):
 def quantiles(seconds):
     ms = sorted(value * 1000 for value in seconds)
     return f"p50 {ms[len(ms) // 2]:.2f}, p99 {ms[len(ms) * 99 // 100]:.2f}, longest {ms[-1]:.2f} ms of {len(ms)}"
+
+
+def new_certificate(folder):
+    """Returns the files of a certificate for 127.0.0.1 and of its key."""
+    certificate, key = (str(folder / name) for name in ("server.crt", "server.key"))
+    request = "req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -noenc -subj /CN=weft"
+    request += " -addext subjectAltName=IP:127.0.0.1"
+    commands.run("openssl", *request.split(), "-out", certificate, "-keyout", key)
+    return certificate, key

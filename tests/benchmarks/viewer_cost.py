@@ -22,7 +22,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from kit.processes import Processes
-from measuring import allow_descriptors, start_node
+from measuring import allow_descriptors, new_certificate, start_node
 
 WEFT, CHAOS = (Path(name).resolve() for name in sys.argv[1:3])
 VIEWERS = int(sys.argv[3]) if len(sys.argv) > 3 else 200
@@ -70,10 +70,7 @@ def drop_packets(port, percent):
 
 def start_server(processes):
     """Returns the node, and the file of its certificate."""
-    certificate, key = (str(processes.folder / name) for name in ("server.crt", "server.key"))
-    request = "req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -noenc -subj /CN=weft"
-    request += f" -addext subjectAltName=IP:127.0.0.1 -out {certificate} -keyout {key}"
-    subprocess.run(["openssl", *request.split()], check=True, capture_output=True)
+    certificate, key = new_certificate(processes.folder)
     settings = {
         "capacityReaders": 2 * VIEWERS,
         "moq": True,

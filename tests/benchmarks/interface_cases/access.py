@@ -11,6 +11,9 @@ from kit import commands
 
 from .server import ADMIN
 
+# The hash of "secret", with the parameters that the manual suggests.
+ARGON2 = "argon2:$argon2id$v=19$m=32768,t=3,p=1$c2FsdHNhbHQ$AF+0IabNv4n1aEx+LsAvv27qhA2v9L2mzUnSk4dLbxo"
+
 
 def permissions(number):
     return [{"action": action, "path": rf"~^shop{number}/\w+$"} for action in ("read", "playback")]
@@ -39,6 +42,13 @@ def many_users(server, count):
         link = {"path": "shop0/door", "action": "read", "validForSeconds": 3600}
         yield "Add a link", server.cost(lambda _: server.call("POST", "/v3/links/add", link))
     yield "A request", server.plain_request_cost()
+
+
+def hashed_password(server, _):
+    server.launch(authInternalUsers=[ADMIN, ADMIN | {"user": "hashed", "pass": ARGON2}])
+    server.login = "hashed:secret"
+    yield "A request with Argon2", server.request_cost("api", "/v3/info", runs=1)
+    yield "The next one", server.request_cost("api", "/v3/info", runs=1, batch=10)
 
 
 class Backend(SimpleHTTPRequestHandler):

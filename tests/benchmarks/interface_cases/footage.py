@@ -2,6 +2,7 @@
 
 import os
 import shutil
+import time
 from datetime import UTC, datetime, timedelta
 
 from kit import commands
@@ -22,13 +23,14 @@ def encode(file, source):
 
 
 def segment_file(server, start):
-    file = server.folder / "cam" / f"{start:%Y-%m-%d_%H-%M-%S-%f}Z.mp4"
+    """The name is in local time, as by default."""
+    file = server.folder / "cam" / f"{start.astimezone():%Y-%m-%d_%H-%M-%S-%f}.mp4"
     file.parent.mkdir(exist_ok=True)
     return file
 
 
 def launch(server):
-    record_path = f"{server.folder}/%path/%Y-%m-%d_%H-%M-%S-%f%z"
+    record_path = f"{server.folder}/%path/%Y-%m-%d_%H-%M-%S-%f"
     return server.launch(paths={"cam": {"recordPath": record_path, "recordDeleteAfter": "0s"}})
 
 
@@ -37,7 +39,7 @@ def date(seconds):
 
 
 def many_segments(server, count):
-    """The segments last 2 s, although `recordSegmentDuration` is an hour."""
+    """The segments last 2 s, although `recordSegmentDuration` is an hour. They are copies, with new dates."""
     sample = encode(server.folder / "sample.mp4", "testsrc=s=64x64:r=5:d=2")
     for number in range(count):
         if number % LINKS_PER_FILE == 0:
@@ -46,6 +48,8 @@ def many_segments(server, count):
             os.utime(original, (FIRST.timestamp(),) * 2)
         os.link(original, segment_file(server, FIRST + timedelta(seconds=2 * number)))
     yield "Start", launch(server)
+    minute = f"/list?path=cam&start={date(count)}&end={date(count + 60)}"
+    yield "First `/list` of a minute", server.request_cost("playback", minute, runs=1)
     yield "First `/list`", server.request_cost("playback", "/list?path=cam", runs=1)
     yield "Repeated `/list`", server.request_cost("playback", "/list?path=cam", runs=1)
     yield "`/v3/recordings/list`", server.request_cost("api", "/v3/recordings/list", runs=1)
@@ -61,9 +65,15 @@ def long_segment(server, minutes):
     whole, last = f"/get?path=cam&start={date(0)}&duration={60 * minutes}", date(60 * minutes - 60)
     yield "`/get` as fMP4", server.request_cost("playback", whole, runs=1)
     yield "`/get` as MP4", server.request_cost("playback", f"{whole}&format=mp4", runs=1)
+    began = time.monotonic()
+    with server.reading("playback", f"{whole}&format=mp4", 1):
+        yield "Its first byte, in ms of wall time", (time.monotonic() - began) * 1000
     yield "The last minute", server.request_cost("playback", f"/get?path=cam&start={last}&duration=60", runs=3)
     if not server.is_weft:
         return
+    yield "`/get` as HLS", server.request_cost("playback", f"{whole}&format=hls", runs=1)
+    yield "Verify it", server.request_cost("api", f"/v3/recordings/verify/cam?start={date(0)}", runs=1)
+    yield f"{BASELINE}Verify it", program_cost("dd", f"if={file}", "of=/dev/null", "bs=128k")
     yield "A still of 720p", server.request_cost("playback", f"/snapshot.jpg?path=cam&start={last}", runs=1)
     still = ["-ss", str(60 * minutes - 60), "-i", file, "-frames:v", "1", server.folder / "still.jpg"]
     yield f"{BASELINE}A still of 720p", program_cost(*FFMPEG, *still)

@@ -1,17 +1,19 @@
 """Live media other than the fan-out to viewers, which `weft-chaos load` measures. Shares of a core are in percent."""
 
-import contextlib
-import threading
 import time
-from http.client import HTTPConnection
 
-from kit import api, commands
+from kit import commands
 
 from .footage import FFMPEG
 from .server import BASELINE, Server, program_cost
 
 X264 = ["-c:v", "libx264", "-preset", "veryfast", "-bf", "0"]
 X265 = ["-c:v", "libx265", "-preset", "ultrafast", "-x265-params", "log-level=error"]
+AUDIO_CODECS = {
+    "AAC": ["-c:a", "aac"],
+    "Opus": ["-c:a", "libopus"],
+    "G.711": ["-c:a", "pcm_mulaw", "-ar", "8000", "-ac", "1"],
+}
 CLIP_SECONDS = 4
 
 
@@ -73,39 +75,26 @@ def absent_cameras(server, count):
     yield "Failing, in %", failing.share_of_core(seconds=10)
 
 
-def read_stream(server, rest):
-    with contextlib.closing(HTTPConnection(server.address("hls"))) as connection, contextlib.suppress(Exception):
-        connection.request("GET", rest, headers={"Authorization": api.basic(server.login)})
-        response = connection.getresponse()
-        while response.read1():
-            pass
-
-
-def http_viewers(server, count):
-    if not server.is_weft:
-        return
-    server.launch(paths={"cam": {}})
-    publish(server, clip(server, "clip"), ["cam"])
-    for _ in range(count):
-        threading.Thread(target=read_stream, args=(server, "/cam/stream.flv"), daemon=True).start()
-    server.wait_readers("cam", count)
-    yield "`stream.flv`, in %", server.share_of_core()
-
-
 def conversions(server, count):
     if not server.is_weft:
         return
     server.launch(paths={"all_others": {}})
-    file, paths = clip(server, "clip", size="160x90"), [f"cam{number}" for number in range(count)]
-    publish(server, file, paths)
-    plain = server.share_of_core()
-    for path in paths:
-        reader = ["-rtsp_transport", "tcp", "-i", server.rtsp_url(f"{path}?audio=opus"), "-c", "copy", "-f", "null"]
-        server.processes.start(*FFMPEG, *reader, "-")
-        server.wait_readers(path, 1)
-    yield "AAC to Opus for each, in %", (server.share_of_core() - plain) / count
-    minute = program_cost(*FFMPEG, "-stream_loop", "14", "-i", file, "-vn", "-c:a", "libopus", "-f", "null", "-")
-    yield f"{BASELINE}AAC to Opus for each, in %", minute / (15 * CLIP_SECONDS * 10)
+    source = clip(server, "clip", size="160x90")
+    for source_name, target_name in (("AAC", "Opus"), ("Opus", "AAC"), ("G.711", "AAC")):
+        case, file = f"{source_name} to {target_name} for each, in %", server.folder / f"{source_name}.nut"
+        commands.run(*FFMPEG, "-i", source, "-c:v", "copy", *AUDIO_CODECS[source_name], file)
+        paths = [f"{source_name}/cam{number}" for number in range(count)]
+        started = publish(server, file, paths)
+        plain = server.share_of_core()
+        for path in paths:
+            reader = ["-rtsp_transport", "tcp", "-i", server.rtsp_url(f"{path}?audio={target_name.lower()}")]
+            started.append(server.processes.start(*FFMPEG, *reader, "-c", "copy", "-f", "null", "-"))
+            server.wait_readers(path, 1)
+        yield case, (server.share_of_core() - plain) / count
+        for process in started:
+            process.kill()
+        minute = ["-stream_loop", "14", "-i", file, "-vn", *AUDIO_CODECS[target_name], "-f", "null", "-"]
+        yield BASELINE + case, program_cost(*FFMPEG, *minute) / (15 * CLIP_SECONDS * 10)
 
 
 def snapshots(server, megapixels):

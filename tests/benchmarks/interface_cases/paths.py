@@ -22,6 +22,8 @@ def many_paths(server, count):
 
     yield "Reload", server.cost(reload, runs=1)
     if server.is_weft:
+        with server.reading("api", "/cluster/live?paths=100&events=5", 1):
+            yield "An open console, in %", server.share_of_core()
         yield "`weft config check`", program_cost(*server.program, "config", "check", server.folder / "weft.yml")
         yield "`weft config export`", server.command_cost("config", "export")
         imported = server.folder / "imported.yml"

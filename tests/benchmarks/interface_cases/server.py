@@ -2,9 +2,11 @@
 
 import re
 import resource
+import socket
 import statistics
+import threading
 import time
-from contextlib import closing
+from contextlib import closing, contextmanager, suppress
 from http.client import HTTPConnection
 from pathlib import Path
 
@@ -29,6 +31,8 @@ class Server(Node):
     """Weft or MediaMTX, with all listeners that the cases use."""
 
     login = "admin:secret"
+    # The program `weft-chaos`.
+    generator = None
 
     def __init__(self, processes, program):
         self.is_weft = program.name.startswith("weft")
@@ -74,12 +78,14 @@ class Server(Node):
                 return self.cpu()
 
     def cost(self, action, runs=5):
-        """The median cost of an action, which gets the number of its run."""
+        """The median cost of an action, which gets the number of its run. One that takes seconds runs once."""
         costs = []
         for run in range(runs):
             before = self.settled_cpu()
             action(run)
             costs.append(self.settled_cpu() - before)
+            if costs[0] > 2000:
+                break
         return statistics.median(costs)
 
     def fetch(self, listener, rest, body=None):
@@ -93,6 +99,21 @@ class Server(Node):
             connection.request("GET", rest, headers={"Authorization": authorization} | headers)
             response = connection.getresponse()
             return response.status, response.headers, response.read()
+
+    @contextmanager
+    def reading(self, listener, rest, count, *headers):
+        """Has this many clients read an endless response."""
+        lines = [f"GET {rest} HTTP/1.1", f"Host: {self.address(listener)}", f"Authorization: {api.basic(self.login)}"]
+        clients = [socket.create_connection(("127.0.0.1", self.ports[listener])) for _ in range(count)]
+        for client in clients:
+            client.sendall("\r\n".join([*lines, *headers, "", ""]).encode())
+            status = client.recv(12)
+            assert status.endswith((b"200", b"101")), status
+            threading.Thread(target=discard, args=(client,), daemon=True).start()
+        yield
+        for client in clients:
+            with suppress(OSError):
+                client.shutdown(socket.SHUT_RDWR)
 
     def request_cost(self, listener, rest, runs=5, batch=1):
         """A `batch` keeps the idle server's own work out of the figure for a cheap request."""
@@ -108,6 +129,12 @@ class Server(Node):
         command = [*self.program, *words, "--api", self.url("api"), "--user", self.login]
         served = self.cost(lambda _: own.append(program_cost(*command)), runs=1)
         return served + own[0]
+
+
+def discard(client):
+    with client, suppress(OSError):
+        while client.recv(1 << 16):
+            pass
 
 
 def program_cost(*command):
