@@ -108,6 +108,7 @@ impl ClockRate {
     }
 
     /// Converts ticks of this clock to microseconds, rounding to nearest.
+    #[inline]
     pub const fn to_micros(self, ticks: i64) -> i64 {
         rescale(ticks, self.0.get() as i128, 1_000_000)
     }
@@ -123,8 +124,15 @@ impl ClockRate {
     }
 }
 
+#[inline]
 const fn rescale(value: i64, from: i128, to: i128) -> i64 {
-    (value as i128 * to + from / 2).div_euclid(from) as i64
+    let scaled = value as i128 * to + from / 2;
+    // Each reader converts each unit's timestamps, and a division of 128 bits takes several times as long.
+    if scaled == scaled as i64 as i128 {
+        (scaled as i64).div_euclid(from as i64)
+    } else {
+        scaled.div_euclid(from) as i64
+    }
 }
 
 #[cfg(test)]

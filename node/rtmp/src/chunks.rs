@@ -19,6 +19,7 @@ use weft_proto::media::Kind;
 use weft_proto::rtmp::OutboundMessage;
 use weft_proto::rtmp::message::kind;
 use weft_proto::rtmp::tag::{TagFormat, write_unit};
+use weft_serve::io::worker::tcp::WriteQueue;
 
 thread_local!(static CHUNKED: WorkerCache<(Position, TagFormat), Weak<ChunkedMessage>> = const { WorkerCache::new() });
 
@@ -38,7 +39,10 @@ const MESSAGE_BYTES_MAX: usize = 0xff_ffff;
 const CACHED_MAX: usize = 1024;
 
 /// Bytes of chunked units kept alive for other workers, which need them a moment later.
-const WARM_BYTES_MAX: usize = 64 << 10;
+const WARM_BYTES: usize = 64 << 10;
+
+/// Each reader adds this much. A large audience has its writes merged, so it needs each unit for up to half a second.
+const WARM_BYTES_PER_READER: usize = 1 << 10;
 
 /// A unit as a chunked message, with timestamp 0 and message stream 1.
 #[derive(Debug)]
@@ -46,60 +50,46 @@ pub(crate) struct ChunkedMessage {
     bytes: Bytes,
     /// Length of the chunk header and tag header, which each reader writes itself.
     own_bytes: usize,
-    /// Offset of the composition time field.
+    /// Offset of the composition time in the tag header.
     composition_at: Option<usize>,
 }
 
 impl ChunkedMessage {
-    /// Writes the reader's headers into `arena` and passes the whole message to `send`. Returns the bytes sent.
+    /// Queues the message with the reader's own headers. Returns the bytes sent.
     pub(crate) fn send(
         &self,
         timestamp: u32,
         stream_id: u32,
         composition_millis: i32,
-        arena: &mut BytesMut,
-        mut send: impl FnMut(Bytes),
+        queue: &mut WriteQueue,
     ) -> usize {
-        let short = timestamp.min(EXTENDED_TIMESTAMP).to_be_bytes();
-        arena.extend_from_slice(&self.bytes[..self.own_bytes]);
-        arena[1..4].copy_from_slice(&short[1..]);
-        arena[8..HEADER_BYTES].copy_from_slice(&stream_id.to_le_bytes());
-        if let Some(at) = self.composition_at {
-            arena[at..at + 3].copy_from_slice(&composition_millis.to_be_bytes()[1..]);
-        }
-        if timestamp < EXTENDED_TIMESTAMP {
-            send(arena.split().freeze());
-            send(self.bytes.slice(self.own_bytes..));
-            return self.bytes.len();
-        }
-        self.send_extended(timestamp, arena, send)
-    }
-
-    /// Sends with an extended timestamp. It follows every chunk header, so the shared bytes are split at each chunk.
-    fn send_extended(&self, timestamp: u32, arena: &mut BytesMut, mut send: impl FnMut(Bytes)) -> usize {
         let long = timestamp.to_be_bytes();
-        let head = arena.split_off(HEADER_BYTES);
-        arena.extend_from_slice(&long);
-        arena.extend_from_slice(&head);
-        let mut sent = arena.len();
-        send(arena.split().freeze());
-        let chunk = CHUNK_BYTES as usize;
-        let mut at = self.own_bytes;
-        let mut end = HEADER_BYTES + chunk;
-        loop {
-            let piece = self.bytes.slice(at..end.min(self.bytes.len()));
-            sent += piece.len();
-            send(piece);
-            if end >= self.bytes.len() {
-                return sent;
-            }
-            arena.extend_from_slice(&self.bytes[end..=end]);
-            arena.extend_from_slice(&long);
-            sent += arena.len();
-            send(arena.split().freeze());
-            at = end + 1;
-            end = at + chunk;
+        // An extended timestamp follows every chunk header.
+        let extended: &[u8] = if timestamp < EXTENDED_TIMESTAMP { &[] } else { &long };
+        let mut header = *self.bytes.first_chunk::<HEADER_BYTES>().expect("a message begins with a full header");
+        header[1..4].copy_from_slice(&timestamp.min(EXTENDED_TIMESTAMP).to_be_bytes()[1..]);
+        header[8..].copy_from_slice(&stream_id.to_le_bytes());
+        queue.push_copy(&header);
+        if !extended.is_empty() {
+            queue.push_copy(extended);
         }
+        let tag_header = queue.push_copy(&self.bytes[HEADER_BYTES..self.own_bytes]);
+        if let Some(at) = self.composition_at {
+            tag_header[at..at + 3].copy_from_slice(&composition_millis.to_be_bytes()[1..]);
+        }
+        let mut start = self.own_bytes;
+        let mut sent = self.bytes.len() + extended.len();
+        if !extended.is_empty() {
+            // Each further chunk has a header of one byte.
+            for end in (HEADER_BYTES..self.bytes.len()).step_by(CHUNK_BYTES as usize + 1).skip(1) {
+                queue.push_shared(&self.bytes, start..end);
+                queue.push_copy(extended);
+                start = end;
+                sent += extended.len();
+            }
+        }
+        queue.push_shared(&self.bytes, start..self.bytes.len());
+        sent
     }
 }
 
@@ -141,9 +131,9 @@ impl Default for ChunkEgress {
 
 impl ChunkEgress {
     /// Returns the message for a log entry, or `None` if RTMP cannot carry it.
-    pub(crate) fn pack(&self, entry: &Entry, form: TagFormat) -> Option<Arc<ChunkedMessage>> {
+    pub(crate) fn pack(self: &Arc<Self>, entry: &Entry, form: TagFormat) -> Option<Arc<ChunkedMessage>> {
         CHUNKED.with(|cache| {
-            cache.get(self.id, &(entry.position, form)).and_then(|packed| packed.upgrade()).or_else(|| {
+            cache.get(self.id, &(entry.position, form), Weak::upgrade).flatten().or_else(|| {
                 let packed = self.pack_locked(entry, form)?;
                 cache.insert(self.id, (entry.position, form), Arc::downgrade(&packed));
                 Some(packed)
@@ -151,7 +141,7 @@ impl ChunkEgress {
         })
     }
 
-    fn pack_locked(&self, entry: &Entry, form: TagFormat) -> Option<Arc<ChunkedMessage>> {
+    fn pack_locked(self: &Arc<Self>, entry: &Entry, form: TagFormat) -> Option<Arc<ChunkedMessage>> {
         let mut state = self.state.lock();
         let place = (entry.position, form);
         let found = state.cached.binary_search_by(|known| known.place.cmp(&place));
@@ -171,7 +161,7 @@ impl ChunkEgress {
         if state.cached.len() > CACHED_MAX {
             state.cached.pop_front();
         }
-        state.keep_warm(&packed);
+        state.keep_warm(&packed, WARM_BYTES + WARM_BYTES_PER_READER * Arc::strong_count(self));
         Some(packed)
     }
 }
@@ -194,14 +184,14 @@ impl State {
         Some(ChunkedMessage {
             bytes,
             own_bytes: HEADER_BYTES + written.head_bytes,
-            composition_at: written.composition_at.map(|at| HEADER_BYTES + at),
+            composition_at: written.composition_at,
         })
     }
 
-    fn keep_warm(&mut self, packed: &Arc<ChunkedMessage>) {
+    fn keep_warm(&mut self, packed: &Arc<ChunkedMessage>, bytes_max: usize) {
         self.warm_bytes += packed.bytes.len();
         self.warm.push_back(packed.clone());
-        while self.warm_bytes > WARM_BYTES_MAX && self.warm.len() > 1 {
+        while self.warm_bytes > bytes_max && self.warm.len() > 1 {
             if let Some(cold) = self.warm.pop_front() {
                 self.warm_bytes -= cold.bytes.len();
             }

@@ -32,7 +32,6 @@ pub(super) struct Player {
     current: Option<Tracks>,
     /// Path time of the first unit sent, in milliseconds.
     zero_millis: Option<i64>,
-    arena: BytesMut,
     /// The color metadata registry, and the version last sent to the client.
     colors: Option<(Arc<ColorRegistry>, u64)>,
     data_forms: DataForms,
@@ -47,9 +46,6 @@ pub(super) struct FlvTrack {
     /// The track list has changed since the configuration was last checked.
     needs_check: bool,
 }
-
-/// Allocation size for message headers: enough for 50, about the one second that messages stay in the log.
-const ARENA_BYTES: usize = 1024;
 
 /// Selects the tracks that a client receives and their tag format.
 pub(super) fn choose(tracks: &Tracks, capabilities: &ClientCapabilities) -> Vec<Option<FlvTrack>> {
@@ -91,7 +87,6 @@ impl Player {
             map: Vec::new(),
             current: None,
             zero_millis: None,
-            arena: BytesMut::new(),
             colors: None,
             data_forms: DataForms::default(),
         }
@@ -171,10 +166,7 @@ impl Player {
         let Some(packed) = self.egress.pack(entry, form) else { return sent };
         let composition = millis(rate, delivery.pts(rate)) - dts_millis;
         let composition = composition.clamp(0, COMPOSITION_MILLIS_MAX) as i32;
-        if self.arena.capacity() < ARENA_BYTES / 8 {
-            self.arena.reserve(ARENA_BYTES);
-        }
-        sent + packed.send(timestamp, self.stream_id, composition, &mut self.arena, |bytes| write_queue.push(bytes))
+        sent + packed.send(timestamp, self.stream_id, composition, write_queue)
     }
 
     /// Sends a message of timed data, once the connection has a timeline. Returns the bytes sent.

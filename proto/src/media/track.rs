@@ -84,6 +84,7 @@ impl Tracks {
     }
 
     /// The track with this id.
+    #[inline]
     pub fn get(&self, id: TrackId) -> Option<&Track> {
         let listed = self.0.get(usize::from(id.0)).map(|(track, _)| track);
         listed.or_else(|| (id == TrackId::MESSAGES).then_some(&MESSAGE_TRACK))

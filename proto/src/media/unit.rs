@@ -41,6 +41,7 @@ impl Unit {
 
     /// Whether this is audio of the publisher that came after its time had been filled with silence. A reader takes
     /// either this or the silence.
+    #[inline]
     pub fn is_covered_audio(&self, tracks: &Tracks) -> bool {
         self.marker && self.is_discardable_audio(tracks)
     }

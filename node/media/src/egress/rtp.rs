@@ -221,7 +221,7 @@ impl RtpEgress {
     /// Returns the packets for a log entry.
     pub fn pack(&self, entry: &Entry) -> Arc<PackedUnit> {
         PACKED.with(|cache| {
-            cache.get(self.id, &entry.position).and_then(|packed| packed.upgrade()).unwrap_or_else(|| {
+            cache.get(self.id, &entry.position, Weak::upgrade).flatten().unwrap_or_else(|| {
                 let packed = self.pack_locked(entry);
                 cache.insert(self.id, entry.position, Arc::downgrade(&packed));
                 packed

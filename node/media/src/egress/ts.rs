@@ -164,7 +164,7 @@ impl TsReader {
     /// Asks this worker's cache, and then the shared muxer.
     fn find_or_mux(&self, entry: &Entry) -> (Option<MuxedUnit>, Option<Arc<Bytes>>) {
         MUXED.with(|cache| {
-            if let Some((muxed, packets)) = cache.get(self.egress, &entry.position) {
+            if let Some((muxed, packets)) = cache.get(self.egress, &entry.position, Clone::clone) {
                 return (Some(muxed), packets.upgrade());
             }
             let (muxed, packets) = self.shared.lock().find_or_mux(entry);

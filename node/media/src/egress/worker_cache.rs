@@ -6,8 +6,8 @@ use std::cell::RefCell;
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// Enough for a reader's batch, even with the longest `mergeWrite`.
-const ENTRIES_MAX: usize = 32;
+/// Enough for the units of half a second, which is the most that a reader sends in one write.
+const ENTRIES_MAX: usize = 48;
 
 /// Identifies an egress in caches. Unlike an address, it is never reused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -27,16 +27,16 @@ pub struct WorkerCache<K, V> {
     entries: RefCell<VecDeque<(EgressId, K, V)>>,
 }
 
-impl<K: PartialEq, V: Clone> WorkerCache<K, V> {
+impl<K: PartialEq, V> WorkerCache<K, V> {
     /// An empty cache.
     #[expect(clippy::new_without_default, reason = "thread-locals need a const constructor")]
     pub const fn new() -> Self {
         Self { entries: RefCell::new(VecDeque::new()) }
     }
 
-    /// Returns the latest value that was inserted for the key, if it is still there.
-    pub fn get(&self, egress: EgressId, key: &K) -> Option<V> {
-        self.entries.borrow().iter().find(|entry| entry.0 == egress && entry.1 == *key).map(|entry| entry.2.clone())
+    /// Reads the latest value that was inserted for the key, if it is still there.
+    pub fn get<T>(&self, egress: EgressId, key: &K, read: impl FnOnce(&V) -> T) -> Option<T> {
+        self.entries.borrow().iter().find(|entry| entry.0 == egress && entry.1 == *key).map(|entry| read(&entry.2))
     }
 
     /// Adds a value, and drops the oldest if the cache is full.
@@ -56,7 +56,7 @@ mod tests {
         let (cache, [one, other]) = (WorkerCache::new(), [EgressId::default(), EgressId::default()]);
         (0..100).for_each(|key| cache.insert(one, key, key * 2));
         cache.insert(one, 98, 0);
-        assert_eq!([0, 97, 98].map(|key| cache.get(one, &key)), [None, Some(194), Some(0)]);
-        assert_eq!(cache.get(other, &97), None);
+        assert_eq!([0, 97, 98].map(|key| cache.get(one, &key, u32::clone)), [None, Some(194), Some(0)]);
+        assert_eq!(cache.get(other, &97, u32::clone), None);
     }
 }

@@ -238,6 +238,8 @@ impl SharedBodies {
 impl BodyCache {
     /// A worker serves the readers of a stream one after another, so only the first of them muxes a unit.
     pub(super) fn get_or_mux(&self, key: BodyKey, mux: impl FnOnce() -> Option<Bytes>) -> Option<Bytes> {
-        self.bodies.get(self.id, &key).or_else(|| mux().inspect(|body| self.bodies.insert(self.id, key, body.clone())))
+        self.bodies
+            .get(self.id, &key, Bytes::clone)
+            .or_else(|| mux().inspect(|body| self.bodies.insert(self.id, key, body.clone())))
     }
 }

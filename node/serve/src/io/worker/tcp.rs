@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 use std::io::{self, IoSlice};
 use std::net::SocketAddr;
+use std::ops::Range;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
@@ -25,6 +26,12 @@ const SPARE_BYTES_MIN: usize = 2048;
 /// Bytes of unread replies at which we stop reading from a peer. A typical reply is a few hundred bytes, and the
 /// largest is an SDP of a few kilobytes.
 const ANSWER_BYTES_MAX: usize = 8 << 10;
+
+/// Shared bytes up to this length are copied into a batch. A slice of its own costs as much as copying that.
+const COPIED_SLICE_BYTES_MAX: usize = 4 << 10;
+
+/// The most that is copied into a batch. A reader that has stalled keeps it.
+const COPIED_BYTES_MAX: usize = 48 << 10;
 
 /// A connection, plain or encrypted.
 #[derive(Debug)]
@@ -99,6 +106,10 @@ pub(crate) fn poll_read_chunk(
 #[derive(Debug, Default)]
 pub struct WriteQueue {
     queue: VecDeque<Bytes>,
+    /// Copied bytes, which follow those of `queue`.
+    tail: BytesMut,
+    /// Bytes copied since the queue was last empty.
+    copied: usize,
     written: u64,
     flushing: bool,
     /// Bytes of replies queued since the queue was last empty.
@@ -112,6 +123,41 @@ pub type Framing = fn(Bytes, &mut VecDeque<Bytes>);
 impl WriteQueue {
     /// Adds bytes at the end.
     pub fn push(&mut self, bytes: Bytes) {
+        self.close_tail();
+        self.append(bytes);
+    }
+
+    /// Copies a few bytes to the end, and returns the copy. Consecutive copies become one slice.
+    #[inline]
+    pub fn push_copy(&mut self, bytes: &[u8]) -> &mut [u8] {
+        if self.copied == 0 {
+            // The allocator hands the same block to one reader after the other, so it is in the CPU's cache.
+            self.tail.reserve(COPIED_BYTES_MAX);
+        }
+        self.copied += bytes.len();
+        let start = self.tail.len();
+        self.tail.extend_from_slice(bytes);
+        &mut self.tail[start..]
+    }
+
+    /// Adds a part of bytes that many connections send.
+    #[inline]
+    pub fn push_shared(&mut self, bytes: &Bytes, range: Range<usize>) {
+        if range.len() <= COPIED_SLICE_BYTES_MAX && self.copied + range.len() <= COPIED_BYTES_MAX {
+            self.push_copy(&bytes[range]);
+        } else {
+            self.push(bytes.slice(range));
+        }
+    }
+
+    fn close_tail(&mut self) {
+        if !self.tail.is_empty() {
+            let copies = self.tail.split().freeze();
+            self.append(copies);
+        }
+    }
+
+    fn append(&mut self, bytes: Bytes) {
         match self.framing {
             _ if bytes.is_empty() => {}
             Some(framing) => framing(bytes, &mut self.queue),
@@ -127,6 +173,7 @@ impl WriteQueue {
     /// Appends a tunnel's own reply, which needs no framing.
     pub fn push_unframed_reply(&mut self, bytes: Bytes) {
         self.answers += bytes.len();
+        self.close_tail();
         self.queue.extend(Some(bytes).filter(|bytes| !bytes.is_empty()));
     }
 
@@ -153,15 +200,9 @@ impl WriteQueue {
         writer: &mut (impl AsyncWrite + Unpin + ?Sized),
         cx: &mut Context<'_>,
     ) -> Poll<io::Result<()>> {
+        self.close_tail();
         while !self.queue.is_empty() {
-            let empty = IoSlice::new(&[]);
-            let mut slices = [empty; SLICES_MAX];
-            let mut count = 0;
-            for (slice, bytes) in slices.iter_mut().zip(&self.queue) {
-                *slice = IoSlice::new(bytes);
-                count += 1;
-            }
-            let written = ready!(Pin::new(&mut *writer).poll_write_vectored(cx, &slices[..count]))?;
+            let written = ready!(self.poll_write(Pin::new(&mut *writer), cx))?;
             if written == 0 {
                 return Poll::Ready(Err(io::ErrorKind::WriteZero.into()));
             }
@@ -175,6 +216,22 @@ impl WriteQueue {
         self.answers = 0;
         self.shrink();
         Poll::Ready(Ok(()))
+    }
+
+    fn poll_write(
+        &self,
+        writer: Pin<&mut (impl AsyncWrite + ?Sized)>,
+        cx: &mut Context<'_>,
+    ) -> Poll<io::Result<usize>> {
+        if self.queue.len() == 1 {
+            // Unlike `writev`, `send` bypasses the kernel's file layer.
+            return writer.poll_write(cx, &self.queue[0]);
+        }
+        let mut slices = [IoSlice::new(&[]); SLICES_MAX];
+        for (slice, bytes) in slices.iter_mut().zip(&self.queue) {
+            *slice = IoSlice::new(bytes);
+        }
+        writer.poll_write_vectored(cx, &slices[..self.queue.len().min(SLICES_MAX)])
     }
 
     fn consume(&mut self, mut written: usize) {
@@ -191,8 +248,32 @@ impl WriteQueue {
 
     /// Frees the capacity left by a burst, which would add up over thousands of readers.
     fn shrink(&mut self) {
+        if std::mem::take(&mut self.copied) > 0 {
+            self.tail = BytesMut::new();
+        }
         if self.queue.capacity() > SLICES_MAX {
             self.queue = VecDeque::new();
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn copies_keep_their_order_and_limit() {
+        let shared: Bytes = (0..=u8::MAX).cycle().take(20_000).collect();
+        let mut queue = WriteQueue::default();
+        let mut expected = Vec::new();
+        for (number, length) in (0..=u8::MAX).zip([100, 3000, 100, 20_000].into_iter().cycle()) {
+            queue.push_copy(&[0, 0])[1] = number;
+            queue.push_shared(&shared, 1..length);
+            expected.extend([&[0, number], &shared[1..length]].concat());
+        }
+        assert!((COPIED_BYTES_MAX - 3000..COPIED_BYTES_MAX + 512).contains(&queue.copied), "{}", queue.copied);
+        let mut written = Vec::new();
+        assert!(queue.poll_drain(&mut written, &mut Context::from_waker(std::task::Waker::noop())).is_ready());
+        assert!(written == expected && queue.tail.capacity() == 0);
     }
 }
