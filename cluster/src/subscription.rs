@@ -326,6 +326,11 @@ impl Subscription {
         }
     }
 
+    /// Sets how long this node has delayed the reader on purpose. That time does not count towards skipping.
+    pub const fn excuse_wait(&mut self, wait: Duration) {
+        self.cursor.excuse_wait(wait);
+    }
+
     /// Takes the next batch. Never waits: the worker is woken when there is more.
     pub fn read(&mut self, out: &mut Vec<Delivery>) -> ReadState {
         self.read_within(None, out)

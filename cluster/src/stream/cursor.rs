@@ -89,6 +89,8 @@ pub struct Cursor {
     videos: VideoSet,
     /// How far a reader with true timestamps may fall behind before it skips.
     backlog_max: Option<Duration>,
+    /// This much of a unit's wait is the node's doing, and does not make the reader late.
+    excused: Duration,
     /// The publisher's first batch is a backlog, so the start is chosen only after it.
     awaits_backlog: bool,
     begun: bool,
@@ -130,6 +132,7 @@ impl Cursor {
             limits,
             videos: VideoSet::ALL,
             backlog_max: None,
+            excused: Duration::ZERO,
             awaits_backlog: false,
             begun: false,
             next: 0,
@@ -190,6 +193,10 @@ impl Cursor {
         self.backlog_max = Some(backlog_max);
     }
 
+    pub(crate) const fn excuse_wait(&mut self, wait: Duration) {
+        self.excused = wait;
+    }
+
     /// Returns the number of units skipped since the last call.
     pub const fn take_skipped(&mut self) -> u64 {
         core::mem::replace(&mut self.skipped, 0)
@@ -224,6 +231,7 @@ impl Cursor {
         } else {
             state.keyframe_wanted = self.skip(log, now, room.is_some(), out);
         }
+        out.reserve(BATCH_UNITS_MAX.min(log.head().saturating_sub(self.next) as usize));
         for entry in log.from(self.next) {
             if out.len() >= units_max {
                 state.more = true;
@@ -410,7 +418,9 @@ impl Cursor {
         if entry.missed {
             self.waiting |= self.unstarted;
         }
-        self.unstarted &= !bit(entry);
+        if self.unstarted != 0 {
+            self.unstarted &= !bit(entry);
+        }
     }
 
     /// Whether to deliver the entry. Drops undecodable units, and non-reference frames if the reader is late.
@@ -431,7 +441,7 @@ impl Cursor {
         if !entry.is_dependent() && self.omits_independent(entry) {
             return false;
         }
-        let late = entry.is_dependent() && self.next > self.burst_end && waited > DISCARD_LAG;
+        let late = entry.is_dependent() && self.next > self.burst_end && waited > DISCARD_LAG + self.excused;
         if late && entry.unit.discardable && self.join.times != Times::True {
             self.skipped += SkipReason::Discardable.count(1);
             return false;

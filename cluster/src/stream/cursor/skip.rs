@@ -27,7 +27,7 @@ impl Cursor {
     pub(super) fn skip(&mut self, log: &Log, now: Now, is_measured: bool, out: &mut Vec<Delivery>) -> bool {
         let (from, waited) = (self.next, self.waited(log, now, is_measured));
         let is_gone = from < log.first();
-        if !is_gone && waited <= self.backlog_max.unwrap_or(LAG_MAX) {
+        if !is_gone && waited <= self.backlog_max.unwrap_or(LAG_MAX + self.excused) {
             return false;
         }
         let newer = log.entry_point().filter(|point| point.index > from && self.fits(log, *point, now));

@@ -301,6 +301,20 @@ fn late_reader_drops_discardable_frames() {
 }
 
 #[test]
+fn excused_wait_drops_nothing() {
+    let mut log = log(1, 1000);
+    let mut cursor = Cursor::new(PLAYER, StartLimits::default());
+    read(&mut cursor, &log, at(0));
+    for n in 1..20 {
+        let mut unit = entry(n, n == 10, 1000);
+        Arc::get_mut(&mut unit).unwrap().unit.discardable = n % 2 == 1;
+        log.push(unit);
+    }
+    cursor.excuse_wait(Duration::from_millis(700));
+    assert_eq!(read(&mut cursor, &log, at(28)), Vec::from_iter(1..20));
+}
+
+#[test]
 fn paced_burst_waits_for_tokens() {
     let log = log(100, 100);
     let join = Join { pace: Some(1_000_000), ..PLAYER };

@@ -106,6 +106,7 @@ impl Reading {
     /// Like [`Self::read`], with a limit on video; see [`Subscription::read_within`].
     pub fn read_within(&mut self, video_bytes: Option<usize>) -> Vec<Delivery> {
         let mut batch = self.empty_batch();
+        self.subscription.excuse_wait(self.waker_registration.merge_wait());
         let state = self.subscription.read_within(video_bytes, &mut batch);
         self.resume_at = state.resume_at;
         if state.more {

@@ -9,15 +9,13 @@ use parking_lot::Mutex;
 use tokio::time::{Instant, sleep_until};
 
 use super::Worker;
+use super::merge::MERGE_ALLOWANCE;
 
 /// The time constant of the average. A longer one would let more of a crowd in before it shows.
 const AVERAGE_TIME: Duration = Duration::from_millis(500);
 
 /// A longer wait counts as this long, so that a suspended machine is not taken to be behind for long afterwards.
 const WAIT_MAX: Duration = Duration::from_secs(1);
-
-/// TCP viewers wait on purpose. With this allowance, a node is full when they wait for 300 ms.
-const MERGE_ALLOWANCE: Duration = Duration::from_millis(200);
 
 /// The average delay of one worker. Any thread can read it.
 #[derive(Debug)]
@@ -118,7 +116,7 @@ mod tests {
             }
             (probe.average.as_secs_f64() * 1000.0).round()
         };
-        assert_eq!([50, 200, 310].map(average), [0.0, 0.0, 110.0]);
+        assert_eq!([50, 400, 510].map(average), [0.0, 0.0, 110.0]);
     }
 
     #[actix::test]

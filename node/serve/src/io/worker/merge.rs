@@ -10,8 +10,12 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// The wait from which the worker no longer rests. Keyframes add to it, and readers skip frames after 500 ms.
+/// The wait from which the worker no longer rests.
 const MERGE_WAIT_MAX: Duration = Duration::from_millis(250);
+
+/// This much of a viewer's wait makes neither the viewer nor the worker late. A worker without rests still serves more
+/// viewers as their wait grows, so a node is full only at 500 ms.
+pub(super) const MERGE_ALLOWANCE: Duration = Duration::from_millis(400);
 
 /// This much work in a row needs no rest, so that a keyframe delays nobody on a worker with time to spare.
 const BURST: Duration = Duration::from_millis(100);

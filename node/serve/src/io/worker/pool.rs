@@ -13,7 +13,7 @@ use weft_base::rate::has_busy_input;
 use weft_cluster::stream::{Stream, StreamKey, WorkerReaders, WorkerWaker};
 use weft_cluster::task::spawn_local;
 
-use super::merge::MergePace;
+use super::merge::{MERGE_ALLOWANCE, MergePace};
 use super::waker::{QueuedReader, ReaderQueue, ReaderWaker};
 
 /// A worker with many publishers collects events for this long when it runs out of work, instead of waking for each.
@@ -186,6 +186,12 @@ impl WakerRegistration {
         if was_patient != is_patient || merges != self.reader.waits_in(&self.worker.merging_queue) {
             self.register_again(stream, merges);
         }
+    }
+
+    /// How long the worker delays this reader to merge its writes.
+    pub(crate) fn merge_wait(&self) -> Duration {
+        let queue = &self.worker.merging_queue;
+        if self.reader.waits_in(queue) { queue.last_wait.get().min(MERGE_ALLOWANCE) } else { Duration::ZERO }
     }
 
     fn register_again(&mut self, stream: &Arc<Stream>, merges: bool) {

@@ -8,6 +8,7 @@ use std::collections::VecDeque;
 use std::future::poll_fn;
 use std::rc::{Rc, Weak};
 use std::task::{Context, Poll, Waker};
+use std::time::Duration;
 
 use tokio::time::{Instant, sleep_until};
 use weft_cluster::stream::WakeReader;
@@ -30,6 +31,8 @@ pub(super) struct ReaderQueue {
     /// With the time since when each waits.
     waiting: RefCell<VecDeque<(Weak<QueuedReader>, Instant)>>,
     has_readers: ReaderWaker,
+    /// How long the readers of the last turn had waited.
+    pub(super) last_wait: Cell<Duration>,
 }
 
 /// Wakes a reader through the queue.
@@ -116,6 +119,7 @@ impl ReaderQueue {
     /// Returns whether more readers wait.
     fn wake_some(&self) -> bool {
         let mut waiting = self.waiting.borrow_mut();
+        self.last_wait.set(waiting.front().map_or_default(|(_, since)| since.elapsed()));
         let count = waiting.len().min(READERS_PER_TURN);
         for reader in waiting.drain(..count).filter_map(|(reader, _)| reader.upgrade()) {
             reader.is_waiting.set(false);
