@@ -188,7 +188,8 @@ fn changed(mut record: Json, fields: &EditFields, old_password: &Json) -> Result
 fn checked(record: &Json) -> Result<StoredUser, EditError> {
     let list = EditFields::from_iter([(USERS.to_owned(), json!([record]))]);
     let (mut set, _) = edit::checked(KeyLevel::Global, &list, &KeyValues::new())?;
-    let user = set.get_mut(USERS).and_then(|list| list.as_array_mut()?.pop());
+    // Checking removes empty fields, and may leave none.
+    let user = set.get_mut(USERS).and_then(|list| list.as_array_mut()?.pop()).filter(|user| *user != json!({}));
     user.map(StoredUser::from).ok_or_else(|| EditError::Invalid("`user` is missing".into()))
 }
 
@@ -320,7 +321,8 @@ mod tests {
     #[test]
     fn invalid_users_are_refused() {
         let long = json!({"user": "a".repeat(LOGIN_BYTES_MAX + 1)});
-        for user in [json!({"user": "a", "pass": REDACTED}), json!({"user": "a", "password": "x"}), long] {
+        let redacted = json!({"user": "a", "pass": REDACTED});
+        for user in [redacted, json!({"user": "a", "password": "x"}), long, json!({}), json!({"permissions": []})] {
             let result = UserEdit::Add(id_of("new"), fields(&user)).apply(&mut Contents::default());
             assert!(matches!(result, Err(EditError::Invalid(_))), "{user}");
         }
