@@ -2,12 +2,12 @@
 //!
 //! A worker serves the readers of a stream one after another, so only the first of them takes the egress's lock.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// Enough for the units of half a second, which is the most that a reader sends in one write.
-const ENTRIES_MAX: usize = 48;
+/// Enough for the units of a second. If a merged write had more, all would miss just when the worker is behind.
+const ENTRIES_MAX: usize = 96;
 
 /// Identifies an egress in caches. Unlike an address, it is never reused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -25,23 +25,32 @@ impl Default for EgressId {
 pub struct WorkerCache<K, V> {
     /// The newest is first.
     entries: RefCell<VecDeque<(EgressId, K, V)>>,
+    /// The position of the last entry that was found.
+    found: Cell<usize>,
 }
 
 impl<K: PartialEq, V> WorkerCache<K, V> {
     /// An empty cache.
     #[expect(clippy::new_without_default, reason = "thread-locals need a const constructor")]
     pub const fn new() -> Self {
-        Self { entries: RefCell::new(VecDeque::new()) }
+        Self { entries: RefCell::new(VecDeque::new()), found: Cell::new(0) }
     }
 
-    /// Reads the latest value that was inserted for the key, if it is still there.
+    /// Reads the value that was inserted for the key, if it is still there.
     pub fn get<T>(&self, egress: EgressId, key: &K, read: impl FnOnce(&V) -> T) -> Option<T> {
-        self.entries.borrow().iter().find(|entry| entry.0 == egress && entry.1 == *key).map(|entry| read(&entry.2))
+        let entries = self.entries.borrow();
+        let is_wanted = |entry: &(EgressId, K, V)| entry.0 == egress && entry.1 == *key;
+        // A reader asks for its units in order, so the next newer entry usually saves the search.
+        let next = self.found.get().checked_sub(1).filter(|next| entries.get(*next).is_some_and(is_wanted));
+        let position = next.or_else(|| entries.iter().position(is_wanted))?;
+        self.found.set(position);
+        Some(read(&entries[position].2))
     }
 
-    /// Adds a value, and drops the oldest if the cache is full.
+    /// Adds or replaces a value, and drops the oldest if the cache is full.
     pub fn insert(&self, egress: EgressId, key: K, value: V) {
         let mut entries = self.entries.borrow_mut();
+        entries.retain(|entry| entry.0 != egress || entry.1 != key);
         entries.truncate(ENTRIES_MAX - 1);
         entries.push_front((egress, key, value));
     }

@@ -31,7 +31,7 @@ const ANSWER_BYTES_MAX: usize = 8 << 10;
 const COPIED_SLICE_BYTES_MAX: usize = 4 << 10;
 
 /// The most that is copied into a batch. A reader that has stalled keeps it.
-const COPIED_BYTES_MAX: usize = 48 << 10;
+const COPIED_BYTES_MAX: usize = 64 << 10;
 
 /// A connection, plain or encrypted.
 #[derive(Debug)]
