@@ -46,7 +46,8 @@ class Server(Node):
         """Starts the server, and returns the cost of that. One that has media to pull never `settles`."""
         self.configure(**settings)
         self.start()
-        wait("the API", lambda: self.get("api", "/v3/info"), seconds=300, interval=0.05)
+        wait("the API", lambda: self.process.poll() or self.get("api", "/v3/info"), seconds=300, interval=0.05)
+        assert self.process.returncode is None, self.log()
         return self.settled_cpu() if settles else self.cpu()
 
     def rtsp_url(self, rest):
