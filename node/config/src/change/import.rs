@@ -12,7 +12,6 @@ use crate::keys::key_set::default_value;
 use crate::keys::place::KeyPlace;
 use crate::keys::shared::{self, KeyValues, SharedConfig};
 use crate::keys::stored_keys::StoredKeys;
-use crate::keys::user_list::{StoredUser, UserList};
 use crate::keys::{GLOBAL, json};
 use crate::limits::PROBLEMS_LISTED;
 use crate::load;
@@ -20,6 +19,7 @@ use crate::records::Contents;
 use crate::settings::auth::StoredSecret;
 use crate::syntax::error::{ConfigErrors, EditError};
 use crate::syntax::url_secrets::REDACTED;
+use crate::syntax::user_list::{StoredUser, UserList};
 
 /// A file to be imported.
 #[derive(Clone, Copy)]

@@ -12,8 +12,8 @@ use crate::keys::key_set::default_value;
 use crate::keys::protocols::LOCAL_CAMERA;
 use crate::keys::shared::{KeyValues, SharedConfig};
 use crate::keys::stored_keys::StoredKeys;
-use crate::keys::user_list::UserList;
 use crate::keys::{GLOBAL, KeyTable, PATH, USERS, json};
+use crate::syntax::user_list::UserList;
 
 /// Whether a key could make a caller, or a web page, pass for one of [`PRIVILEGED_IPS`]. Such keys are protected while
 /// that list has entries.

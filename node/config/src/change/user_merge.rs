@@ -13,8 +13,8 @@ use super::users::stored;
 use crate::keys::USERS;
 use crate::keys::compatibility::mediamtx_users;
 use crate::keys::global_keys::GlobalKeys;
-use crate::keys::user_list::{StoredUser, UserList};
 use crate::settings::auth::Action;
+use crate::syntax::user_list::{StoredUser, UserList};
 
 const LOGIN_FIELDS: [&str; 2] = ["pass", "ips"];
 

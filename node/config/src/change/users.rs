@@ -19,13 +19,13 @@ use crate::keys::json::{self, EditFields};
 use crate::keys::key_set::KeySet;
 use crate::keys::layers::KeyLevel;
 use crate::keys::shared::KeyValues;
-use crate::keys::user_list::{StoredUser, UserList};
 use crate::keys::{GLOBAL, USERS, compatibility};
 use crate::limits::LOGIN_BYTES_MAX;
 use crate::records::{Contents, Records};
 use crate::settings::auth::{UserConfig, login_revision};
 use crate::syntax::error::EditError;
 use crate::syntax::url_secrets::REDACTED;
+use crate::syntax::user_list::{StoredUser, UserList};
 
 /// A change of one user.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]

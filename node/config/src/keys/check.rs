@@ -5,11 +5,12 @@ use std::time::Duration;
 
 use weft_base::text::sanitize;
 
-use super::{Kind, RENDITIONS, TRANSCODE, USERS, json, spelling};
+use super::{GLOBAL, Kind, RENDITIONS, TRANSCODE, USERS, json, spelling};
 use crate::limits::PROBLEMS_LISTED;
 use crate::syntax::error::{Origin, Problem, SourceFile, may_hold_a_secret, suggestion};
 use crate::syntax::tree::{self, Quoting, YamlEntry, YamlNode, YamlValue};
 use crate::syntax::url_secrets;
+use crate::syntax::user_list::UserList;
 use crate::syntax::value::{Address, Budget, Ipv4Range, Value, parse_bool, parse_duration, parse_size, socket_file};
 
 /// Validates a value. Returns `None` if it is invalid, which adds to `problems`, or null, which keeps the default.
@@ -212,10 +213,19 @@ fn add_size(node: &YamlNode, bytes: &mut usize) {
 }
 
 /// Users and their permissions take a few hundred bytes each.
-pub(super) const RECORDS_BYTES_MAX: usize = 1 << 20;
+const RECORDS_BYTES_MAX: usize = 1 << 20;
+
+impl UserList {
+    /// Whether checking the list would accept it unchanged.
+    pub(crate) fn is_checked(&self) -> bool {
+        let Some(Kind::Records(fields)) = GLOBAL.find(USERS).map(|key| key.kind) else { return false };
+        let sizes = self.iter().map(|user| user.checked_bytes_or_init(|| checked_record_bytes(user, fields)));
+        sizes.sum::<Option<usize>>().is_some_and(|bytes| bytes <= RECORDS_BYTES_MAX)
+    }
+}
 
 /// The share of [`RECORDS_BYTES_MAX`] that a record takes, or `None` if checking would refuse or change it.
-pub(super) fn checked_record_bytes(record: &serde_json::Value, fields: &[&str]) -> Option<usize> {
+fn checked_record_bytes(record: &serde_json::Value, fields: &[&str]) -> Option<usize> {
     let node = json::node(record, &Origin::Default);
     let mut problems = Vec::new();
     check_record(&node, "", fields, &mut problems);

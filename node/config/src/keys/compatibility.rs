@@ -12,10 +12,10 @@ use super::global_keys::GlobalKeys;
 use super::key_set::KeySet;
 use super::layers::{Layers, Setting, Values};
 use super::shared::{self, SharedConfig};
-use super::user_list::UserList;
 use super::{GLOBAL, KeyTable, PATH, USERS};
 use crate::syntax::error::Origin;
 use crate::syntax::tree::YamlNode;
+use crate::syntax::user_list::UserList;
 use crate::syntax::value::Value;
 
 const KEY: &str = "compatibility";

@@ -11,7 +11,7 @@ use serde_json::value::RawValue;
 
 use super::USERS;
 use super::shared::KeyValues;
-use super::user_list::UserList;
+use crate::syntax::user_list::UserList;
 
 /// Keys and values that are copied only when they are altered. Comparing copies costs nothing until then.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

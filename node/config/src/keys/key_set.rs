@@ -9,10 +9,10 @@ use std::time::Duration;
 use super::check::check;
 use super::layers::{Layers, Values};
 use super::listener::Encryption;
-use super::user_list::UserList;
 use super::{Key, KeyTable, Kind};
 use crate::syntax::error::Origin;
 use crate::syntax::tree::YamlNode;
+use crate::syntax::user_list::UserList;
 use crate::syntax::value::{Address, Budget, Ipv4Range, Value};
 
 /// The values of a set of keys.

@@ -28,7 +28,6 @@ pub(crate) mod shared;
 pub(crate) mod spelling;
 pub(crate) mod stored_keys;
 mod tables;
-pub(crate) mod user_list;
 
 use std::collections::HashMap;
 use std::sync::{LazyLock, OnceLock};

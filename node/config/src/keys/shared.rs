@@ -12,11 +12,11 @@ use super::edge_profile::EdgeProfile;
 use super::global_keys::GlobalKeys;
 use super::layers::{KeyLevel, Layers, Values};
 use super::stored_keys::{self, PathMap, StoredKeys};
-use super::user_list::UserList;
 use super::{ADDED_IN, Key, KeyTable, Scope, USERS, json};
 use crate::keys;
 use crate::syntax::error::{Origin, Problem};
 use crate::syntax::url_secrets::REDACTED;
+use crate::syntax::user_list::UserList;
 use crate::syntax::value::Value;
 
 /// Keys and their values.

@@ -10,5 +10,6 @@ pub mod pem;
 pub(crate) mod source_url;
 pub(crate) mod tree;
 pub(crate) mod url_secrets;
+pub(crate) mod user_list;
 pub mod value;
 pub(crate) mod yaml_writer;

@@ -8,7 +8,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::keys::user_list::UserList;
+use super::user_list::UserList;
 
 /// A checked value, in the form its kind prescribes.
 #[derive(Clone, Debug, PartialEq)]

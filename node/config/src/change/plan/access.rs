@@ -12,11 +12,11 @@ use crate::change::names::name_before;
 use crate::change::users::{self, name_of};
 use crate::keys::global_keys::GlobalKeys;
 use crate::keys::shared::SharedConfig;
-use crate::keys::user_list::{StoredUser, UserList};
 use crate::keys::{self, compatibility, json, key_set};
 use crate::settings::auth::{AccessRule, Action, Permission, parse_networks};
 use crate::settings::paths::plain_name;
 use crate::syntax::network::PRIVATE_NETWORKS;
+use crate::syntax::user_list::{StoredUser, UserList};
 
 const ANYBODY: &str = "any";
 

@@ -19,7 +19,7 @@ use weft_proto::id::PathName;
 
 pub use self::link::{AccessLink, LinkEdit};
 pub use self::permission::{Access, AccessRule, Action, IncompleteEntries, Permission, is_localhost};
-pub(crate) use self::read::{UserEntry, depends_on_paths, login_revision, parse_networks, read};
+pub(crate) use self::read::{depends_on_paths, login_revision, parse_networks, read};
 pub use self::role::RoleConfig;
 pub(crate) use self::rules::check;
 pub use self::saved_login::{LoginEdit, SavedLogin};

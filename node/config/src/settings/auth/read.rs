@@ -18,13 +18,13 @@ use super::{
 use crate::keys::catch_all::is_catch_all;
 use crate::keys::key_set::KeySet;
 use crate::keys::layers::{Layers, Setting};
-use crate::keys::user_list::{StoredUser, UserList};
 use crate::keys::{self, compatibility};
 use crate::settings::paths::Paths;
 use crate::settings::{rules, sources};
 use crate::syntax::error::{Origin, Problem};
 use crate::syntax::network::{IpRange, PRIVATE_NETWORKS};
 use crate::syntax::url_secrets::REDACTED;
+use crate::syntax::user_list::{StoredUser, UserList};
 use crate::syntax::value::Value;
 
 /// Returns the configuration, without links and logins, and the problems of the entries that were skipped.
@@ -354,6 +354,13 @@ impl AuthReader<'_> {
     }
 }
 
+impl StoredUser {
+    /// Its meaning, or why it is invalid.
+    pub(crate) fn parsed(&self) -> &Result<UserEntry, String> {
+        self.parsed_or_init(UserEntry::parse)
+    }
+}
+
 impl UserEntry {
     pub(crate) const fn rule(&self) -> &AccessRule {
         match self {
@@ -361,7 +368,7 @@ impl UserEntry {
         }
     }
 
-    pub(crate) fn parse(record: &Json) -> Result<Self, String> {
+    fn parse(record: &Json) -> Result<Self, String> {
         Self::with_permissions(record, parse_permissions(record)?)
     }
 

@@ -3,6 +3,7 @@
 //! All lists share each entry, also those that are read back from the log. So an entry is parsed, checked and hashed once,
 //! and an unchanged one is recognized by its address.
 
+use std::any::Any;
 use std::collections::HashMap;
 use std::ops::Deref;
 use std::sync::{Arc, LazyLock, OnceLock, Weak};
@@ -12,9 +13,6 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::Value as Json;
 use serde_json::value::{RawValue, to_raw_value};
 use uuid::Uuid;
-
-use super::{GLOBAL, Kind, USERS, check};
-use crate::settings::auth::UserEntry;
 
 /// The entries that are in use, by their JSON text.
 static IN_USE: LazyLock<Mutex<HashMap<Box<str>, Weak<SharedEntry>>>> = LazyLock::new(Mutex::default);
@@ -33,7 +31,8 @@ struct SharedEntry {
     json: Json,
     name: Box<str>,
     checked_bytes: OnceLock<Option<usize>>,
-    parsed: OnceLock<Result<UserEntry, String>>,
+    /// Its type belongs to a higher layer.
+    parsed: OnceLock<Box<dyn Any + Send + Sync>>,
     id: OnceLock<Uuid>,
 }
 
@@ -46,12 +45,6 @@ impl UserList {
     /// Copies the entries, which takes milliseconds for a long list.
     pub fn to_json(&self) -> Vec<Json> {
         self.records().cloned().collect()
-    }
-
-    /// Whether checking the list would accept it unchanged.
-    pub(crate) fn is_checked(&self) -> bool {
-        let bytes: Option<usize> = self.iter().map(StoredUser::checked_bytes).sum();
-        bytes.is_some_and(|bytes| bytes <= check::RECORDS_BYTES_MAX)
     }
 }
 
@@ -92,9 +85,10 @@ impl StoredUser {
         &self.0.name
     }
 
-    /// Its meaning, or why it is invalid.
-    pub(crate) fn parsed(&self) -> &Result<UserEntry, String> {
-        self.0.parsed.get_or_init(|| UserEntry::parse(self))
+    /// The meaning that `parse` gives it. All callers must pass the same function.
+    pub(crate) fn parsed_or_init<T: Any + Send + Sync>(&self, parse: fn(&Json) -> T) -> &T {
+        let parsed = self.0.parsed.get_or_init(|| Box::new(parse(self)));
+        parsed.downcast_ref().expect("an entry has one parser")
     }
 
     /// The id that `derive` gives for its contents.
@@ -102,11 +96,9 @@ impl StoredUser {
         *self.0.id.get_or_init(derive)
     }
 
-    fn checked_bytes(&self) -> Option<usize> {
-        *self.0.checked_bytes.get_or_init(|| {
-            let Kind::Records(fields) = GLOBAL.find(USERS)?.kind else { return None };
-            check::checked_record_bytes(self, fields)
-        })
+    /// The size that `check` finds, or `None` if it would refuse or change the entry.
+    pub(crate) fn checked_bytes_or_init(&self, check: impl FnOnce() -> Option<usize>) -> Option<usize> {
+        *self.0.checked_bytes.get_or_init(check)
     }
 }
 
