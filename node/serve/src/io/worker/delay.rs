@@ -116,7 +116,7 @@ mod tests {
             }
             (probe.average.as_secs_f64() * 1000.0).round()
         };
-        assert_eq!([50, 350, 460].map(average), [0.0, 0.0, 110.0]);
+        assert_eq!([50, 500, 610].map(average), [0.0, 0.0, 110.0]);
     }
 
     #[actix::test]

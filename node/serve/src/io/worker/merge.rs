@@ -14,8 +14,8 @@ use tokio::time::Instant;
 const MERGE_WAIT_MAX: Duration = Duration::from_millis(250);
 
 /// This much of a viewer's wait makes neither the viewer nor the worker late. A worker without rests still serves more
-/// viewers as their wait grows, so a node is full only at 450 ms.
-pub(super) const MERGE_ALLOWANCE: Duration = Duration::from_millis(350);
+/// viewers as their wait grows, so a node is full only at 600 ms.
+pub(super) const MERGE_ALLOWANCE: Duration = Duration::from_millis(500);
 
 /// This much work in a row needs no rest, so that a keyframe delays nobody on a worker with time to spare.
 const BURST: Duration = Duration::from_millis(100);
