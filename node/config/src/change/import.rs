@@ -151,9 +151,10 @@ fn merged(mut current: Contents, file: &SharedConfig, has_implicit_path: bool) -
     // This comes before the file's users, who keep every permission that it lists.
     names::clear_reused_names(&mut current, |_| true)?;
     let mut merged = current.shared;
-    let users = file.global.users().map(|listed| merge_users(&merged.global, listed));
+    if let Some(listed) = file.global.users() {
+        merged.global.set_users(merge_users(&merged.global, listed));
+    }
     merged.global.extend(file.global.others().clone());
-    users.into_iter().for_each(|users| merged.global.set_users(users));
     merged.path_defaults.extend(file.path_defaults.clone());
     Ok(merged)
 }

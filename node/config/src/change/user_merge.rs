@@ -11,7 +11,7 @@ use serde_json::Value as Json;
 use super::protected::normalized;
 use super::users::stored;
 use crate::keys::USERS;
-use crate::keys::compatibility::mediamtx_users;
+use crate::keys::compatibility::default_user_lists;
 use crate::keys::global_keys::GlobalKeys;
 use crate::settings::auth::Action;
 use crate::syntax::user_list::{StoredUser, UserList};
@@ -66,8 +66,7 @@ fn by_name(records: &UserList) -> HashMap<&str, UserEntries<'_>> {
 /// Whether these normalized entries are a default list.
 fn is_default(entries: &[Json]) -> bool {
     // The list may have been stored under the other default: with `compatibility`, or by release 0.5.0.
-    let defaults = [stored(&GlobalKeys::default()), mediamtx_users()];
-    defaults.iter().any(|default| default.records().map(normalized).eq(entries.iter().cloned()))
+    default_user_lists().iter().any(|default| default.records().map(normalized).eq(entries.iter().cloned()))
 }
 
 impl EditedUsers {

@@ -16,7 +16,6 @@ use super::effective::EffectiveConfig;
 use super::protected::normalized;
 use crate::keys::global_keys::GlobalKeys;
 use crate::keys::json::{self, EditFields};
-use crate::keys::key_set::KeySet;
 use crate::keys::layers::KeyLevel;
 use crate::keys::shared::KeyValues;
 use crate::keys::{GLOBAL, USERS, compatibility};
@@ -213,8 +212,7 @@ pub(crate) fn stored(global: &GlobalKeys) -> UserList {
     match global.users() {
         Some(users) => users.clone(),
         None if global.contains_key(USERS) => UserList::default(),
-        None if compatibility::is_stated(global) => compatibility::mediamtx_users(),
-        None => KeySet::of(&GLOBAL, &[]).users(),
+        None => compatibility::default_users(compatibility::is_stated(global)),
     }
 }
 

@@ -116,9 +116,15 @@ pub(crate) fn expanded(stated: &SharedConfig) -> Cow<'_, SharedConfig> {
     Cow::Owned(all)
 }
 
-/// MediaMTX's default for `authInternalUsers`.
-pub(crate) fn mediamtx_users() -> UserList {
-    KeySet::of(&GLOBAL, &[&implied(&GLOBAL, GLOBAL_KEYS)]).users()
+/// The default of `authInternalUsers`, which is MediaMTX's if `compatibility` is on.
+pub(crate) fn default_users(is_on: bool) -> UserList {
+    let implied = if is_on { implied(&GLOBAL, GLOBAL_KEYS) } else { Default::default() };
+    KeySet::of(&GLOBAL, &[&implied]).users()
+}
+
+/// Weft's default of `authInternalUsers`, and MediaMTX's.
+pub(crate) fn default_user_lists() -> [UserList; 2] {
+    [false, true].map(default_users)
 }
 
 /// Whether these top-level keys turn it on.

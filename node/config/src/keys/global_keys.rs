@@ -61,8 +61,10 @@ impl GlobalKeys {
 
     /// A copy of one key's value.
     pub(crate) fn value(&self, key: &str) -> Option<Json> {
-        let users = self.users().filter(|_| key == USERS);
-        users.map(|users| users.to_json().into()).or_else(|| self.others.get(key).cloned())
+        match &self.users {
+            Some(users) if key == USERS => Some(users.to_json().into()),
+            _ => self.others.get(key).cloned(),
+        }
     }
 
     pub(crate) fn insert(&mut self, key: String, value: Json) {
@@ -109,7 +111,9 @@ impl GlobalKeys {
         for (key, value) in edits.others() {
             if value.is_null() { edited.remove(key) } else { edited.insert(key.clone(), value.clone()) }
         }
-        edits.users.iter().for_each(|users| edited.set_users(users.clone()));
+        if let Some(users) = &edits.users {
+            edited.set_users(users.clone());
+        }
         edited
     }
 }

@@ -64,7 +64,7 @@ impl Layers {
         match self.stated_list(dotted) {
             Some(list) => Some(list),
             None if dotted == USERS && compatibility::is_on(self) => {
-                Some(compatibility::mediamtx_users().to_json().into())
+                Some(compatibility::default_users(true).to_json().into())
             }
             None => default().as_ref().map(json::of),
         }

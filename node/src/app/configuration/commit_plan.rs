@@ -199,7 +199,7 @@ fn is_readable(item: &str) -> bool {
     // Parsing an item that has all users would take longer than the rest of a change.
     let (mut depth, mut is_in_string) = (3, false);
     let mut bytes = item.bytes();
-    while let Some(byte) = bytes.next().filter(|_| depth <= JSON_DEPTH_MAX) {
+    while let Some(byte) = bytes.next() {
         match byte {
             b'"' => is_in_string = !is_in_string,
             b'\\' => drop(bytes.next()),
@@ -207,8 +207,11 @@ fn is_readable(item: &str) -> bool {
             b']' | b'}' if !is_in_string => depth -= 1,
             _ => {}
         }
+        if depth > JSON_DEPTH_MAX {
+            return false;
+        }
     }
-    depth <= JSON_DEPTH_MAX
+    true
 }
 
 pub(super) const fn invalid(message: String) -> ConfigError {

@@ -59,8 +59,7 @@ pub struct EdgeProjection<'a> {
 impl EdgeProjection<'_> {
     /// Blocks, for some tens of milliseconds for each password that has no hash yet.
     pub fn derive(&self) -> SharedConfig {
-        let stated = self.shared.global.to_values();
-        let global = stated.iter().filter_map(|(key, value)| Some((key.clone(), self.global(key, value)?)));
+        let global = self.shared.global.keys().filter_map(|key| Some((key.to_owned(), self.global(key)?)));
         let edge = EdgeProfile { scope: self.site.scope.patterns(), accepts_proofs: self.accepts_proofs() };
         SharedConfig { global: global.collect(), path_defaults: self.defaults(), paths: self.paths(), edge: Some(edge) }
     }
@@ -83,7 +82,9 @@ impl EdgeProjection<'_> {
         Records { links, renames, past_names, protections, ..Records::default() }
     }
 
-    fn global(&self, key: &str, value: &Json) -> Option<Json> {
+    fn global(&self, key: &str) -> Option<Json> {
+        // The list of users is not among these. It has a filter of its own, which copies only what the edge gets.
+        let value = self.shared.global.others().get(key).unwrap_or(&Json::Null);
         let records = || value.as_array().into_iter().flatten();
         match KeyExposure::of(&GLOBAL, key)? {
             KeyExposure::Public => Some(value.clone()),

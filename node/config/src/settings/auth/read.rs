@@ -90,32 +90,35 @@ pub(crate) fn read(layers: &Layers, paths: &Paths) -> (AuthConfig, Vec<Problem>)
 /// Finds the permissions in use that have a `path` although their action has none.
 fn ignored_paths(keys: &KeySet, mode: IncompleteEntries) -> Vec<(&'static str, String)> {
     let method = keys.text("authMethod");
+    let mut found = Vec::new();
+    let mut check = |key: &'static str, number: usize, record: &Json| {
+        let permissions = record["permissions"].as_array().map_or(std::slice::from_ref(record), Vec::as_slice);
+        let has_path = |one: &Json| one["action"].as_str().and_then(Action::from_name).is_some_and(Action::has_path);
+        let parsed = permissions.iter().filter(|one| !has_path(one)).flat_map(Permission::parse);
+        for warning in parsed.filter_map(|permission| permission.ignored_path(mode)) {
+            // A name may be hashed, and is then as secret as a password.
+            let name = record["user"].as_str().filter(|name| !name.contains(':'));
+            let user = name.map(|name| format!(" (user `{}`)", sanitize(name))).unwrap_or_default();
+            found.push((key, format!("entry {number} of `{key}`{user}: {warning}")));
+        }
+    };
+    if method == "internal" || keys.bool("authInternalUsersFirst") {
+        let has_only_path_actions = |entry: &UserEntry| entry.rule().permissions.iter().all(|it| it.action.has_path());
+        for (number, user) in (1..).zip(keys.users().iter()) {
+            // Reading the JSON of thousands of users would take long, and few of them have such an action.
+            if !user.parsed().as_ref().is_ok_and(has_only_path_actions) {
+                check(keys::USERS, number, user);
+            }
+        }
+    }
     let lists = [
-        ("authInternalUsers", method == "internal" || keys.bool("authInternalUsersFirst")),
         ("authHTTPExclude", method == "http"),
         ("authJWTExclude", method == "jwt"),
         ("authJWTRoles", accepts_jwts(keys)),
     ];
-    let mut found = Vec::new();
     for (key, _) in lists.into_iter().filter(|(_, is_used)| *is_used) {
-        let users = if key == keys::USERS { keys.users() } else { UserList::default() };
-        let records = keys.records(key);
-        // Reading the JSON of thousands of users would take long, and few of them have such an action.
-        let is_concerned = |user: &StoredUser| {
-            user.parsed().as_ref().map_or(true, |it| it.rule().permissions.iter().any(|one| !one.action.has_path()))
-        };
-        let users = (1..).zip(users.iter()).filter(|(_, user)| is_concerned(user));
-        for (number, record) in users.map(|(number, user)| (number, &**user)).chain((1..).zip(records.iter())) {
-            let permissions = record["permissions"].as_array().map_or(std::slice::from_ref(record), Vec::as_slice);
-            let has_path =
-                |one: &Json| one["action"].as_str().and_then(Action::from_name).is_some_and(Action::has_path);
-            let parsed = permissions.iter().filter(|one| !has_path(one)).flat_map(Permission::parse);
-            for warning in parsed.filter_map(|permission| permission.ignored_path(mode)) {
-                // A name may be hashed, and is then as secret as a password.
-                let name = record["user"].as_str().filter(|name| !name.contains(':'));
-                let user = name.map(|name| format!(" (user `{}`)", sanitize(name))).unwrap_or_default();
-                found.push((key, format!("entry {number} of `{key}`{user}: {warning}")));
-            }
+        for (number, record) in (1..).zip(keys.records(key).iter()) {
+            check(key, number, record);
         }
     }
     found.dedup();
@@ -165,8 +168,7 @@ fn parse_users(users: &UserList) -> Vec<UserEntry> {
 
 /// Whether the entries are Weft's or MediaMTX's default, which configures nothing.
 fn is_default_list(entries: &[UserEntry]) -> bool {
-    let defaults = [compatibility::mediamtx_users(), KeySet::of(&keys::GLOBAL, &[]).users()];
-    defaults.iter().any(|default| entries == parse_users(default))
+    compatibility::default_user_lists().iter().any(|default| entries == parse_users(default))
 }
 
 fn restricts_access(key: &str) -> bool {

@@ -73,7 +73,7 @@ fn open_catch_all_keeps_passwords_enforced() {
 
 #[test]
 fn mediamtx_list_admits_whom_it_did() {
-    let list = format!("authInternalUsers: {}", serde_json::json!(crate::keys::compatibility::mediamtx_users()));
+    let list = format!("authInternalUsers: {}", serde_json::json!(crate::keys::compatibility::default_users(true)));
     for keys in [list.as_str(), "compatibility: mediamtx"] {
         assert!(is_open(&AuthConfig::from_yaml(keys), Action::Publish, "cam", "192.0.2.1"), "{keys}");
         let config =
