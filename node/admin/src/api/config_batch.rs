@@ -1,4 +1,4 @@
-//! `/v3/config/paths/batch`: adds, changes, renames and deletes many paths in one revision, either all or none.
+//! `/v3/config/paths/batch`: adds, changes, renames and deletes many paths, and changes their defaults, in one revision.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -23,9 +23,10 @@ pub(super) fn routes() -> Routes<Arc<dyn ConfigSource>> {
     Routes::default().route(operation.takes(Schema::of::<BatchRequest>()).returns(Schema::of::<ChangedBody>()), batch)
 }
 
-/// Changes to paths. Each works like the route of the same name, and a path may appear only once.
+/// Changes to paths. Each works like the route of the same name, and a path may appear only once, except to be
+/// patched and renamed. Either all are made or none.
 #[derive(Debug, Default, Deserialize, ToSchema)]
-#[serde(default, deny_unknown_fields)]
+#[serde(default, deny_unknown_fields, rename_all = "camelCase")]
 struct BatchRequest {
     /// The keys of new paths, by name.
     #[schema(value_type = BTreeMap<String, Object>)]
@@ -40,6 +41,9 @@ struct BatchRequest {
     rename: BTreeMap<String, String>,
     /// The names of the paths to delete.
     delete: Vec<String>,
+    /// The keys of `pathDefaults` to change. `null` unsets a key.
+    #[schema(value_type = Object)]
+    path_defaults: EditFields,
 }
 
 /// The members of an object, sorted by name. Unlike a map, it keeps a name that is given twice.
@@ -81,21 +85,29 @@ async fn batch(source: ConfigState, caller: RequestUser, head: ChangeHead, body:
 }
 
 fn parse(body: &[u8]) -> Result<Edit, EditError> {
-    let expected = "expected an object with `add`, `patch`, `replace`, `rename` or `delete`";
+    let expected = "expected an object with `add`, `patch`, `replace`, `rename`, `delete` or `pathDefaults`";
     // serde would also take an array of the fields.
     if !body.trim_ascii_start().starts_with(b"{") {
         return Err(EditError::Invalid(expected.into()));
     }
-    let BatchRequest { add, patch, replace, rename, delete } =
+    let BatchRequest { add, patch, replace, rename, delete, path_defaults } =
         serde_json::from_slice(body).map_err(|error| EditError::Invalid(format!("{expected}: {error}")))?;
+    let is_renamed = |edit: &&Edit| matches!(edit, Edit::PatchPath(name, _) if rename.contains_key(name));
     let edits: Vec<Edit> = (add.0.into_iter().map(|(name, fields)| Edit::AddPath(name, fields)))
         .chain(patch.0.into_iter().map(|(name, fields)| Edit::PatchPath(name, fields)))
         .chain(replace.0.into_iter().map(|(name, fields)| Edit::ReplacePath(name, fields)))
-        .chain(rename.into_iter().map(|(from, to)| Edit::RenamePath(from, to)))
+        .chain(rename.iter().map(|(from, to)| Edit::RenamePath(from.clone(), to.clone())))
         .chain(delete.into_iter().map(Edit::DeletePath))
+        .chain((!path_defaults.is_empty()).then_some(Edit::Defaults(path_defaults)))
         .collect();
     let mut seen = BTreeSet::new();
-    match edits.iter().filter_map(Edit::paths).flatten().find(|name| !seen.insert(*name)) {
+    match edits
+        .iter()
+        .filter(|edit| !is_renamed(edit))
+        .filter_map(Edit::paths)
+        .flatten()
+        .find(|name| !seen.insert(*name))
+    {
         Some(name) => Err(EditError::Invalid(format!("path `{}` appears twice", sanitize(name)))),
         None => Ok(Edit::Batch(edits)),
     }

@@ -65,5 +65,5 @@ pub(super) async fn new_password(pass: String, in_force: &EffectiveConfig) -> Re
     if pass.chars().count() < PASSWORD_CHARS_MIN {
         return Err(EditError::Invalid(format!("the password needs {PASSWORD_CHARS_MIN} characters or more")).into());
     }
-    hash_password(EditFields::from_iter([("pass".to_owned(), pass.into())]), in_force).await
+    hash_password(EditFields::from_iter([("pass".to_owned(), pass.into())]), uuid::Uuid::new_v4(), in_force).await
 }

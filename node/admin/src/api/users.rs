@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use axum::body::Bytes;
 use axum::extract::{Path, Query, State};
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use utoipa::ToSchema;
 use uuid::Uuid;
@@ -19,7 +19,7 @@ use super::config::{
     ChangeHead, ChangedBody, ConfigError, ConfigResult, ConfigSource, ConfigState, RequestUser, change, conditional,
     fields, tagged, write_request,
 };
-use super::list::PageQuery;
+use super::list::{PageQuery, is_set};
 use super::openapi::{Routes, Schema, delete, get, patch, post};
 use super::v3::parse_id;
 
@@ -73,19 +73,27 @@ struct AddedUserBody {
     plan: Vec<ChangeEffect>,
 }
 
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct DeleteQuery {
+    all_entries: Option<String>,
+}
+
 pub(super) fn routes() -> Routes<Arc<dyn ConfigSource>> {
     let url = |rest| format!("/v3/config/internal-users/{rest}");
     let changes = |operation| conditional(operation).returns(Schema::of::<ChangedBody>());
     let user = Schema::of::<UserView>;
     let body = Schema::of::<UserFields>;
     let adds = conditional(post(&url("add"), "Add a user")).takes(body()).returns(Schema::of::<AddedUserBody>());
+    let deletes = delete(&url("delete/{id}"), "Delete a user");
+    let deletes = deletes.query("allEntries", "boolean", "Also the other entries with its name");
     Routes::default()
         .route(get(&url("list"), "List the users").searchable().lists(user()), list)
         .route(get(&url("get/{id}"), "One user").returns(user()), one)
         .route(adds, add)
         .route(changes(patch(&url("patch/{id}"), "Change fields of a user")).takes(body()), patch_user)
         .route(changes(post(&url("replace/{id}"), "Replace a user")).takes(body()), replace)
-        .route(changes(delete(&url("delete/{id}"), "Delete a user")), delete_user)
+        .route(changes(deletes), delete_user)
 }
 
 async fn list(State(source): ConfigState, Query(query): Query<PageQuery>) -> ConfigResult {
@@ -113,7 +121,7 @@ async fn add(State(source): ConfigState, caller: RequestUser, head: ChangeHead, 
     let request = write_request(&head, &caller)?;
     // A repeated request must get the id of the first.
     let id = request.id.as_deref().map_or_else(Uuid::new_v4, users::id_of);
-    let edit = Edit::User(UserEdit::Add(id, user_fields(&body, &*source).await?));
+    let edit = Edit::User(UserEdit::Add(id, user_fields(&head, &body, &*source).await?));
     if head.is_dry_run {
         return change(State(source), edit, caller, &head).await;
     }
@@ -129,7 +137,7 @@ async fn patch_user(
     head: ChangeHead,
     body: Bytes,
 ) -> ConfigResult {
-    let edit = UserEdit::Patch(parse_id(&id)?, user_fields(&body, &*source.0).await?);
+    let edit = UserEdit::Patch(parse_id(&id)?, user_fields(&head, &body, &*source.0).await?);
     change(source, Edit::User(edit), caller, &head).await
 }
 
@@ -140,7 +148,7 @@ async fn replace(
     head: ChangeHead,
     body: Bytes,
 ) -> ConfigResult {
-    let edit = UserEdit::Replace(parse_id(&id)?, user_fields(&body, &*source.0).await?);
+    let edit = UserEdit::Replace(parse_id(&id)?, user_fields(&head, &body, &*source.0).await?);
     change(source, Edit::User(edit), caller, &head).await
 }
 
@@ -148,15 +156,22 @@ async fn delete_user(
     source: ConfigState,
     caller: RequestUser,
     Path(id): Path<String>,
+    Query(query): Query<DeleteQuery>,
     head: ChangeHead,
 ) -> ConfigResult {
-    change(source, Edit::User(UserEdit::Delete(parse_id(&id)?)), caller, &head).await
+    let edit = if is_set(query.all_entries.as_deref()) { UserEdit::DeleteAll } else { UserEdit::Delete };
+    change(source, Edit::User(edit(parse_id(&id)?)), caller, &head).await
 }
 
-async fn user_fields(body: &[u8], source: &dyn ConfigSource) -> Result<EditFields, ConfigError> {
+async fn user_fields(head: &ChangeHead, body: &[u8], source: &dyn ConfigSource) -> Result<EditFields, ConfigError> {
     let mut fields = fields(body)?;
     match fields.remove("hashPass") {
-        Some(Value::Bool(true)) => hash_password(fields, &source.in_force()).await,
+        Some(Value::Bool(true)) => {
+            // With another salt, a repeated request would count as another change.
+            let key = write_request(head, &None)?.id;
+            let salt = key.map_or_else(Uuid::new_v4, |key| users::id_of(&format!("{key} {:?}", fields.get("user"))));
+            hash_password(fields, salt, &source.in_force()).await
+        }
         None | Some(Value::Null | Value::Bool(false)) => Ok(fields),
         Some(_) => Err(EditError::Invalid("`hashPass` expects true or false".into()).into()),
     }
@@ -165,13 +180,14 @@ async fn user_fields(body: &[u8], source: &dyn ConfigSource) -> Result<EditField
 /// Replaces a new password by its hash, if the configuration allows hashes.
 pub(super) async fn hash_password(
     mut fields: EditFields,
+    salt: Uuid,
     in_force: &EffectiveConfig,
 ) -> Result<EditFields, ConfigError> {
     let keys = in_force.shown_global();
     let has_digest = keys["rtspAuthMethods"].as_array().is_some_and(|methods| methods.contains(&"digest".into()));
     let password = fields.get("pass").and_then(Value::as_str).filter(|pass| !["", "<redacted>"].contains(pass));
     if let Some(password) = password.map(str::to_owned).filter(|_| !has_digest && keys["rtmpAuthChallenge"] != true) {
-        let hash = spawn_blocking(move || StoredSecret::hashed(&password)).await.ok().flatten();
+        let hash = spawn_blocking(move || StoredSecret::hashed(&password, salt)).await.ok().flatten();
         fields.insert(
             "pass".into(),
             hash.ok_or_else(|| ConfigError::Internal("cannot hash the password".into()))?.into(),

@@ -47,7 +47,7 @@ pub enum Edit {
     RenamePath(String, String),
     /// Deletes a path.
     DeletePath(String),
-    /// Changes several paths, either all or none.
+    /// Changes several paths, and perhaps their defaults, either all or none.
     Batch(Vec<Self>),
     /// Replaces all settings with those of the named file.
     Import(String, SharedConfig),
@@ -120,7 +120,11 @@ impl Edit {
             Self::PatchPath(name, _) => format!("patch path {name}"),
             Self::ReplacePath(name, _) => format!("replace path {name}"),
             Self::DeletePath(name) => format!("delete path {name}"),
-            Self::Batch(edits) => format!("batch of {} path changes", edits.len()),
+            Self::Batch(edits) => match edits.as_slice() {
+                [] => "change nothing".into(),
+                [only] => only.what(before),
+                [first, others @ ..] => format!("{} and {} more", first.what(before), others.len()),
+            },
             Self::Import(file, _) => format!("import {file}"),
             Self::Rollback(revision, _) => format!("rollback to {revision}"),
             Self::Restore(_) => "restore the file in the backup".into(),
@@ -161,6 +165,7 @@ impl Edit {
         match self {
             Self::Defaults(_) => None,
             Self::Global(fields) if fields.contains_key("compatibility") => None,
+            Self::Batch(edits) if edits.iter().any(|edit| edit.affected_paths().is_none()) => None,
             _ => self.paths(),
         }
     }
@@ -236,8 +241,10 @@ impl Edit {
             Self::DeletePath(name) => config.paths.remove_mut(name).then_some(()).ok_or(EditError::NotFound)?,
             Self::Batch(edits) => {
                 for edit in edits {
-                    let name = edit.paths().and_then(|paths| paths.first().copied()).unwrap_or_default();
-                    let named = |error| EditError::Invalid(format!("path `{}`: {error}", sanitize(name)));
+                    let named = |error| match edit.paths().unwrap_or_default().first() {
+                        Some(name) => EditError::Invalid(format!("path `{}`: {error}", sanitize(name))),
+                        None => EditError::Invalid(format!("`pathDefaults`: {error}")),
+                    };
                     edit.apply(contents, file).map_err(named)?;
                 }
             }

@@ -40,6 +40,8 @@ pub enum UserEdit {
     Password(Vec<Uuid>, EditFields),
     /// Removes the user.
     Delete(Uuid),
+    /// Removes every entry that has this one's name.
+    DeleteAll(Uuid),
     /// Appends the first administrator, and ends anonymous access except for these actions.
     Setup(Uuid, EditFields, Vec<String>),
 }
@@ -52,7 +54,7 @@ impl UserEdit {
             Self::Patch(..) => "patch",
             Self::Replace(..) => "replace",
             Self::Password(..) => "change the password of",
-            Self::Delete(_) => "delete",
+            Self::Delete(_) | Self::DeleteAll(_) => "delete",
             Self::Setup(..) => return "add the first administrator".into(),
         };
         let name = self.name(before);
@@ -70,7 +72,7 @@ impl UserEdit {
             Self::Add(_, fields) | Self::Setup(_, fields, _) => {
                 return fields.get("user").and_then(Json::as_str).unwrap_or_default().to_owned();
             }
-            Self::Patch(id, _) | Self::Replace(id, _) | Self::Delete(id) => *id,
+            Self::Patch(id, _) | Self::Replace(id, _) | Self::Delete(id) | Self::DeleteAll(id) => *id,
             Self::Password(ids, _) => ids.first().copied().unwrap_or_default(),
         };
         let user = identified(&before.shared.global, &before.records).into_iter().find(|(known, _)| *known == id);
@@ -95,6 +97,10 @@ impl UserEdit {
                 }
             }
             Self::Delete(id) => drop(users.remove(position(id)?)),
+            Self::DeleteAll(id) => {
+                let name = users[position(id)?].1.name().to_owned();
+                users.retain(|(_, user)| user.name() != name);
+            }
             Self::Setup(id, fields, kept) => {
                 // Anybody may have made a link without a login.
                 let links = &mut contents.records.links;

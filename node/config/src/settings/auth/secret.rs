@@ -28,8 +28,8 @@ pub enum StoredSecret {
 
 impl StoredSecret {
     /// Returns the value of `pass` that stores a password as a salted hash. Blocks for some tens of milliseconds.
-    pub fn hashed(password: &str) -> Option<String> {
-        let hash = Argon2::default().hash_password_with_salt(password.as_bytes(), uuid::Uuid::new_v4().as_bytes());
+    pub fn hashed(password: &str, salt: uuid::Uuid) -> Option<String> {
+        let hash = Argon2::default().hash_password_with_salt(password.as_bytes(), salt.as_bytes());
         Some(format!("argon2:{}", hash.ok()?))
     }
 
