@@ -164,7 +164,7 @@ fn services(config: &Config) -> Arc<Services> {
         transcoders: weft_media::transcode::Transcoders::new(fabric.clone(), shared.clone()),
         fabric,
         authenticator: Arc::new(AuthManager::new(config.auth.clone(), Arc::default(), None)),
-        audit: AuditTrail::new("", hooks.clone(), weft_base::state::DataFolder::default()),
+        audit: AuditTrail::new("", hooks.clone(), shared.clone(), weft_base::state::DataFolder::default()),
         hooks,
         conversions: Conversions::new(shared.clone(), clock),
         renditions: Renditions::new(clock),

@@ -95,6 +95,11 @@ pub(super) fn set_object(object: String) {
     update(|request| request.event.object = object);
 }
 
+/// Adds the note of the link that is made or revoked.
+pub(super) fn set_note(note: &str) {
+    update(|request| note.clone_into(&mut request.event.note));
+}
+
 /// Describes the act in place of its route.
 pub(super) fn set_detail(detail: &str) {
     update(|request| detail.clone_into(&mut request.event.detail));

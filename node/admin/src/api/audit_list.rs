@@ -1,5 +1,6 @@
 //! `/cluster/audit`: the audit entries of all nodes.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use axum::Json;
@@ -16,6 +17,9 @@ use super::openapi::{Routes, Schema, get};
 use super::peers::{PEER_TIMEOUT, PeerNodes};
 use super::recordings::path_name;
 use super::{ApiError, ConfigSource};
+
+/// The most titles that are sent with a search.
+const TITLES_MAX: usize = 200;
 
 /// Asks a peer for its newest entries that contain a text, by class.
 #[derive(Serialize, Deserialize)]
@@ -71,15 +75,28 @@ pub(super) fn add_queries(trail: &Arc<AuditTrail>, router: &mut QueryRouter) {
 impl AuditList {
     pub(super) fn routes<S>(self) -> Routes<S> {
         let operation = get("/cluster/audit", "The newest entries of the audit trail")
-            .query("search", "string", "Only entries that contain this text, in any case")
+            .query("search", "string", "Only entries that contain all these words, in any case; also in a title")
             .query("path", "string", "Only who saw this camera, also through its renditions and earlier names")
             .query("before", "string", "Only entries before this time, in RFC 3339")
             .returns(Schema::of::<AuditView>());
         Routes::default().route(operation, list).with_state(Arc::new(self))
     }
 
+    /// The titles that contain some word of a search. Entries have only the names of paths.
+    fn titles_with(&self, search: &str) -> BTreeMap<String, String> {
+        if search.is_empty() {
+            return BTreeMap::new();
+        }
+        let (in_force, search) = (self.config.in_force(), search.to_lowercase());
+        let titles = in_force.titles().map(|(path, title)| (path.to_owned(), title.to_lowercase()));
+        titles
+            .filter(|(_, title)| search.split_whitespace().any(|word| title.contains(word)))
+            .take(TITLES_MAX)
+            .collect()
+    }
+
     fn filter(&self, AuditQuery { search, path, before }: AuditQuery) -> Result<AuditFilter, ApiError> {
-        let mut filter = AuditFilter { search, ..AuditFilter::default() };
+        let mut filter = AuditFilter { titles: self.titles_with(&search), search, ..AuditFilter::default() };
         if let Some(path) = path {
             let path = path_name(&path)?;
             filter.paths = self.config.in_force().paths_with_video_of(&path).iter().map(ToString::to_string).collect();
@@ -104,11 +121,7 @@ async fn list(
     let mut missing_nodes = Vec::new();
     // An edge may list only its own entries.
     if let Some(others) = list.others.as_ref().filter(|others| others.referral().is_none()) {
-        let responses = if filter.paths.is_empty() && filter.before.is_empty() {
-            others.ask_all(&AuditSearch(filter.search), PEER_TIMEOUT).await
-        } else {
-            others.ask_all(&AuditSelection(filter), PEER_TIMEOUT).await
-        };
+        let responses = others.ask_all(&AuditSelection(filter), PEER_TIMEOUT).await;
         missing_nodes = responses.missing;
         for part in responses.parts {
             for (class, entries) in classes.iter_mut().zip(part.answer) {
@@ -118,7 +131,12 @@ async fn list(
         }
     }
     let items = classes.into_iter().flat_map(|class| newest_first(class).into_iter().take(AUDIT_LISTED_MAX));
-    Ok(Json(AuditView { items: newest_first(items.collect()), missing_nodes }))
+    let (mut items, in_force) = (newest_first(items.collect()), list.config.in_force());
+    // An edge does not know the notes of links.
+    for entry in items.iter_mut().filter(|entry| entry.note.is_empty()) {
+        in_force.config.auth.link_note(&entry.user).clone_into(&mut entry.note);
+    }
+    Ok(Json(AuditView { items, missing_nodes }))
 }
 
 fn newest_first(mut entries: Vec<AuditEntry>) -> Vec<AuditEntry> {

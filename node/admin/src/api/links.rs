@@ -18,6 +18,7 @@ use weft_serve::auth::{Action, Rights};
 
 use super::list::{Page, PageQuery};
 use super::openapi::{Routes, Schema, delete, get, post};
+use super::recordings::path_name;
 use super::revisions::request;
 use super::shapes::Timestamp;
 use super::v3::parse_id;
@@ -54,6 +55,9 @@ pub(super) struct AccessLinkView {
     /// Its maker; empty if that was admitted by address.
     user: String,
     note: String,
+    /// Whether it is its path's stream key, which does not expire.
+    #[serde(rename = "streamKey", skip_serializing_if = "std::ops::Not::not")]
+    is_stream_key: bool,
     /// Only when it is made. Any protocol takes it as `?token=`.
     #[serde(skip_serializing_if = "Option::is_none")]
     token: Option<String>,
@@ -69,6 +73,15 @@ pub(super) fn routes<S>(config: Arc<dyn ConfigSource>) -> Routes<S> {
                 .takes(Schema::of::<LinkRequest>())
                 .returns(link()),
             add,
+        )
+        .route(
+            post(
+                "/v3/links/stream-key/{*name}",
+                "Make a link to publish that never expires, in place of the path's last",
+            )
+            .audited_as(AuditAct::Link)
+            .returns(link()),
+            replace_stream_key,
         )
         .route(
             delete("/v3/links/delete/{id}", "Revoke a link, and end its sessions")
@@ -100,14 +113,37 @@ async fn add(
         return Err(ViewerError::Other(Box::new(failure(StatusCode::FORBIDDEN, NOT_PERMITTED))));
     }
     rights.confirm_afresh(action, Some(&path)).await?;
-    let now = SystemTime::now();
+    let expires = SystemTime::now() + Duration::from_secs(request.valid_for_seconds);
     let maker = rights.maker(action, &path);
-    let (mut link, token) = AccessLink::new(action, path, now + Duration::from_secs(request.valid_for_seconds), maker);
+    store(&*config, &rights, AccessLink::new(action, path, expires, maker), request.note).await
+}
+
+async fn replace_stream_key(
+    State(config): State<Arc<dyn ConfigSource>>,
+    Extension(rights): Extension<Arc<Rights>>,
+    Path(name): Path<String>,
+) -> Result<Json<AccessLinkView>, ViewerError> {
+    rights.confirm_afresh(Action::Api, None).await?;
+    let path = path_name(&name)?;
+    // An administrator with a login could grant the permission to anybody.
+    if !(rights.is_administrator && (rights.user.is_some() || rights.may_share(Action::Publish, &path).await?)) {
+        let refusal = failure(StatusCode::FORBIDDEN, "a stream key needs the login of an administrator");
+        return Err(ViewerError::Other(Box::new(refusal)));
+    }
+    store(&*config, &rights, AccessLink::stream_key(path), "Stream key".to_owned()).await
+}
+
+async fn store(
+    config: &dyn ConfigSource,
+    rights: &Rights,
+    (mut link, token): (AccessLink, String),
+    note: String,
+) -> Result<Json<AccessLinkView>, ViewerError> {
     link.user = rights.user.as_deref().unwrap_or_default().to_owned();
-    link.note = request.note;
+    link.note = note;
     name_in_audit(&link);
     let view = AccessLinkView { token: Some(token), ..AccessLinkView::of(&link) };
-    write(&*config, &rights, Edit::Link(LinkEdit::Add(Box::new(link), now))).await?;
+    write(config, rights, Edit::Link(LinkEdit::Add(Box::new(link), SystemTime::now()))).await?;
     Ok(Json(view))
 }
 
@@ -127,6 +163,7 @@ async fn revoke(
 /// The object contains the user of the link's sessions, so one search finds both.
 fn name_in_audit(link: &AccessLink) {
     audit::set_object(format!("{} ({}, link-{})", link.path, link.action.as_str(), link.id));
+    audit::set_note(&link.note);
 }
 
 /// Makes a change that the caller's own rights have allowed.
@@ -164,6 +201,7 @@ impl AccessLinkView {
             expires: Timestamp(link.expires),
             user: link.user.clone(),
             note: link.note.clone(),
+            is_stream_key: link.is_stream_key(),
             token: None,
         }
     }

@@ -305,6 +305,13 @@ impl EffectiveConfig {
         self.shared.title(path).or_else(|| Some(removed()?.title.clone())).unwrap_or_default()
     }
 
+    /// All paths that have a title, also removed ones, with that title.
+    pub fn titles(&self) -> impl Iterator<Item = (&str, String)> {
+        let removed = self.records.removed.iter().map(|camera| camera.removed.as_str());
+        let names = self.shared.paths.keys().map(String::as_str).chain(removed);
+        names.map(|name| (name, self.title(name))).filter(|(_, title)| !title.is_empty())
+    }
+
     fn inherited_keys(&self, secrets: Secrets) -> Map<String, Json> {
         edit::all(&keys::PATH, &[&compatibility::expanded(&self.shared).path_defaults], |_| None, secrets)
     }

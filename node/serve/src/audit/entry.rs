@@ -1,13 +1,15 @@
 //! The content of the audit trail.
 
+use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher as _};
 use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use weft_base::text::sanitize;
+use weft_config::auth::AccessLink;
 
-use crate::auth::{Action, AuthError, AuthRequest, Credentials, link_user};
+use crate::auth::{Action, AuthError, AuthRequest, Credentials};
 use crate::limits::AUDIT_TEXT_BYTES_MAX;
 
 /// One entry, as the API and webhooks show it.
@@ -33,6 +35,9 @@ pub struct AuditEntry {
     pub object: String,
     /// The route, interval or command.
     pub detail: String,
+    /// The note of the link that was used, made or revoked.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub note: String,
     /// The refusals before this one that got no entry, because there were too many.
     pub omitted: u64,
     /// The number of sessions or snapshots without a login that this entry stands for. It is 0 in all other entries.
@@ -43,8 +48,10 @@ pub struct AuditEntry {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct AuditFilter {
-    /// A text that some field contains, in any case.
+    /// Words that each occur in some field, in any case.
     pub search: String,
+    /// The titles in which a word may occur instead, in lower case, by the path that is an entry's object.
+    pub titles: BTreeMap<String, String>,
     /// Selects the entries in which somebody got the video of one of these paths.
     pub paths: Vec<String>,
     /// Selects the entries that are older. It has the form of [`AuditEntry::time`].
@@ -110,6 +117,8 @@ pub struct AuditEvent {
     pub object: String,
     /// See [`AuditEntry::detail`].
     pub detail: String,
+    /// See [`AuditEntry::note`]. That of a link which is used is added later.
+    pub note: String,
     /// See [`Self::set_series`].
     pub(super) series: Option<u64>,
 }
@@ -151,6 +160,7 @@ impl AuditEvent {
             user: user.to_owned(),
             object: object.to_owned(),
             detail: String::new(),
+            note: String::new(),
             series: None,
         }
     }
@@ -167,7 +177,7 @@ impl AuditEvent {
         let credentials = request.credentials.as_ref();
         // In a mistyped URL, the name runs on into the password.
         let user = credentials.and_then(|it| it.user().split(['?', '&', ';', ':', '=']).next()).unwrap_or_default();
-        let link = request.link().map(link_user);
+        let link = request.link().map(AccessLink::session_user);
         let in_token = if user.is_empty() { request.claimed_user() } else { None };
         let user = link.as_deref().or(in_token.as_deref()).unwrap_or(user);
         let mut event = Self::new(AuditAct::Use(request.action), user, Some(request.peer.ip()), object);
@@ -201,6 +211,7 @@ impl AuditEvent {
             user: bounded(&self.user),
             object: bounded(&self.object),
             detail: bounded(&self.detail),
+            note: self.note.clone(),
             ..AuditEntry::default()
         }
     }
@@ -211,9 +222,10 @@ impl AuditFilter {
     pub(super) fn predicate(&self) -> impl Fn(&AuditEntry) -> bool {
         let search = self.search.to_lowercase();
         move |entry| {
+            let is_in_title = |word| self.titles.get(&entry.object).is_some_and(|title| title.contains(word));
             (self.before.is_empty() || entry.time < self.before)
                 && (self.paths.is_empty() || entry.shows_video() && self.paths.contains(&entry.object))
-                && (search.is_empty() || entry.contains(&search))
+                && search.split_whitespace().all(|word| is_in_title(word) || entry.contains(word))
         }
     }
 }
@@ -226,8 +238,10 @@ impl AuditEntry {
 
     /// Whether any field contains a text, which is in lower case.
     fn contains(&self, text: &str) -> bool {
-        let Self { node, act, result, reason, address, user, object, detail, .. } = self;
-        [node, act, result, reason, address, user, object, detail].iter().any(|it| it.to_lowercase().contains(text))
+        let Self { node, act, result, reason, address, user, object, detail, note, .. } = self;
+        [node, act, result, reason, address, user, object, detail, note]
+            .iter()
+            .any(|it| it.to_lowercase().contains(text))
     }
 }
 

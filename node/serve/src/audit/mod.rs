@@ -11,6 +11,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
+use arc_swap::ArcSwap;
 use parking_lot::Mutex;
 use serde_json::json;
 use tokio::sync::Notify;
@@ -20,6 +21,7 @@ use tracing::info;
 use weft_base::clock::rfc3339_millis;
 use weft_base::state::{DataFolder, files};
 use weft_cluster::task::{spawn, spawn_blocking};
+use weft_config::Config;
 use weft_config::webhooks::AUDIT;
 
 pub use self::entry::{AuditAct, AuditEntry, AuditEvent, AuditFilter, AuditResult};
@@ -46,6 +48,7 @@ const FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
 pub struct AuditTrail {
     node: String,
     hooks: Arc<Hooks>,
+    config: Arc<ArcSwap<Config>>,
     journal: Mutex<AuditJournal>,
     /// Locked while the files are in use, so that a search finds each entry once. Only blocking threads lock it.
     folder: Mutex<DataFolder>,
@@ -66,11 +69,12 @@ pub struct AuditedSession(Option<AbortHandle>);
 
 impl AuditTrail {
     /// Creates the trail of the node with this label.
-    pub fn new(node: &str, hooks: Arc<Hooks>, folder: DataFolder) -> Arc<Self> {
+    pub fn new(node: &str, hooks: Arc<Hooks>, config: Arc<ArcSwap<Config>>, folder: DataFolder) -> Arc<Self> {
         let folder = Mutex::new(folder);
         Arc::new(Self {
             node: node.to_owned(),
             hooks,
+            config,
             journal: Mutex::default(),
             folder,
             writing: Arc::default(),
@@ -214,7 +218,9 @@ impl AuditTrail {
         counts.into_iter().for_each(|entry| self.publish(EntryClass::Anonymous, entry));
     }
 
-    fn stamp(&self, entry: AuditEntry) -> AuditEntry {
+    fn stamp(&self, mut entry: AuditEntry) -> AuditEntry {
+        // The note is all that tells one guest from another, and it goes when the link is revoked.
+        entry.note.push_str(self.config.load().auth.link_note(&entry.user));
         AuditEntry { time: rfc3339_millis(SystemTime::now()), node: self.node.clone(), ..entry }
     }
 
@@ -262,16 +268,14 @@ fn log(entry: &AuditEntry) {
 
 #[cfg(test)]
 mod tests {
-    use arc_swap::ArcSwap;
-
     use super::*;
 
     #[actix::test]
     #[expect(clippy::await_holding_lock, reason = "the lock stands for a disk that hangs")]
     async fn flush_gives_up_on_a_hung_disk() {
-        let config = weft_config::testing::config("");
-        let hooks = Hooks::new(Arc::new(ArcSwap::from_pointee(config)), "a", actix_rt::Arbiter::current(), None);
-        let trail = AuditTrail::new("a", hooks, DataFolder::default());
+        let config = Arc::new(ArcSwap::from_pointee(weft_config::testing::config("")));
+        let hooks = Hooks::new(config.clone(), "a", actix_rt::Arbiter::current(), None);
+        let trail = AuditTrail::new("a", hooks, config, DataFolder::default());
         let hung = trail.folder.lock();
         let flushes = futures_util::future::join_all((0..10).map(|_| trail.flush()));
         let flushed = timeout(5 * FLUSH_TIMEOUT, flushes).await;

@@ -11,7 +11,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 use utoipa::ToSchema;
 use weft_cluster::metrics::DurationHistogram;
-use weft_config::auth::{Access, AuthConfig, JoinPrecaution, UserConfig};
+use weft_config::auth::{Access, AccessLink, AuthConfig, JoinPrecaution, UserConfig};
 use weft_config::network::{IpRange, PRIVATE_CLIENT, is_private};
 use weft_proto::id::PathName;
 
@@ -174,7 +174,7 @@ impl AuthManager {
         // A link's token is too long to guess, and is never passed to another server.
         if let Some(id) = request.link() {
             let link = policy.config.link(id).ok_or(AuthError::LinkOver)?;
-            let verified = Verified::new(Some(link_user(id)), Grant::Link(id));
+            let verified = Verified::new(Some(AccessLink::session_user(id).into()), Grant::Link(id));
             return link.allows(&access).then_some(verified).ok_or(AuthError::Forbidden);
         }
         if let Some(id) = request.saved_login() {
@@ -281,11 +281,6 @@ fn note_outsider(policy: &AuthPolicy, request: &AuthRequest<'_>, verified: &Veri
         return policy.refused_networks.remove(access.address);
     }
     policy.refused_networks.report(request.protocol, path, request.peer, Instant::now());
-}
-
-/// The user that lists and hooks show for a link's sessions.
-pub(crate) fn link_user(id: uuid::Uuid) -> Arc<str> {
-    format!("link-{:08x}", id.as_fields().0).into()
 }
 
 #[async_trait]

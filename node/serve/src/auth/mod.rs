@@ -45,7 +45,6 @@ use weft_proto::id::PathName;
 
 pub use self::error::AuthError;
 pub use self::lease::{Grant, Lease};
-pub(crate) use self::manager::link_user;
 pub use self::manager::{AuthCounters, AuthManager};
 pub use self::recent::RecentMap;
 pub use self::rights::Rights;

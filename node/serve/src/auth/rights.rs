@@ -10,7 +10,6 @@ use weft_config::auth::{AccessLink, Permission, SavedLogin, UserConfig};
 use weft_proto::id::PathName;
 
 use super::endpoint::EndpointRequest;
-use super::manager::link_user;
 use super::policy::{AuthPolicy, Verifier};
 use super::users::UserLookup;
 use super::{Access, Action, AuthError, AuthManager, AuthRequest, jwt, local_token};
@@ -88,7 +87,10 @@ impl AuthManager {
             return Ok((Some(local_token::USER.into()), RightsBasis::LocalToken));
         }
         if let Some(id) = request.link() {
-            return Ok((Some(link_user(id)), RightsBasis::Link(config.link(id).ok_or(AuthError::LinkOver)?.clone())));
+            return Ok((
+                Some(AccessLink::session_user(id).into()),
+                RightsBasis::Link(config.link(id).ok_or(AuthError::LinkOver)?.clone()),
+            ));
         }
         if let Some(id) = request.saved_login() {
             let (login, mut entries) = config.saved_login(id).ok_or(AuthError::SessionOver)?;

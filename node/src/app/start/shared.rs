@@ -104,7 +104,7 @@ fn start_services(
     let uplink = Uplink::new(cluster.clone());
     let auth = Arc::new(AuthManager::with_uplink(config.auth.clone(), Arc::clone(&admission), local_token, uplink));
     let hooks = hooks::start(policy.config.clone(), &fabric, cluster);
-    let audit = AuditTrail::new(fabric.node(), hooks.clone(), data_folder.clone());
+    let audit = AuditTrail::new(fabric.node(), hooks.clone(), policy.config.clone(), data_folder.clone());
     spawn_local(audit.clone().run());
     let services = Services {
         audit,

@@ -9,9 +9,11 @@ use weft_tests::clients::Transport::Tcp;
 use weft_tests::media::{Audio, Media, Video};
 use weft_tests::mock::MockServer;
 use weft_tests::ports;
+use weft_tests::publisher::Publisher;
 use weft_tests::server::Server;
 
 use super::send;
+use crate::auth::link_lifetime::send_as;
 use crate::recording::footage::{Footage, RECORD_PATH};
 
 #[test]
@@ -38,6 +40,41 @@ fn dry_run_names_expiring_footage_and_changes_nothing() {
     let trial = send(&server, "PATCH /v3/config/paths/patch/cam?dryRun=true", "", &json!({"recordDeleteAfter": "1h"}));
     assert!(trial.json()["expiresFootage"] == true && trial.body.contains("will be deleted"), "{}", trial.body);
     assert_eq!(server.api("/cluster/config").json(), before);
+}
+
+#[test]
+fn batch_changes_defaults_and_a_renamed_path_together() {
+    let server = Server::with_paths("", "  a:\n");
+    let batch = |max_readers: Value| {
+        let defaults = json!({"maxReaders": max_readers});
+        let body = json!({"rename": {"a": "b"}, "patch": {"a": {"title": "B"}}, "pathDefaults": defaults});
+        send(&server, "POST /v3/config/paths/batch", "", &body)
+    };
+    assert!(batch("many".into()).body.contains("`pathDefaults`: "));
+    assert_eq!(server.api("/v3/config/paths/get/a").json()["title"], "");
+    assert_eq!(batch(3.into()).status, 200);
+    let renamed = server.api("/v3/config/paths/get/b").json();
+    assert_eq!(json!([renamed["title"], renamed["maxReaders"]]), json!(["B", 3]));
+}
+
+#[test]
+fn stream_key_outlasts_a_restart_and_its_makers_password() {
+    let users = |pass| {
+        format!(
+            "authInternalUsers:
+  - {{user: boss, pass: {pass}, permissions: [{{action: api}}]}}
+  - {{user: staff, pass: x, permissions: [{{action: publish}}, {{action: read}}]}}"
+        )
+    };
+    let mut server = Server::with(&users("first"));
+    let make = |login| send_as(server.api_address(), login, "POST", "/v3/links/stream-key/cam", &Value::Null);
+    assert_eq!([make("").status, make("staff:x").status], [401, 403]);
+    let [replaced, key] = [(); 2].map(|()| make("boss:first").json()["token"].as_str().unwrap().to_owned());
+    server.rewrite(&server.ports().configuration(&users("second")));
+    server.kill_and_start();
+    let publish = |path, token| Publisher::start(server.rtsp_address(), &format!("{path}?token={token}"));
+    assert!(publish("cam", &replaced).is_err() && publish("other", &key).is_err());
+    assert!(publish("cam", &key).is_ok());
 }
 
 #[test]

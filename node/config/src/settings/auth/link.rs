@@ -19,6 +19,12 @@ use crate::syntax::error::EditError;
 /// A token has this prefix and 32 hexadecimal digits, so that no protocol needs to escape it.
 const TOKEN_PREFIX: &str = "weftlink";
 
+/// The expiry of a stream key, in seconds of Unix time: the year 9000, which every release can store.
+const NEVER: Duration = Duration::from_secs(221_845_392_000);
+
+/// The start of the user of a link's sessions.
+const USER_PREFIX: &str = "link-";
+
 /// The record of a link.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AccessLink {
@@ -42,7 +48,7 @@ pub struct AccessLink {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub enum LinkEdit {
-    /// Adds a link, and drops those that have ended by this time.
+    /// Adds a link, and drops those that have ended by this time. A stream key replaces that of its path.
     Add(#[serde(skip)] Box<AccessLink>, SystemTime),
     /// Removes a link.
     Revoke(Uuid),
@@ -55,6 +61,21 @@ impl AccessLink {
         let id = hash(&token);
         let maker = maker.map(|user| maker_tag(id, user)).unwrap_or_default();
         (Self { id, action, path, expires, user: String::new(), note: String::new(), maker }, token)
+    }
+
+    /// Creates a link to publish that never expires. It has no maker, so a new password does not stop every encoder.
+    pub fn stream_key(path: PathName) -> (Self, String) {
+        Self::new(Action::Publish, path, SystemTime::UNIX_EPOCH + NEVER, None)
+    }
+
+    /// Whether [`Self::stream_key`] has made it.
+    pub fn is_stream_key(&self) -> bool {
+        self.expires == SystemTime::UNIX_EPOCH + NEVER
+    }
+
+    /// The user that lists and hooks show for the sessions of the link with this id.
+    pub fn session_user(id: Uuid) -> String {
+        format!("{USER_PREFIX}{:08x}", id.as_fields().0)
     }
 
     /// The id of a token's link; `None` if the text is no such token.
@@ -118,10 +139,21 @@ impl AccessLink {
     }
 }
 
+impl AuthConfig {
+    /// The note of the link whose sessions have this user. It is empty for other users.
+    pub fn link_note(&self, user: &str) -> &str {
+        let Some(Ok(start)) = user.strip_prefix(USER_PREFIX).map(|digits| u32::from_str_radix(digits, 16)) else {
+            return "";
+        };
+        self.links.iter().find(|link| link.id.as_fields().0 == start).map_or("", |link| &link.note)
+    }
+}
+
 impl LinkEdit {
     /// A summary for the history.
     pub(crate) fn what(&self) -> String {
         match self {
+            Self::Add(link, _) if link.is_stream_key() => format!("make a stream key for {}", link.path),
             Self::Add(link, _) => format!("add a link to {} {}", link.action.as_str(), link.path),
             Self::Revoke(id) => format!("revoke link {id}"),
         }
@@ -131,6 +163,9 @@ impl LinkEdit {
         match self {
             Self::Add(link, now) => {
                 links.retain(|known| known.expires > *now && known.id != link.id);
+                if link.is_stream_key() {
+                    links.retain(|known| !known.is_stream_key() || known.path != link.path);
+                }
                 let own = links.iter().filter(|known| !link.maker.is_empty() && known.user == link.user).count();
                 if links.len() >= LINKS_MAX || own >= LINKS_PER_USER_MAX {
                     return Err(EditError::Invalid(format!(
