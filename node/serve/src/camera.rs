@@ -45,6 +45,8 @@ pub enum CameraCommand {
     OpenTalk,
     /// Fails unless the speaker is open.
     CheckTalk,
+    /// Fails as unsupported if the camera says that it has no speaker.
+    FindSpeaker,
 }
 
 /// A request that needs the permission `ptz`.

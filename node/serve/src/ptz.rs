@@ -28,8 +28,16 @@ pub struct CameraControls {
     ptz: bool,
     /// Its presets, if `ptz` is true.
     presets: Vec<PtzPreset>,
-    /// Whether the caller has the permission `talk`, and the source may have a speaker.
+    /// Whether the caller has the permission `talk`, and the source has a speaker or cannot be asked.
     talk: bool,
+}
+
+/// What a viewer's page says about its path.
+#[derive(Debug, Default, Serialize)]
+pub struct CameraDescription {
+    /// Empty if it has none.
+    title: String,
+    disabled: bool,
 }
 
 /// The reason that a request has failed.
@@ -65,29 +73,30 @@ impl From<Refusal> for PtzError {
 }
 
 impl Services {
+    /// Describes a path to a client that may read it. Any other learns nothing.
+    pub async fn describe_camera(&self, request: PermitRequest<'_>) -> Result<CameraDescription, PtzError> {
+        let path = PathName::new(request.path).map_err(|error| PtzError::Malformed(error.to_string()))?;
+        let config = self.config.load_full();
+        // An endpoint is asked only if there is something to tell.
+        let found = config.path(&path).filter(|(_, found)| found.is_disabled || !found.title.is_empty());
+        Ok(match found {
+            Some((_, found)) if self.would_permit(Action::Read, &path, &request).await => {
+                CameraDescription { title: found.title.clone(), disabled: found.is_disabled }
+            }
+            _ => CameraDescription::default(),
+        })
+    }
+
     /// Tells a client its controls. One without either permission learns nothing about the path.
     pub async fn camera_controls(&self, request: PermitRequest<'_>) -> Result<CameraControls, PtzError> {
-        let PermitRequest { path, query, protocol, peer, credentials, user_agent, needs_login, .. } = request;
-        let path = PathName::new(path).map_err(|error| PtzError::Malformed(error.to_string()))?;
+        let path = PathName::new(request.path).map_err(|error| PtzError::Malformed(error.to_string()))?;
         let config = self.config.load_full();
         let source =
             config.path(&path).filter(|_| !path.is_companion()).map(|(_, path)| path).and_then(PathConfig::pulled);
-        let in_query = ClientCredentials::from_query(query);
-        let credentials = credentials.or(in_query.as_ref().map(Credentials::from));
-        let request = AuthRequest {
-            action: Action::Talk,
-            path: Some(&path),
-            query,
-            protocol,
-            peer,
-            credentials,
-            id: None,
-            user_agent,
-            needs_login,
-        };
-        let talk = source.is_some_and(|it| it.may_take_talk()) && self.authenticator.would_allow(&request).await;
-        let request = AuthRequest { action: Action::Ptz, ..request };
-        if !(source.is_some_and(|it| it.is_onvif()) && self.authenticator.would_allow(&request).await) {
+        let talk = source.is_some_and(|it| it.may_take_talk())
+            && self.would_permit(Action::Talk, &path, &request).await
+            && !self.lacks_speaker(&path).await;
+        if !(source.is_some_and(|it| it.is_onvif()) && self.would_permit(Action::Ptz, &path, &request).await) {
             return Ok(CameraControls { talk, ..CameraControls::default() });
         }
         let (ptz, presets) = match self.command_camera(&path, CameraCommand::Ptz(PtzCommand::ListPresets)).await {
@@ -98,6 +107,21 @@ impl Services {
             Err(error) => return Err(error.into()),
         };
         Ok(CameraControls { ptz, presets, talk })
+    }
+
+    async fn lacks_speaker(&self, path: &PathName) -> bool {
+        let found = self.cameras.send(&self.fabric, path, CameraCommand::FindSpeaker).await;
+        matches!(found, Err(CameraError::Unsupported(_)))
+    }
+
+    async fn would_permit(&self, action: Action, path: &PathName, request: &PermitRequest<'_>) -> bool {
+        let &PermitRequest { query, protocol, peer, user_agent, needs_login, .. } = request;
+        let in_query = ClientCredentials::from_query(query);
+        let credentials = request.credentials.clone().or(in_query.as_ref().map(Credentials::from));
+        let path = Some(path);
+        let request =
+            AuthRequest { action, path, query, protocol, peer, credentials, id: None, user_agent, needs_login };
+        self.authenticator.would_allow(&request).await
     }
 
     /// Carries out `move`, `stop`, `goto` or `save`.

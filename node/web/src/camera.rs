@@ -1,6 +1,7 @@
-//! `PATH/.camera/VERB`: the player's PTZ. Changes use `PUT`, for which the page of another site needs a login.
+//! `PATH/.camera/VERB`: the player's PTZ, and the title of its page. Changes use `PUT`, for which the page of another site needs a login.
 
 use axum::http::{Method, StatusCode};
+use serde_json::{Value, json};
 use weft_proto::credentials::ClientCredentials;
 use weft_serve::ptz::PtzError;
 use weft_serve::session::Services;
@@ -17,10 +18,8 @@ pub(crate) async fn control(
     let credentials = head.authorization.as_deref().and_then(ClientCredentials::from_header);
     let request = head.permit_request(path, &head.query, credentials.as_ref());
     let result = match (&head.method, verb) {
-        (&Method::GET, "controls") => services
-            .camera_controls(request)
-            .await
-            .map(|controls| ok("application/json", serde_json::to_string(&controls).unwrap_or_default().into())),
+        (&Method::GET, "controls") => services.camera_controls(request).await.map(|controls| ok_json(&json!(controls))),
+        (&Method::GET, "about") => services.describe_camera(request).await.map(|about| ok_json(&json!(about))),
         (&Method::PUT, _) => services.steer_camera(verb, request).await.map(|()| empty(StatusCode::NO_CONTENT, [])),
         _ => return Err(WebError::wrong_method()),
     };
@@ -28,4 +27,8 @@ pub(crate) async fn control(
         PtzError::Auth(error) => error.into(),
         error => WebError::unlogged(error.status(), error),
     })
+}
+
+fn ok_json(body: &Value) -> WebResponse {
+    ok("application/json", body.to_string().into())
 }

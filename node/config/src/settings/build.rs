@@ -211,6 +211,7 @@ fn path(defaults: &Values, own: &Values, default_record: &Arc<RecordConfig>) -> 
         transcoded: None,
         camera_profiles: None,
         is_disabled: view.is_set("disabled") && view.bool("disabled"),
+        title: view.text("title"),
         // The rules report mistakes in these four.
         filler: FillerConfig::of(&view).ok().flatten(),
         redirect: RedirectTarget::of(&view, &source).ok().flatten(),

@@ -257,6 +257,8 @@ pub struct StreamConfig {
 pub struct PathConfig {
     /// `disabled`.
     pub is_disabled: bool,
+    /// `title`.
+    pub title: String,
     /// `source`.
     pub source: PathSource,
     /// `sourceZone`; empty for any.

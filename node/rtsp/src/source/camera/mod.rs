@@ -118,10 +118,13 @@ async fn serve(services: &Arc<Services>, pull: &PullContext, inbox: &mut CameraI
         while let Some((command, reply)) = pull.stop.run_until_cancelled(inbox.requests.recv()).await.flatten() {
             // A reply fails only if its caller has left.
             match (command, &moves) {
-                (CameraCommand::OpenTalk, _) if camera.is_some_and(DeviceChannel::refuses_login) => {
+                (CameraCommand::OpenTalk | CameraCommand::FindSpeaker, _)
+                    if camera.is_some_and(DeviceChannel::refuses_login) =>
+                {
                     drop(reply.send(Err(CameraError::Failed("the camera no longer accepts the password".into()))));
                 }
                 (CameraCommand::OpenTalk, _) => drop(spawn_local(speaker.clone().serve(reply))),
+                (CameraCommand::FindSpeaker, _) => drop(spawn_local(speaker.clone().find(reply))),
                 (CameraCommand::CheckTalk, _) => drop(reply.send(speaker.check())),
                 (CameraCommand::Ptz(command), Some(moves)) => {
                     if let Err(refused) = moves.try_send((command, reply)) {

@@ -11,7 +11,7 @@ use std::task::Poll;
 use std::time::Duration;
 
 use bytes::{BufMut as _, Bytes};
-use tokio::sync::{Mutex, oneshot};
+use tokio::sync::{Mutex, OnceCell, oneshot};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tracing::{info, warn};
 use url::Url;
@@ -21,6 +21,7 @@ use weft_media::convert::SpeechConverter;
 use weft_proto::media::{Codec, Kind, Payload, Track, TrackId, Unit};
 use weft_proto::rtp::pack::{PacketSink, pack};
 use weft_proto::rtp::{HEADER_BYTES, Header};
+use weft_proto::rtsp::StatusCode;
 use weft_proto::sdp::SessionDescription;
 use weft_serve::camera::{CameraError, CameraResult};
 use weft_serve::io::worker::Worker;
@@ -55,6 +56,8 @@ pub(super) struct Speaker {
     /// Held while the channel exists.
     turn: Mutex<()>,
     state: Cell<SpeakerState>,
+    /// Whether the camera says that it has none. It is asked once for each connection of its stream.
+    is_missing: OnceCell<bool>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -87,6 +90,7 @@ impl Speaker {
             pull: PullContext { record, ..stream.clone() },
             turn: Mutex::default(),
             state: Cell::new(SpeakerState::Closed),
+            is_missing: OnceCell::new(),
         }
     }
 
@@ -94,6 +98,18 @@ impl Speaker {
         (self.state.get() != SpeakerState::Closed)
             .then(Vec::new)
             .ok_or_else(|| CameraError::Failed("the speaker is closed".into()))
+    }
+
+    /// Replies whether the camera describes a back channel. That opens none, so a doorbell's button still works.
+    pub(super) async fn find(self: Rc<Self>, reply: oneshot::Sender<CameraResult>) {
+        let ask = async || match BackChannel::describe(&self.pull).await {
+            Ok((_, session)) => session.sent().len() == session.media.len(),
+            Err(failed) => failed.status == Some(StatusCode::OPTION_NOT_SUPPORTED),
+        };
+        // Such a camera may end the stream for a second connection.
+        let is_missing = !self.pull.config.exclusive && *self.is_missing.get_or_init(ask).await;
+        let unsupported = CameraError::Unsupported("the camera has no back channel".into());
+        let _ = reply.send(if is_missing { Err(unsupported) } else { Ok(Vec::new()) });
     }
 
     /// Opens the channel, replies, and plays one talker's audio.
@@ -218,12 +234,17 @@ async fn convert(
 }
 
 impl BackChannel {
-    async fn open(pull: &PullContext) -> Result<Self, AttemptError> {
+    async fn describe(pull: &PullContext) -> Result<(Client, SessionDescription), AttemptError> {
         let url = Url::parse(&TunnelKind::split(&pull.url).1).map_err(|error| SourceEnd::Server(error.to_string()))?;
         let mut client = Client::connect(pull, &url, LoginUse::Control).await?;
         client.machine.require_back_channel();
         let describe = client.machine.describe();
         let session = described(&pull.step("no answer to DESCRIBE", client.ask(describe)).await?.body)?;
+        Ok((client, session))
+    }
+
+    async fn open(pull: &PullContext) -> Result<Self, AttemptError> {
+        let (mut client, session) = Self::describe(pull).await?;
         client.machine.described(session.control.as_deref());
         let (section, payload_type, track) = choose_format(&session)?;
         // GStreamer's server, which some cameras use, fails unless its own tracks are set up too.

@@ -21,6 +21,15 @@ export function loginHeaders({ user, pass, token }) {
   return headers;
 }
 
+/** Decodes a part of a URL. One with a bare `%` has not been encoded, and is meant as it is. */
+export function decoded(/** @type {string} */ text) {
+  try {
+    return decodeURIComponent(text);
+  } catch {
+    return text;
+  }
+}
+
 /** The URL of a file below a path's URL, with its query. */
 export function fileBelow(/** @type {URL} */ source, /** @type {string} */ file) {
   const url = new URL(source);

@@ -14,7 +14,7 @@ export const CAUSES = {
   full: ['tooManyViewers', 'This stream has reached its viewer limit', 'Playback will start automatically when another viewer leaves.'],
   busy: ['busy', 'The server is busy', 'Trying again…'],
   stopping: ['shuttingDown', 'The server is shutting down', 'Trying again…'],
-  unknown: ['notFound', 'Stream not found', 'Check the address for typos.'],
+  unknown: ['notFound', 'Stream not found', 'The address has a typo, or the stream is disabled.'],
   refused: ['loginNeeded', 'Log in with a username and password, or a token', ''],
   wrong: ['loginRefused', 'These credentials were not accepted', ''],
   expired: ['tokenInvalid', 'The link or token was not accepted', ''],

@@ -3,6 +3,7 @@
 
 /** @import { Credentials } from '../common/requests.js' */
 import { StoredText } from '../common/dom.js';
+import { decoded } from '../common/requests.js';
 import { part } from './page.js';
 
 class Login {
@@ -14,7 +15,7 @@ class Login {
   get credentials() {
     // `location` hides the user of `http://user:pass@host/`.
     const { username, password, search } = new URL(document.URL);
-    if (username && !this.#typed) return { user: decodeURIComponent(username), pass: decodeURIComponent(password) };
+    if (username && !this.#typed) return { user: decoded(username), pass: decoded(password) };
     const query = new URLSearchParams(this.#typed || search);
     return { user: query.get('user'), pass: query.get('pass'), token: query.get('token') || query.get('jwt') };
   }

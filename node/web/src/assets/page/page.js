@@ -1,7 +1,7 @@
 // @ts-check
 // Helpers for the page's elements, URL and query.
 
-import { fileBelow } from '../common/requests.js';
+import { decoded, fileBelow } from '../common/requests.js';
 
 /**
  * Returns the element with this id, or a detached one if the page has none.
@@ -22,14 +22,7 @@ export function flag(name, usual) {
 }
 
 /** Returns the page's path name for display. */
-export function pageName() {
-  const path = location.pathname.replace(/^\/+|\/+$/g, '');
-  try {
-    return decodeURIComponent(path);
-  } catch {
-    return path;
-  }
-}
+export const pageName = () => decoded(location.pathname.replace(/^\/+|\/+$/g, ''));
 
 /** Returns a URL under the page's path, keeping the query and any proxy prefix: `whep` on `/cam/` or `/cam` gives `/cam/whep`. */
 export const beside = (/** @type {string} */ file) => fileBelow(new URL(location.origin + location.pathname + location.search), file);

@@ -20,11 +20,22 @@ const PAGE_TRANSPORTS = { webrtc: 'webrtc websocket mjpeg', hls: 'hls websocket 
 /** How long a notice stays over the video, in milliseconds. */
 const NOTICE_DURATION = 10000;
 
+const DISABLED = { words: 'This stream is disabled', more: 'Playback will start automatically when it is enabled.' };
+
+function showName(/** @type {string} */ name) {
+  document.title = name || 'Live';
+  write(part('name', 'h1'), name);
+  if ('mediaSession' in navigator) navigator.mediaSession.metadata = new MediaMetadata({ title: name });
+}
+
 export class PlayerPage {
   /** @type {'none' | 'picture' | 'sound'} */
   #view = 'none';
   /** @type {string[]} */
   #leftOut = [];
+  /** The player's code when the path was last described. */
+  #described = '';
+  #isDisabled = false;
 
   /** @param {PageKind} own this page's protocol */
   constructor(own) {
@@ -37,16 +48,14 @@ export class PlayerPage {
       say: part('say', 'p'), more: part('more', 'p'), radio: part('radio', 'div'),
       missing: part('missing', 'aside'), note: part('note', 'p'), ways: part('ways', 'p'), why: part('why', 'button'),
     };
-    const name = pageName();
-    document.title = name || 'Live';
-    write(part('name', 'h1'), name);
-    if ('mediaSession' in navigator) navigator.mediaSession.metadata = new MediaMetadata({ title: name });
+    showName(pageName());
     part('close', 'button').addEventListener('click', () => this.#explain(false));
     this.parts.why.addEventListener('click', () => this.#explain(true));
     const { player } = this;
     for (const event of ['play', 'pause', 'volumechange']) player.video.addEventListener(event, () => this.#draw());
     player.addEventListener('draw', () => this.#draw());
     player.addEventListener('statechange', () => player.state === 'refused' && login.ask().then(() => this.#connect()));
+    player.addEventListener('statechange', () => this.#loadDescription());
     player.setAttribute('src', beside('').href);
     player.setAttribute('transports', PAGE_TRANSPORTS[own]);
     player.toggleAttribute('closed-captions', flag('captions', false));
@@ -59,6 +68,17 @@ export class PlayerPage {
     this.player.authorization = loginHeaders(login.credentials).Authorization;
     this.player.reload();
     this.poster.load();
+  }
+
+  /** Only a viewer who has been admitted learns the title, and whether a path that is not found is disabled. */
+  async #loadDescription() {
+    const { code } = this.player;
+    if (!['playing', 'notLive', 'notFound'].includes(code) || code === this.#described) return;
+    this.#described = code;
+    const about = await fetch(beside('.camera/about'), { headers: loginHeaders(login.credentials) }).then((response) => response.json()).catch(() => ({}));
+    showName(about.title || pageName());
+    this.#isDisabled = about.disabled === true;
+    this.#draw();
   }
 
   /**
@@ -103,8 +123,9 @@ export class PlayerPage {
     dataset.cause = trouble ? trouble.kind : '';
     classList.toggle('replaying', 'recording' in this.player.dataset);
     classList.toggle('moves', trouble ? !trouble.final && !trouble.isLasting : isRadio && isHeard);
-    write(say, trouble ? trouble.words : '');
-    write(more, trouble ? trouble.more : isRadio && (isHeard ? 'Live' : 'Press play to listen.') || '');
+    const told = this.#isDisabled && trouble?.kind === 'unknown' ? DISABLED : trouble;
+    write(say, told ? told.words : '');
+    write(more, told ? told.more : isRadio && (isHeard ? 'Live' : 'Press play to listen.') || '');
     radio.hidden = !(isRadio && video.controls);
     // The audio-only view has its own play button.
     classList.toggle('radio', !radio.hidden);

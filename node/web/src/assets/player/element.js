@@ -7,7 +7,7 @@
 /** @import { TransportHost } from './attempt.js' */
 /** @import { PlayerRequest } from './live.js' */
 import { element } from '../common/dom.js';
-import { fileBelow, loginHeaders } from '../common/requests.js';
+import { decoded, fileBelow, loginHeaders } from '../common/requests.js';
 import { keepTrying } from '../common/retry.js';
 import { SECOND } from '../common/time.js';
 import { Trouble } from '../common/trouble.js';
@@ -323,7 +323,7 @@ export class WeftPlayer extends HTMLElement {
     if (!src) return null;
     const source = parseSource(src);
     // `fetch` refuses a URL with credentials.
-    const { Authorization = this.#authorization } = loginHeaders({ user: decodeURIComponent(source.username), pass: decodeURIComponent(source.password) });
+    const { Authorization = this.#authorization } = loginHeaders({ user: decoded(source.username), pass: decoded(source.password) });
     Object.assign(source, { username: '', password: '', hash: '' });
     source.pathname = source.pathname.replace(/\/(whep|index\.m3u8|stream\.\w+)$/, '');
     const isSmall = this.clientWidth * Math.min(window.devicePixelRatio, 2) <= SMALL_PLAYER_PIXELS && !source.searchParams.has('rendition');

@@ -5,7 +5,7 @@ import { DAY, HOUR, MINUTE, SECOND } from '../common/time.js';
 
 /** @typedef {{ start: number, end: number }} Interval */
 
-/** The intervals in which to search for footage, in order. No request covers more than the last. */
+/** The intervals in which to search for footage, in order, before all of it is listed. */
 const SEARCH_LENGTHS = [HOUR, 31 * DAY];
 
 /** A path whose footage was at most this old at the last request is assumed to be still recording. */
@@ -151,7 +151,7 @@ export class Recordings {
     this.gaps = found.map(([from, to, reason]) => ({ start: from, end: to, reason }));
   }
 
-  /** Returns the newest footage of the last month, if there is any. */
+  /** Returns the newest footage, if there is any. */
   async newest() {
     for (const length of [...SEARCH_LENGTHS, this.now()]) {
       const last = (await this.load({ start: this.now() - length, end: this.now() + MINUTE })).at(-1);
@@ -161,12 +161,13 @@ export class Recordings {
   }
 
   /**
-   * Returns the first recorded date within a month from `start`, if there is one.
+   * Returns the first recorded date from `start`, if there is one.
    * @param {number} start
    * @param {AbortSignal} signal
    */
   async next(start, signal) {
-    for (const length of SEARCH_LENGTHS) {
+    const rest = this.now() - start;
+    for (const length of [...SEARCH_LENGTHS, ...(SEARCH_LENGTHS.every((known) => known < rest) ? [rest] : [])]) {
       const [first] = await this.load({ start, end: start + length }, signal);
       if (first) return first.start;
     }

@@ -15,11 +15,11 @@ const TICK_STEPS = [
 const FUTURE_SHARE = 0.03;
 
 export const DATE_FORMATS = {
-  minute: new Intl.DateTimeFormat([], { timeStyle: 'short' }),
-  second: new Intl.DateTimeFormat([], { timeStyle: 'medium' }),
+  minute: new Intl.DateTimeFormat([], { timeStyle: 'short', hourCycle: 'h23' }),
+  second: new Intl.DateTimeFormat([], { timeStyle: 'medium', hourCycle: 'h23' }),
   day: new Intl.DateTimeFormat([], { month: 'short', day: 'numeric' }),
   zonedDay: new Intl.DateTimeFormat([], { weekday: 'short', month: 'short', day: 'numeric', timeZoneName: 'short' }),
-  full: new Intl.DateTimeFormat([], { dateStyle: 'medium', timeStyle: 'medium' }),
+  full: new Intl.DateTimeFormat([], { dateStyle: 'medium', timeStyle: 'medium', hourCycle: 'h23' }),
 };
 
 export class TimeScale {
