@@ -65,6 +65,12 @@ impl Page {
 }
 
 impl NameSearch {
+    /// Whether each word occurs in one of these texts.
+    pub(super) fn matches_words(&self, texts: &[&str]) -> bool {
+        let texts = texts.join(" ").to_lowercase();
+        self.0.split_whitespace().all(|word| texts.contains(word))
+    }
+
     pub(super) fn matches(&self, name: &str) -> bool {
         self.0.is_empty() || name.to_lowercase().contains(&self.0)
     }

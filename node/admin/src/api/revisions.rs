@@ -68,6 +68,9 @@ struct RevisionView {
     shared: Option<Value>,
     #[serde(skip_serializing_if = "Option::is_none")]
     file: Option<FileView>,
+    /// Only for the current revision: the node keys that the API has changed on this node. No revision has them.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    own: Vec<Difference>,
     /// Only for a revision requested by number: its values, by dotted key.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<Object>)]
@@ -114,6 +117,7 @@ async fn document(State(source): ConfigState) -> ConfigResult {
         "paths": in_force.shared.paths.size(),
     }));
     shown.file = Some(file(&in_force));
+    shown.own = in_force.local.own_differences();
     Ok(tagged(in_force.settings_revision, shown))
 }
 

@@ -1,5 +1,5 @@
 //! `/v3/viewer/paths`: the paths that the caller may watch. It needs no permission `api`, and tells nothing about other
-//! paths or about the cluster.
+//! paths. Of the cluster, it tells only users where else they find the console.
 
 use std::collections::{BTreeSet, HashSet};
 use std::sync::Arc;
@@ -13,7 +13,8 @@ use serde_json::Value;
 use utoipa::ToSchema;
 use weft_base::clock::from_unix_micros;
 use weft_base::text::without_url_paths;
-use weft_config::EffectiveConfig;
+use weft_cluster::relay::RELAY_KIND;
+use weft_config::{EffectiveConfig, PathSource};
 use weft_problems::{ProblemCode, ProblemSeverity};
 use weft_proto::id::PathName;
 use weft_proto::time::parse_iso8601;
@@ -21,6 +22,9 @@ use weft_serve::audit::AuditAct;
 use weft_serve::auth::{Action, AuthError, Rights};
 
 use super::access::refusal;
+use super::camera_state::{StreamFacts, camera_state};
+use super::console::OtherConsole;
+use super::disk_allowance::DiskAllowance;
 use super::list::{PageQuery, is_set};
 use super::openapi::{Routes, Schema, get};
 use super::shapes::Timestamp;
@@ -46,6 +50,8 @@ struct ViewerView {
     problem_count: Option<usize>,
     /// Whether this node is part of a cluster, and has no quorum.
     lacks_quorum: bool,
+    /// Where the running nodes serve the console. Empty on a lone node, and for a link or a stranger.
+    consoles: Vec<OtherConsole>,
     /// The first 100 folders of the caller's paths: `shop` for `shop/door`.
     groups: Vec<String>,
     item_count: usize,
@@ -71,6 +77,15 @@ struct ViewerPathView {
     actions: Vec<&'static str>,
     /// Those for which the caller can make a link.
     link_actions: Vec<&'static str>,
+    /// `live`, `disabled`, `failing`, `idle` until somebody demands it, `connecting` to its source, or `waiting` for a
+    /// publisher.
+    state: &'static str,
+    /// Whether a camera or encoder sends its stream here.
+    has_encoder: bool,
+    /// The number of its forwards; 0 without the permission `api`.
+    forward_count: usize,
+    /// What its disk holds. Only with `disks` and the permission `playback` or `api`.
+    disk_allows: Option<DiskAllowance>,
     /// Whether it can be read now.
     ready: bool,
     /// Since when a path with an entry of its own has lacked a publisher that it had, or that it should record.
@@ -110,6 +125,7 @@ pub(super) fn routes<S>(catalog: PathCatalog) -> Routes<S> {
                 "boolean",
                 "Only paths of the kind `camera`. `names` may then have renditions and earlier names",
             )
+            .query("disks", "boolean", "Also tell how much footage the disks hold")
             .query("login", "boolean", "The user has just logged in, for the audit trail")
             .searchable()
             .audited_as(AuditAct::Login);
@@ -121,6 +137,7 @@ struct ViewerSelection {
     group: Option<String>,
     names: Option<String>,
     cameras: Option<String>,
+    disks: Option<String>,
     login: Option<String>,
 }
 
@@ -171,12 +188,12 @@ async fn list(
     let search = query.search();
     let folder = selection.group.map(|group| format!("{group}/")).unwrap_or_default();
     // Only administrators see the notes of protections.
-    let notes = in_force.records.protections.iter().filter(|it| rights.is_administrator && search.matches(&it.note));
+    let notes =
+        in_force.records.protections.iter().filter(|it| rights.is_administrator && search.matches_words(&[&it.note]));
     let noted: HashSet<&str> = notes.map(|protection| protection.path.as_str()).collect();
     paths.retain(|path| {
         let name = path.as_str();
-        name.starts_with(&folder)
-            && (search.matches(name) || search.matches(&in_force.title(name)) || noted.contains(name))
+        name.starts_with(&folder) && (search.matches_words(&[name, &in_force.title(name)]) || noted.contains(name))
     });
     paths.retain(|path| selection.names.is_none() || named.contains(*path));
 
@@ -184,19 +201,22 @@ async fn list(
     let states = catalog.aggregator.paths(page.iter().map(ToString::to_string).collect()).await?;
     let mut problems = catalog.console.problems().await;
     problems.retain(|problem| problem.severity != ProblemSeverity::Note);
+    let allowances = if is_set(selection.disks.as_deref()) { catalog.allowances().await } else { Arc::default() };
     let mut items = Vec::new();
     for path in page {
         let kind = known.kind(path, &visible, &in_force.config);
         let state = states.get(path.as_str()).unwrap_or(&Value::Null);
-        let mut item = describe(path, kind, state, &rights, &in_force).await?;
+        let mut item = describe(path, kind, (state, &problems), &rights, &in_force).await?;
         item.original = known.original(path, &visible).map(ToString::to_string);
         item.former_names = renames.iter().filter(|it| it.to == item.name).map(|it| it.from.clone()).collect();
-        item.has_footage = known.has_footage(path) && item.actions.contains(&Action::Playback.as_str());
-        item.problems = problems_of(&item.name, state, &problems, rights.is_administrator);
+        let may_play = item.actions.contains(&Action::Playback.as_str());
+        item.has_footage = known.has_footage(path) && may_play;
+        item.disk_allows = allowances.get(&item.name).copied().filter(|_| may_play || rights.is_administrator);
         let absent_since = catalog.console.publisher_absent_since(path);
         item.offline_since = absent_since.or_else(|| reported_absence(&item.problems)).map(Timestamp);
         items.push(item);
     }
+    let is_user = rights.is_administrator || rights.user.is_some() && rights.link().is_none();
     Ok(Json(ViewerView {
         user: rights.user.as_deref().map(str::to_owned),
         is_administrator: rights.is_administrator,
@@ -204,6 +224,7 @@ async fn list(
         link_expires: rights.link().map(|link| Timestamp(link.expires)),
         problem_count: rights.is_administrator.then_some(problems.len()),
         lacks_quorum: catalog.console.lacks_quorum(),
+        consoles: if is_user { catalog.console.consoles() } else { Vec::new() },
         groups,
         item_count: paths.len(),
         items,
@@ -234,7 +255,7 @@ fn problems_of(path: &str, state: &Value, problems: &[ProblemEntry], shows_cause
 async fn describe(
     path: &PathName,
     kind: ViewerPathKind,
-    state: &Value,
+    (state, problems): (&Value, &[ProblemEntry]),
     rights: &Rights,
     in_force: &EffectiveConfig,
 ) -> Result<ViewerPathView, AuthError> {
@@ -249,6 +270,14 @@ async fn describe(
         }
     }
     let smaller = in_force.config.renditions(path).into_iter().skip(1).rfind(|rendition| rendition.profile.is_none());
+    let config = in_force.config.path(path).map(|(_, config)| config);
+    let is_dark = problems.iter().any(|problem| problem.paths.iter().any(|name| name == path.as_str()));
+    let stream = StreamFacts {
+        // A relay shows as the source only if the owner is silent, and outlasts a dead owner.
+        is_online: state["online"] == true && state["source"]["type"] != RELAY_KIND,
+        is_failing: is_dark || state["sourceError"].is_string(),
+    };
+    let forward_count = state["forwardDestCount"].as_u64().filter(|_| rights.is_administrator).unwrap_or_default();
     Ok(ViewerPathView {
         name: path.to_string(),
         title: in_force.title(path.as_str()),
@@ -256,13 +285,17 @@ async fn describe(
         original: None,
         former_names: Vec::new(),
         has_footage: false,
-        problems: Vec::new(),
+        problems: problems_of(path.as_str(), state, problems, rights.is_administrator),
+        state: camera_state(config, stream),
+        has_encoder: config.is_some_and(|config| config.source == PathSource::Publisher),
+        forward_count: forward_count as usize,
+        disk_allows: None,
         actions,
         link_actions,
         ready: state["ready"] == true,
         offline_since: None,
         tracks: serde_json::from_value(state["tracks"].clone()).unwrap_or_default(),
-        data_names: in_force.config.path(path).map(|(_, config)| config.data_names.clone()).unwrap_or_default(),
+        data_names: config.map(|config| config.data_names.clone()).unwrap_or_default(),
         recording: state["recordState"]["state"].as_str().unwrap_or_default().to_owned(),
         retention_seconds: in_force.config.record(path).delete_after.unwrap_or_default().as_secs(),
         small_rendition: smaller.map(|rendition| rendition.name),

@@ -15,11 +15,15 @@ use weft_recording::Recording;
 use weft_recording::archive::ArchiveScope;
 
 use super::aggregate::Aggregator;
+use super::disk_allowance::DiskAllowance;
 use super::{ConfigSource, Console};
 
 /// How long all callers share one list of the paths in use, and of those with recordings.
 const NAMES_LIFETIME: Duration = Duration::from_secs(2);
 const RECORDED_LIFETIME: Duration = Duration::from_secs(300);
+
+/// How long all callers share the state of the disks. The nodes count their files for it.
+const ALLOWANCE_LIFETIME: Duration = Duration::from_secs(10);
 
 /// A second storage that hangs must not hold up the live paths.
 const RECORDED_TIMEOUT: Duration = Duration::from_secs(2);
@@ -34,6 +38,8 @@ pub(super) struct PathCatalog {
     known: CachedNames<CatalogPaths>,
     /// Its version is the last rename.
     recorded: CachedNames<BTreeSet<PathName>>,
+    /// Its version is the configuration's revision.
+    allowances: CachedNames<BTreeMap<String, DiskAllowance>>,
 }
 
 /// The paths at one moment.
@@ -71,7 +77,17 @@ impl PathCatalog {
         config: Arc<dyn ConfigSource>,
         recording: Arc<Recording>,
     ) -> Self {
-        Self { aggregator, console, config, recording, known: CachedNames::default(), recorded: CachedNames::default() }
+        let (known, recorded, allowances) = Default::default();
+        Self { aggregator, console, config, recording, known, recorded, allowances }
+    }
+
+    /// What the disks allow each recorded path.
+    pub(super) async fn allowances(&self) -> Arc<BTreeMap<String, DiskAllowance>> {
+        let load = async {
+            let status = self.recording.status(ArchiveScope::Cluster).await;
+            status.map(|status| DiskAllowance::of_all(&status)).unwrap_or_default()
+        };
+        self.allowances.get(ALLOWANCE_LIFETIME, self.config.in_force().revision, load).await
     }
 
     pub(super) async fn known(&self) -> Arc<CatalogPaths> {
@@ -99,7 +115,7 @@ impl CatalogPaths {
         names.dedup();
         let mut originals = BTreeMap::<_, Vec<_>>::new();
         for path in &in_use {
-            for rendition in config.renditions(path).into_iter().filter(|rendition| rendition.path != *path) {
+            for rendition in config.listed_renditions(path).into_iter().filter(|rendition| rendition.path != *path) {
                 originals.entry(rendition.path).or_default().push(path.clone());
             }
         }

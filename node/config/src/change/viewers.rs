@@ -69,7 +69,7 @@ impl EffectiveConfig {
     }
 
     fn live_paths_of(&self, camera: &PathName) -> BTreeSet<PathName> {
-        let renditions = self.config.renditions(camera).into_iter().map(|rendition| rendition.path);
+        let renditions = self.config.listed_renditions(camera).into_iter().map(|rendition| rendition.path);
         let originals = self.config.paths.rendition_paths().iter().filter(|(_, paths)| paths.contains(camera));
         let originals = originals.flat_map(|(name, _)| PathName::new(name));
         renditions.chain(originals).filter(|path| !path.is_companion()).chain([camera.clone()]).collect()

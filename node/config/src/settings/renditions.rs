@@ -176,12 +176,16 @@ pub(crate) fn recorded_track(keys: &KeySet) -> Result<Option<u8>, String> {
 impl Config {
     /// A path's renditions, best first. Empty if it names none, or is disabled.
     pub fn renditions(&self, path: &PathName) -> Vec<VideoRendition> {
-        let found = self.path(path).filter(|(_, config)| !config.is_disabled);
-        found
-            .iter()
-            .flat_map(|(_, config)| &config.renditions)
-            .filter_map(|entry| self.rendition(path, entry))
-            .collect()
+        match self.path(path) {
+            Some((_, config)) if !config.is_disabled => self.listed_renditions(path),
+            _ => Vec::new(),
+        }
+    }
+
+    /// The renditions that a path names, even while it is disabled.
+    pub fn listed_renditions(&self, path: &PathName) -> Vec<VideoRendition> {
+        let entries = self.path(path).into_iter().flat_map(|(_, config)| &config.renditions);
+        entries.filter_map(|entry| self.rendition(path, entry)).collect()
     }
 
     /// Expands one of a path's entries.

@@ -48,6 +48,8 @@ pub(super) struct LiveFrame<'a> {
     status: &'a StatusView,
     /// The configuration's revision.
     revision: u64,
+    /// Increases when this node applies any configuration, also an edited file or its own keys.
+    applied: u64,
     players: Vec<PlayerPort>,
     /// Where each reporting node serves the console.
     consoles: &'a BTreeMap<String, ConsoleAddress>,
@@ -105,6 +107,7 @@ impl<'a> LiveFrame<'a> {
             user,
             status: live.status.as_deref()?,
             revision: config.settings_revision,
+            applied: live.applied,
             players: PlayerPort::all(&config.config),
             consoles: &inventory.consoles,
             loads: &inventory.loads,
@@ -144,10 +147,11 @@ impl LiveQuery {
         title: impl Fn(&str) -> String,
     ) -> Vec<&'a PathSummary> {
         let search = self.search.to_lowercase();
+        let has_word = |path: &PathSummary, word| path.matches(word) || title(&path.name).to_lowercase().contains(word);
         let is_found = |path: &&PathSummary| {
             passes(&self.path, &path.name)
                 && (self.node.is_empty() || path.is_on(&self.node))
-                && (path.matches(&self.search) || title(&path.name).to_lowercase().contains(&search))
+                && search.split_whitespace().all(|word| has_word(path, word))
         };
         let mut found: Vec<_> = inventory.paths.iter().filter(is_found).collect();
         match self.sort.as_str() {

@@ -5,6 +5,8 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
 
+use weft_config::Config;
+use weft_proto::id::PathName;
 use weft_recording::problems::RecordingProblem;
 
 use super::PathOwners;
@@ -12,6 +14,7 @@ use super::assets::ConsoleAddress;
 use super::meter::{HISTORY_POINTS, HISTORY_STEP, MediaLoad};
 use super::report::{LinkSummary, NodeReport, PathSummary, SessionSummary};
 use crate::api::StatusView;
+use crate::api::camera_state::{StreamFacts, camera_state};
 use crate::problems::{ProblemCode, ProblemEntry};
 
 /// Loads by node label.
@@ -149,6 +152,15 @@ impl Inventory {
                     }
                 }
             }
+        }
+    }
+
+    /// Completes the reported states with what the configuration says.
+    pub(super) fn settle_states(&mut self, config: &Config) {
+        for path in self.paths.iter_mut().filter(|path| path.state != "unknown") {
+            let stream = StreamFacts { is_online: path.state == "live", is_failing: path.state == "failing" };
+            let found = PathName::new(&path.name).ok().and_then(|name| config.path(&name).map(|(_, found)| found));
+            camera_state(found, stream).clone_into(&mut path.state);
         }
     }
 

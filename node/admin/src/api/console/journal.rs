@@ -52,6 +52,8 @@ pub(super) struct Journal {
     revision: Option<u64>,
     /// The source of titles.
     pub(super) config: Option<Arc<EffectiveConfig>>,
+    /// The views in a row that had no quorum.
+    views_without_quorum: u32,
     /// The last known leader; kept during an election.
     leader: Option<String>,
     /// The time of each node's last known change of a problem with recordings.
@@ -60,6 +62,9 @@ pub(super) struct Journal {
 
 /// How many `info` events are kept, and separately how many others, so that publisher churn cannot evict a failure.
 pub(super) const EVENTS_MAX: usize = 100;
+
+/// A quorum counts as lost in this view without one. A leader that hands over, as in a drain, leaves a shorter gap.
+const QUORUM_VIEWS: u32 = 4;
 
 /// Maximum number of paths that an event is indexed by.
 const EVENT_PATHS_MAX: usize = 256;
@@ -77,6 +82,7 @@ impl Journal {
     pub(super) fn observe_cluster(&mut self, status: &Arc<StatusView>, source: &dyn ConsoleSource, now: SystemTime) {
         let Some(before) = self.status.replace(status.clone()) else {
             (self.owners, self.leader) = (Arc::new(source.owners()), status.leader.clone());
+            self.views_without_quorum = if status.quorum { 0 } else { QUORUM_VIEWS };
             return self.add_for_node(now, Notice, &status.node, "started", "Its event log begins here.");
         };
         for node in &status.nodes {
@@ -88,7 +94,9 @@ impl Journal {
         for gone in before.nodes.iter().filter(|old| status.nodes.iter().all(|node| node.id != old.id)) {
             self.add_for_node(now, Notice, &gone.name, "was removed", "It is no longer a member.");
         }
-        match (before.quorum, status.quorum) {
+        let had_quorum = self.views_without_quorum < QUORUM_VIEWS;
+        self.views_without_quorum = if status.quorum { 0 } else { self.views_without_quorum.saturating_add(1) };
+        match (had_quorum, self.views_without_quorum < QUORUM_VIEWS) {
             _ if before.nodes.len() <= 1 && self.is_alone() => {}
             (true, false) => self.add_for_node(
                 now,

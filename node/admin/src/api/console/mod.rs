@@ -11,6 +11,7 @@ mod inventory;
 mod journal;
 mod media;
 mod meter;
+mod other_consoles;
 mod report;
 mod stream;
 #[cfg(test)]
@@ -36,6 +37,8 @@ use self::journal::{ClusterEvent, Journal};
 pub(super) use self::media::router as media;
 use self::meter::Meter;
 pub use self::meter::PathTraffic;
+use self::other_consoles::KnownConsoles;
+pub(super) use self::other_consoles::OtherConsole;
 use self::report::{HistoryRequest, NodeReport, ReportRequest};
 pub(super) use self::stream::routes;
 use super::{ApiSource, ClusterSource, ConfigSource, PeerNodes, StatusView};
@@ -89,6 +92,7 @@ pub struct Console {
     meter: Mutex<Meter>,
     journal: Mutex<Journal>,
     reports: Mutex<ReportCache>,
+    consoles: Mutex<KnownConsoles>,
     live: watch::Sender<LiveState>,
     /// The query of each open stream.
     viewers: Mutex<Vec<Weak<LiveQuery>>>,
@@ -101,6 +105,8 @@ pub struct Console {
 #[derive(Clone, Default)]
 struct LiveState {
     status: Option<Arc<StatusView>>,
+    /// How many configurations this node has been seen to apply.
+    applied: u64,
     /// Oldest first.
     events: Arc<[ClusterEvent]>,
     /// `None` while there are no viewers.
@@ -127,6 +133,7 @@ impl Console {
             meter: Mutex::new(Meter::new(Instant::now())),
             journal: Mutex::default(),
             reports: Mutex::default(),
+            consoles: Mutex::default(),
             live: watch::Sender::default(),
             viewers: Mutex::default(),
             viewer_joined: Notify::new(),
@@ -191,12 +198,13 @@ impl Console {
 
     fn observe(&self, status: Arc<StatusView>) {
         let (mut journal, config, now) = (self.journal.lock(), self.backends.config.in_force(), SystemTime::now());
-        journal.config = Some(config.clone());
+        let is_new_config = journal.config.replace(config.clone()).is_none_or(|old| !Arc::ptr_eq(&old, &config));
         journal.observe_cluster(&status, &*self.backends.paths, now);
         journal.observe_configuration(&config, now);
         journal.observe_recordings(&status.node, &self.backends.recording.problem_changes());
         self.live.send_if_modified(|live| {
             live.status = Some(status);
+            live.applied += u64::from(is_new_config);
             let has_news = live.events.last() != journal.events().last();
             if has_news {
                 live.events = journal.events().into();
@@ -278,6 +286,7 @@ impl Console {
             let mut inventory = reports.merge(&owners, console.backends.node.configured_paths());
             let problems = console.backends.problems.known().items;
             inventory.mark_dark_paths(&problems);
+            inventory.settle_states(&console.backends.config.in_force().config);
             console.publish(Some(Arc::new(Inventory { problems, has_sessions, ..inventory })));
         })
         .await;

@@ -12,6 +12,7 @@ use weft_base::query::{Caller, Callers, Encoded, PeerQuery};
 use weft_cluster::ownership::PathScope;
 use weft_cluster::ownership::State;
 use weft_cluster::relay::RELAY_KIND;
+use weft_config::EffectiveConfig;
 use weft_proto::id::PathName;
 use weft_recording::problems::{ProblemChange, RecordingProblem};
 
@@ -23,7 +24,7 @@ use crate::api::{ApiSource, CodecProps, NodeView, PathInfo, TrackInfo, rows};
 use crate::limits::CONSOLE_LIST_BYTES_MAX;
 
 /// A request for a peer's report, with the viewers' searches. If a list has to be truncated, matching items are kept first.
-#[derive(Clone, Serialize, Deserialize)]
+#[derive(Clone, Default, Serialize, Deserialize)]
 pub(super) struct ReportRequest {
     /// Searches in the list of paths.
     paths: Vec<String>,
@@ -92,7 +93,7 @@ pub(super) struct PathSummary {
     pub(super) name: String,
     /// The owner; empty without one.
     pub(super) node: String,
-    /// `live`, `waiting` for a publisher, `failing`, `idle`, or `unknown` if the owner does not report.
+    /// As in `/v3/viewer/paths`, or `unknown` if the owner does not report.
     pub(super) state: String,
     /// The kind of its publisher.
     pub(super) source: String,
@@ -137,6 +138,10 @@ pub(super) struct SessionSummary {
     pub(super) path: String,
     query: String,
     user: String,
+    /// The note of its link, if it uses one.
+    note: String,
+    /// The title of its path.
+    title: String,
     user_agent: String,
     pub(super) inbound_bytes: u64,
     pub(super) outbound_bytes: u64,
@@ -170,7 +175,7 @@ impl NodeReport {
     /// Builds this node's report. Takes time proportional to the number of paths and sessions, and never yields.
     pub(super) async fn of(console: &Console, scope: &PathScope, request: &ReportRequest) -> Self {
         let source = &*console.backends.node;
-        let here = source.info().node;
+        let (here, in_force) = (source.info().node, console.backends.config.in_force());
         let loads = console.meter.lock().measure(&*console.backends.paths, Instant::now());
         let mut names = source.path_names().await.unwrap_or_default();
         names.extend(source.configured_paths());
@@ -189,7 +194,7 @@ impl NodeReport {
                 .filter(|path| !path.node.is_empty() || path.trouble.is_some() || !path.readers.is_empty());
             paths.extend(path.map(|path| PathSummary::of(path, load, &here)));
         }
-        let mut sessions = if request.wants_sessions() { sessions(source, &here).await } else { Vec::new() };
+        let mut sessions = if request.wants_sessions() { sessions(source, &in_force, &here).await } else { Vec::new() };
         sessions.retain(|session| scope.is_all() || scope.contains(&session.path));
         let status = console.live.borrow().status.clone();
         let peers =
@@ -210,7 +215,7 @@ impl NodeReport {
             false => Default::default(),
         };
         let is_core = scope.is_all() && console.backends.others.referral().is_none();
-        let address = if is_core { ConsoleAddress::of(&console.backends.config.in_force().config) } else { None };
+        let address = if is_core { ConsoleAddress::of(&in_force.config) } else { None };
         Self {
             console: address,
             load,
@@ -293,20 +298,25 @@ impl PathSummary {
 
 impl SessionSummary {
     pub(super) fn matches(&self, search: &str) -> bool {
-        let Self { list, id, node, remote_addr, state, path, query, user, user_agent, .. } = self;
+        let Self { list, id, node, remote_addr, state, path, query, user, note, title, user_agent, .. } = self;
         id == search.trim()
-            || matches(search, &[list, node, remote_addr, state, path, query, user, user_agent].into_iter())
+            || matches(
+                search,
+                &[list, node, remote_addr, state, path, query, user, note, title, user_agent].into_iter(),
+            )
     }
 }
 
 /// Lists all sessions that can be kicked.
-async fn sessions(source: &dyn ApiSource, here: &str) -> Vec<Arc<SessionSummary>> {
+async fn sessions(source: &dyn ApiSource, in_force: &EffectiveConfig, here: &str) -> Vec<Arc<SessionSummary>> {
     let mut all = Vec::new();
     for kind in source.collections().iter().map(|collection| collection.kind).filter(|kind| kind.has_sessions()) {
         for row in rows::own(source, kind.name).await.unwrap_or_default() {
             let Ok(Some(row)) = row.whole(source, here, rows::Queries::Redacted).await else { continue };
             let Ok(mut session) = serde_json::from_value::<SessionSummary>(row) else { continue };
             session.list = kind.name.into();
+            session.note = in_force.config.auth.link_note(&session.user).to_owned();
+            session.title = in_force.title(&session.path);
             // A list without states has only readers.
             if session.state.is_empty() {
                 session.state = "read".into();

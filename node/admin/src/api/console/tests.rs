@@ -107,6 +107,21 @@ fn failover_event_outlasts_routine_events() {
 }
 
 #[test]
+fn handover_of_the_leader_is_no_loss_of_the_quorum() {
+    let events = |views_without_quorum| {
+        let mut journal = Journal::default();
+        for view in 0..views_without_quorum + 2 {
+            let mut status = status("up", "a", 1);
+            Arc::get_mut(&mut status).unwrap().quorum = !(1..=views_without_quorum).contains(&view);
+            journal.observe_cluster(&status, &FakePaths(0, "a", 0), SystemTime::UNIX_EPOCH);
+        }
+        journal.events()[1..].iter().map(|event| event.text.clone()).collect::<Vec<_>>()
+    };
+    assert!(events(2).is_empty());
+    assert_eq!(events(10), ["Node a lost the quorum", "Node a has a quorum"]);
+}
+
+#[test]
 fn clean_stop_is_not_a_failure() {
     let (mut journal, paths) = (Journal::default(), FakePaths(0, "a", 0));
     for state in ["up", "suspect", "down"] {

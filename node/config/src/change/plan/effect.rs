@@ -54,6 +54,8 @@ pub struct ChangeEffect {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub enum EffectKind {
+    /// A rollback removes paths.
+    PathRemoved,
     /// A user is added.
     UserAdded,
     /// A user is removed.

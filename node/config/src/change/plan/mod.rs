@@ -36,6 +36,11 @@ pub(crate) struct PlanSide<'a> {
 pub(crate) fn plan(sides: [PlanSide<'_>; 2], edit: Option<&Edit>) -> Vec<ChangeEffect> {
     let [before, after] = sides.map(|side| side.shared);
     let mut effects = access::effects(before, after, edit);
+    if let Some(Edit::Rollback(..)) = edit {
+        // Every other change names the paths that it removes, or has a file that shows them.
+        let removed = before.changed_paths(after).filter(|name| !after.paths.contains_key(*name));
+        effects.extend(ChangeEffect::on_paths(EffectKind::PathRemoved, removed, |names| format!("it removes {names}")));
+    }
     effects.extend(video::rendition_effects(sides, edit));
     effects.extend(video::footage_effect(sides, edit));
     effects.extend(link_effects(sides));
