@@ -285,9 +285,9 @@ pub(super) struct TokenArgs {
 /// Options for connecting to a node's API.
 #[derive(Debug, Args)]
 pub(super) struct ApiArgs {
-    /// The API of any node, or unix://FILE for its socket
-    #[arg(long, value_name = "URL", env = "WEFT_API", default_value = API_DEFAULT)]
-    pub(super) api: String,
+    /// The API of any node, or unix://FILE for its socket [default: `apiAddress` in this machine's file]
+    #[arg(long, value_name = "URL", env = "WEFT_API")]
+    pub(super) api: Option<String>,
     /// Print JSON
     #[arg(long)]
     pub(super) json: bool,
@@ -296,8 +296,6 @@ pub(super) struct ApiArgs {
     #[command(flatten)]
     pub(super) trust: TrustArgs,
 }
-
-pub(super) const API_DEFAULT: &str = "http://127.0.0.1:9997";
 
 pub(super) fn duration(text: &str) -> Result<Duration, String> {
     parse_duration(text).ok_or_else(|| "expected a duration like 30s or 2m".to_owned())

@@ -73,6 +73,8 @@ pub(super) struct ApiClient {
     pub(super) json: bool,
     args: ApiArgs,
     source: LoadSource,
+    /// The address in the file, which is read only if none is given.
+    configured: OnceCell<String>,
     /// Read only once, because a file may be a pipe.
     given: OnceCell<Result<GivenAccess, String>>,
 }
@@ -86,7 +88,13 @@ struct GivenAccess {
 
 impl ApiClient {
     pub(super) fn new(args: ApiArgs, source: &LoadSource) -> Self {
-        Self { json: args.json, args, source: source.clone(), given: OnceCell::new() }
+        Self { json: args.json, args, source: source.clone(), configured: OnceCell::new(), given: OnceCell::new() }
+    }
+
+    /// The value of `--api`, or else the API of this machine's node.
+    pub(super) fn address(&self) -> &str {
+        let configured = || self.configured.get_or_init(|| local_node::configured_api(&self.source));
+        self.args.api.as_ref().unwrap_or_else(configured)
     }
 
     /// Sends a request and returns the response body. Uses the given credentials, or else a local node's token.
@@ -151,7 +159,7 @@ impl ApiClient {
         if given.is_some() || !url.username().is_empty() {
             return body_of(&send(given)?, "check the credentials, and that they have the `api` permission");
         }
-        for token in local_node::tokens(&self.args.api, &self.source) {
+        for token in local_node::tokens(self.address(), &self.source) {
             let response = send(Some(token))?;
             // A 401 means that the folder is left over from another node that used this port.
             if response.status() != StatusCode::UNAUTHORIZED {
@@ -215,15 +223,15 @@ impl ApiClient {
 
     /// The Unix socket that `--api` names.
     pub(super) fn socket(&self) -> Option<&Path> {
-        socket_file(&self.args.api)
+        socket_file(self.address())
     }
 
     /// The URL that requests are made from. For a Unix socket, it only names this machine.
     pub(super) fn url(&self) -> Result<Url, ApiClientError> {
-        let text = if self.socket().is_some() { "http://localhost" } else { &self.args.api };
+        let text = if self.socket().is_some() { "http://localhost" } else { self.address() };
         let url = Url::parse(text).ok().filter(|url| matches!(url.scheme(), "http" | "https"));
         // Anything before an `@` may be a password.
-        url.ok_or_else(|| ApiClientError::Address(self.args.api.rsplit('@').next().unwrap_or_default().to_owned()))
+        url.ok_or_else(|| ApiClientError::Address(self.address().rsplit('@').next().unwrap_or_default().to_owned()))
     }
 
     fn given(&self) -> Result<&GivenAccess, ApiClientError> {
@@ -297,7 +305,8 @@ impl ApiClient {
     }
 
     fn unreachable(&self, url: &Url, cause: &dyn ToString) -> ApiClientError {
-        let address = if self.socket().is_some() { self.args.api.clone() } else { url.origin().ascii_serialization() };
+        let address =
+            if self.socket().is_some() { self.address().to_owned() } else { url.origin().ascii_serialization() };
         ApiClientError::Unreachable(address, cause.to_string())
     }
 }

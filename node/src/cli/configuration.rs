@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use weft_base::exit::Exit;
 use weft_config::LoadSource;
 
-use super::args::{API_DEFAULT, ApiArgs, ChangeArgs};
+use super::args::{ApiArgs, ChangeArgs};
 use super::change_summary::ChangeSummary;
 use super::client::{ApiClient, ApiClientError, CHANGE_TIMEOUT};
 use super::data_folder::StoppedNode;
@@ -44,7 +44,7 @@ pub(super) fn export(client: &ApiClient, has_secrets: bool) -> Exit {
 
 /// Rolls back to an earlier revision. Revision 0 is also within reach if the node on this machine is stopped.
 pub(super) fn rollback(api: ApiArgs, source: &LoadSource, revision: u64, args: ChangeArgs) -> Exit {
-    let may_be_stopped = revision == 0 && api.api == API_DEFAULT;
+    let may_be_stopped = revision == 0 && api.api.is_none();
     let client = &ApiClient::new(api, source);
     let request = json!({"revision": revision});
     let online = || {

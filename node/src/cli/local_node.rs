@@ -1,4 +1,4 @@
-//! Finds the token of a node on this machine, in its data folder.
+//! Finds the API of a node on this machine in its file, and its token in its data folder.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
@@ -11,6 +11,22 @@ use weft_config::value::socket_file;
 use weft_config::{Config, LoadSource};
 
 use super::credentials::{bearer, only_line};
+
+/// Where a node without a file serves its API.
+const API_DEFAULT: &str = "http://127.0.0.1:9997";
+
+/// Returns the local URL of the configured API.
+pub(super) fn configured_api(source: &LoadSource) -> String {
+    // The file may be in the middle of an edit, or not readable by this user.
+    let Ok(loaded) = Config::load(source) else { return API_DEFAULT.to_owned() };
+    let api = &loaded.config.api;
+    if let Some(file) = &api.socket_file {
+        return format!("unix://{}", file.display());
+    }
+    let bound = api.listener.address.resolve().ok().map(|address| address.ip()).filter(|ip| !ip.is_unspecified());
+    let address = SocketAddr::new(bound.unwrap_or(Ipv4Addr::LOCALHOST.into()), api.listener.address.port);
+    format!("{}://{address}", if api.listener.is_encrypted { "https" } else { "http" })
+}
 
 /// Returns a URL's address if it is certainly local. Names are not resolved, because a later lookup might differ.
 pub(super) fn address(url: &Url) -> Option<SocketAddr> {

@@ -11,15 +11,6 @@ use weft_config::{Config, Mode};
 
 use super::{CheckStatus, Diagnosis, or_ok};
 
-/// Returns the local URL of the configured API.
-pub(super) fn own_api(config: &Config) -> String {
-    if let Some(file) = &config.api.socket_file {
-        return format!("unix://{}", file.display());
-    }
-    let address = &config.api.listener.address;
-    format!("http://{}", SocketAddr::new(bound_ip(address).unwrap_or([127, 0, 0, 1].into()), address.port))
-}
-
 pub(super) fn for_browsers(config: &Config) -> Vec<Diagnosis> {
     const HOSTS: &str = "webrtcAdditionalHosts";
     let (keys, public_host) = (&config.protocol_keys, &config.cluster.public_host);

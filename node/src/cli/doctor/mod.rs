@@ -17,7 +17,7 @@ use weft_base::exit::Exit;
 use weft_base::sys::resources::HAS_KERNEL_LIMITS;
 use weft_config::{Config, LoadSource, LoadedConfig};
 
-use super::args::{API_DEFAULT, ApiArgs};
+use super::args::ApiArgs;
 use super::client::ApiClient;
 use super::table::wrapped;
 use super::{local_node, refuse, say};
@@ -52,20 +52,17 @@ const PORTS_OF_OTHER_NODE: &str = "a node with another data folder, or of anothe
     it, run this as its user with its `--data`; to start a second node, give that one other ports";
 
 /// Fails if any check finds an error.
-pub(super) fn run(mut api: ApiArgs, source: &LoadSource) -> Exit {
+pub(super) fn run(api: ApiArgs, source: &LoadSource) -> Exit {
     let loaded = match Config::load(source) {
         Ok(loaded) => loaded,
         Err(errors) => return refuse(&errors),
     };
     let config = &loaded.config;
     let (folder, node) = find_node(&loaded, source);
-    let is_api_named = api.api != API_DEFAULT;
+    let is_api_named = api.api.is_some();
     let asks_node = node.is_some() && config.api.enabled || is_api_named;
-    if !is_api_named {
-        api.api = addresses::own_api(config);
-    }
-    let is_api_here = local_node::is_local(&api.api);
     let api = ApiClient::new(api, source);
+    let is_api_here = local_node::is_local(api.address());
     // The configuration does not describe the node that the user means, so neither do its ports.
     let is_other_node = || is_api_here && node.is_none() && api.get::<serde_json::Value>("/health").is_ok();
     let mut ports = machine::ports(config, node);

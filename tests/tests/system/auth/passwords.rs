@@ -47,8 +47,8 @@ fn reset_link_works_once() {
     let server = start();
     let reset = |user: &str| {
         let mut command = Command::new(tools::weft());
-        command.args(["setup", "--reset", user, "--api", &format!("http://{}", server.api_address()), "--token-file"]);
-        command.arg(server.folder().join("data/api.token")).output().unwrap()
+        // The file there names the API's port, and the data folder has its token.
+        command.args(["setup", "--reset", user, "--data", "data"]).current_dir(server.folder()).output().unwrap()
     };
     let token = |user| String::from_utf8(reset(user).stdout).unwrap().trim().rsplit('=').next().unwrap().to_owned();
     let post = |login, route: &str, body| send_as(server.api_address(), login, "POST", route, &body).status;
