@@ -73,8 +73,8 @@ struct PathActivity {
 }
 
 impl DiskStatus {
-    pub(crate) const REMEDY: &str = "set `recordWhenFull: deleteOldest` in `pathDefaults`, lower `recordDeleteAfter`, \
-                                     or free the space of footage that is protected or awaits its upload";
+    pub(crate) const REMEDY: &str = "lower `recordDeleteAfter`, free the space of footage that is protected or awaits its \
+                                     upload, or give `recordWhenFull: deleteOldest` to any path that lacks it";
 
     /// Measures the disk on which this node would record a path. It has no forecast.
     pub(crate) fn of_path(path: &PathName, record: &RecordConfig) -> Option<Self> {

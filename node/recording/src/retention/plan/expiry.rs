@@ -157,15 +157,16 @@ impl Plan<'_> {
 }
 
 fn describe(key: &str, fate: PlannedFate, amounts: &PathAmounts, is_complete: bool) -> Option<ChangeEffect> {
+    let (are, keep, they) = if amounts.total().segments == 1 { ("is", "keeps", "it") } else { ("are", "keep", "they") };
     let (kind, fate) = match fate {
         PlannedFate::Expired => {
-            (EffectKind::FootageExpires, format!("are older than the new `{key}`, and will be deleted"))
+            (EffectKind::FootageExpires, format!("{are} older than the new `{key}`, and will be deleted"))
         }
         PlannedFate::Evicted => (EffectKind::FootageExpires, format!("will be deleted at once to keep `{key}` free")),
         PlannedFate::Held => (
             EffectKind::FootageHeld,
             format!(
-                "are older than the new `{key}`, but keep the retention that they had, or are held for another reason, until `weft recordings release`"
+                "{are} older than the new `{key}`, but {keep} the retention that {they} had, or {are} held for another reason, until `weft recordings release`"
             ),
         ),
     };
