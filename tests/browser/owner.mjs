@@ -26,6 +26,11 @@ async function logIn(login) {
 }
 
 await run({
+  async 'without an administrator, no camera is added'() {
+    await page.goto(new URL('#paths', link).href);
+    await press('button', 'Add camera');
+    await sees('dialog h2', 'Create the administrator first');
+  },
   async 'create the administrator'() {
     await page.goto(link);
     await sees('legend', 'Access without a login');
@@ -199,7 +204,7 @@ await run({
     await press('button', 'Revoke');
     await press('dialog .primary', 'Revoke');
     await sees('.empty', 'There are none');
-    await stranger.waitForFunction(() => document.querySelector('#refusal').textContent.includes('revoked'), { polling: 50 });
+    await stranger.waitForFunction(() => /This link has ended.*revoked/.test(document.querySelector('main').textContent), { polling: 50 });
     await stranger.close();
   },
   async 'the employee changes their password'() {
@@ -239,7 +244,7 @@ await run({
       await press('button', 'Add camera');
       await press('dialog .primary', 'Next');
       await fill({ title: `${title}\n` });
-      await sees('dialog code', `/${path}`);
+      await sees('dialog code', path);
       await confirm('Add');
       await sees('h1', title);
     }

@@ -32,9 +32,9 @@ await run({
   async 'a camera that has stopped pushing has a time'() {
     const [stopped, back] = await page.evaluate(async () => {
       const { problemNote } = await import('./cameras/cameras.js');
-      return [false, true].map((ready) => problemNote({ ready, offlineSince: '2020-01-01T10:00:00Z' })?.textContent ?? '');
+      return [false, true].map((ready) => problemNote({ state: ready ? 'live' : 'waiting', ready, offlineSince: '2020-01-01T10:00:00Z' })?.textContent ?? '');
     });
-    assert.match(stopped, /No picture since .*No camera or encoder/);
+    assert.match(stopped, /Waiting for its encoderNo picture since .*2020/);
     assert.equal(back, '');
   },
   async 'a pause that nobody asked for ends'() {

@@ -17,19 +17,19 @@ macro_rules! files {
 const FILES: &[(&str, &str)] = files!(
     "index.html" "icon.svg" "base.css" "views.css" "cameras.css"
     "shell/actions.js" "shell/api.js" "shell/change.js" "shell/connection.js" "shell/differences.js" "shell/dom.js"
-    "shell/fields.js" "shell/format.js" "shell/lists.js" "shell/loaded.js" "shell/main.js" "shell/menu.js"
+    "shell/effects.js" "shell/fields.js" "shell/format.js" "shell/lists.js" "shell/loaded.js" "shell/main.js" "shell/menu.js"
     "shell/other-nodes.js" "shell/review.js" "shell/revocable.js" "shell/route.js" "shell/titles.js"
-    "cameras/boxes.js"
+    "cameras/boxes.js" "cameras/encoder.js" "cameras/forward-states.js"
     "cameras/camera.js" "cameras/camera-form.js" "cameras/camera-trial.js" "cameras/cameras.js" "cameras/discovery.js"
     "cameras/forwards.js" "cameras/path-form.js" "cameras/path-name.js" "cameras/sub-stream.js" "cameras/thumbnails.js"
     "cameras/tiles.js" "cameras/wall.js"
     "footage/events.js" "footage/footage.js" "footage/pictures.js" "footage/playback.js" "footage/protection.js"
     "footage/recording-choice.js" "footage/retention.js"
     "people/access.js" "people/audit.js" "people/links.js" "people/logins.js" "people/networks.js"
-    "people/password.js" "people/setup.js"
+    "people/other-path.js" "people/password.js" "people/setup.js"
     "people/users.js"
     "cluster/charts.js" "cluster/configuration.js" "cluster/details.js" "cluster/overview.js" "cluster/problems.js"
-    "cluster/topology.js"
+    "cluster/own-keys.js" "cluster/topology.js"
 );
 
 /// The page runs only its own files, talks only to this node, cannot be framed, and cannot turn text into markup.

@@ -21,7 +21,7 @@ export interface Path {
 
 export interface Session {
   list: string; id: string; node: string; created: string; remoteAddr: string; state: string; path: string; query: string;
-  user: string; userAgent: string; inboundBytes: number; outboundBytes: number;
+  user: string; note: string; userAgent: string; inboundBytes: number; outboundBytes: number;
 }
 
 export interface ClusterEvent { id: number; time: string; level: string; text: string; detail: string }
@@ -47,11 +47,15 @@ export interface RecordingStatus {
   storages: { location: string; state: string; stored: Amount | null }[];
 }
 
+export interface ConsoleAddress { isEncrypted: boolean; publicHost: string; listenerHost: string; port: number }
+
+export interface NodeConsole extends ConsoleAddress { name: string; address: string; isOwn: boolean }
+
 export interface Frame {
-  time: string; user: string | null; revision: number; problems: Problem[]; omitted: number;
+  time: string; user: string | null; revision: number; applied: number; problems: Problem[]; omitted: number;
   unrecorded: number; recordingProblems: RecordingProblem[];
   status: { node: string; leader: string | null; quorum: boolean; spareVoters: number; term: number; nodes: Member[]; detours?: Detour[] };
-  consoles?: Record<string, { isEncrypted: boolean; publicHost: string; listenerHost: string; port: number }>;
+  consoles?: Record<string, ConsoleAddress>;
   players: { name: string; scheme: string; port: number }[];
   loads: Record<string, Load>; history: Load[]; links: Link[];
   paths: Path[]; pathCount: number; titles: Record<string, string>; sessions: Session[]; sessionCount: number; events: ClusterEvent[]; eventCount: number;
@@ -62,27 +66,28 @@ export interface Camera {
   name: string; title: string; actions: string[]; linkActions: string[]; ready: boolean; tracks: string[]; recording: string; smallRendition: string | null;
   kind?: 'camera' | 'rendition' | 'footage'; original?: string | null; formerNames?: string[]; retentionSeconds?: number; offlineSince?: string | null;
   hasFootage?: boolean; dataNames?: string[];
+  state: string; hasEncoder: boolean; forwardCount: number; diskAllows: { seconds: number; stopsRecording: boolean } | null;
   problems?: { code: string; title: string; since: string; cause: string | null }[];
 }
 
 export interface Viewer {
   user: string | null; isAdministrator: boolean; needsSetup: boolean; linkExpires: string | null; groups: string[]; itemCount: number; items: Camera[];
-  problemCount?: number | null; lacksQuorum?: boolean;
+  problemCount?: number | null; lacksQuorum?: boolean; consoles?: NodeConsole[];
 }
 
 export interface SavedLogin { id: string; user: string; note: string; created: string }
 
 export interface ProtectedFootage { path: string; start: string; end: string; notes: { start: string; end: string; note: string }[] }
 
-export interface AccessLink { id: string; path: string; action: string; expires: string; user: string; note: string }
+export interface AccessLink { id: string; path: string; action: string; expires: string; user: string; note: string; streamKey?: boolean }
 
 export interface AuditEntry {
   time: string; node: string; act: string; result: string; reason: string; address: string; user: string; object: string; detail: string; omitted: number;
-  count?: number;
+  count?: number; note?: string;
 }
 
 /** An entry of the plan that a node makes for a change. */
-export interface Effect { kind: string; text: string; key?: string; user?: string; path?: string; paths?: string[] }
+export interface Effect { kind: string; text: string; key?: string; user?: string; path?: string; paths?: string[]; actions?: string[]; ips?: string; nodes?: string[] }
 
 export interface DryRun { plan?: Effect[]; warnings: string[]; differences: Difference[] }
 
@@ -100,14 +105,15 @@ export interface Step { method: string; path: string; body?: object }
 
 /** What a form is about to do. */
 export interface Plan {
-  steps: Step[];
+  /** Its one commit. Without it, only `followUp` happens. */
+  step: Step | null;
   /** Its consequences in words, beside those that the node reports. */
   effects?: Child;
   /** Replaces the label of the button that confirms it. */
   verb?: string;
-  /** The steps that can be checked only after the others. */
-  finalSteps?: Step[];
-  /** Hides the node's effects that the form says itself, or that a later step undoes. */
+  /** A change of this node's own keys, which no commit has. `failure` begins the message if it fails. */
+  followUp?: (Step & { failure: string }) | false;
+  /** Hides the node's effects that the form says itself. */
   hides?(effect: Effect): boolean;
   /** The titles that paths will have. */
   titles?: Map<string, string>;

@@ -10,7 +10,7 @@ import { cameraSearch, channelPaths, nodeChoice } from './discovery.js';
 import { alert, h } from '../shell/dom.js';
 import { VERBATIM, checkbox, field, pair, textOf } from '../shell/fields.js';
 import { sentence } from '../shell/format.js';
-import { PATH_FIELD, batchStep, entryOf, pathStep, sourceOf, splitSource, titleField, titleWarning } from './path-form.js';
+import { PATH_FIELD, batchStep, entryOf, moveLogin, ownEntryWarning, pathStep, sourceOf, splitSource, titleField, titleWarning } from './path-form.js';
 import { simplified, unusedPath } from './path-name.js';
 import { RecordingChoice } from '../footage/recording-choice.js';
 import { href } from '../shell/route.js';
@@ -54,7 +54,7 @@ class CameraForm {
   addressFields() {
     const { address, user, password } = splitSource(this.keys.source);
     return [
-      field('Address', 'address', { ...VERBATIM, value: address, inputmode: 'url', placeholder: '192.168.1.20' },
+      field('Address', 'address', { ...VERBATIM, value: address, inputmode: 'url', placeholder: '192.168.1.20', onchange: moveLogin },
         'That of an ONVIF camera, or a URL: RTSP, RTMP, SRT, HLS or M-JPEG. Leave it empty if the camera or encoder sends its stream here.'),
       pair(field('User', 'user', { ...VERBATIM, value: user }),
         field('Password', 'password', { type: 'password', autocomplete: 'new-password', placeholder: password && 'Unchanged' })),
@@ -107,14 +107,14 @@ class CameraForm {
   }
 
   /**
-   * What both forms plan: the keys, the sub stream's batch, and the rest of a plan.
-   * @type {(form: FormData, path: string) => Promise<{ body: Keys, batch?: Keys, source: string } & Required<Pick<Plan, 'steps' | 'effects' | 'hides' | 'titles'>>>}
+   * What both forms plan: the keys, a batch for the sub stream and the defaults, and the rest of a plan.
+   * @type {(form: FormData, path: string) => Promise<{ body: Keys, batch?: Keys, hasSubStream: boolean, source: string } & Required<Pick<Plan, 'followUp' | 'effects' | 'hides' | 'titles'>>>}
    */
   async plan(form, path) {
     const { keys, sub, name } = this;
     const changed = this.changedKeys(form);
     const { source, sourceNodes, sourceOnDemand, title } = { ...keys, ...changed };
-    const { changes, ...recording } = await this.recording.changes(form, name ? 'camera' : 'new');
+    const { changes, pathDefaults, ...recording } = await this.recording.changes(form, name ? 'camera' : 'new', sourceOnDemand);
     const small = await subStreamChanges(form, path, keys, changed, sub);
     const subTrial = small.source ? await trySource(path, small.source, sourceNodes) : null;
     const mode = form.get('recording');
@@ -135,16 +135,9 @@ class CameraForm {
       recording.effects,
     ];
     const titles = new Map([path, ...Object.keys({ ...small.batch?.add, ...small.batch?.patch })].map((one) => [one, title || path]));
-    return { ...recording, body: { ...changed, ...changes, ...small.keys }, batch: small.batch, source, effects, titles };
+    const batch = pathDefaults ? { ...small.batch, pathDefaults } : small.batch;
+    return { ...recording, body: { ...changed, ...changes, ...small.keys }, batch, hasSubStream: Boolean(small.batch), source, effects, titles };
   }
-}
-
-/** Says where a camera must send its stream. */
-async function publishingNote(/** @type {string} */ path) {
-  const keys = await get('v3/config/global/get');
-  const urls = ['rtmp', 'rtsp'].filter((name) => keys[name]).map((name) => `${name}://${location.hostname}:${keys[`${name}Address`].split(':').at(-1)}/${path}`);
-  return alert('notice', 'Set the camera or encoder to send to ', urls.length ? urls.map((url, at) => [at > 0 && ' or ', h('code', {}, url)]) : `the path ${path}`,
-    '. It needs a user who may publish, or a link from Share.');
 }
 
 export async function addCamera() {
@@ -182,21 +175,21 @@ export async function addCamera() {
       const path = textOf(form, 'name') || (title && await unusedPath(simplified(title)));
       if (!path) throw invalid('Enter a name');
       if (await entryOf(path)) throw invalid(`There is a path named ${path} already`);
-      const { body, batch, source, steps, effects, ...rest } = await camera.plan(form, path);
+      const { body, batch, hasSubStream, source, effects, ...rest } = await camera.plan(form, path);
       const trial = await camera.trial(path, body, progress, true);
       // A sub stream's address belongs to one channel.
-      const channels = form.has('allChannels') && !batch ? channelPaths(path, body, trial?.channels) : null;
+      const channels = form.has('allChannels') && !hasSubStream ? channelPaths(path, body, trial?.channels) : null;
       return {
         ...rest,
-        steps: [channels ? batchStep({ add: channels }) : pathStep('add', path, body, batch), ...steps],
+        step: channels ? batchStep({ ...batch, add: channels }) : pathStep('add', path, body, batch),
         effects: [
           trial && trial !== seen && trialResult(trial, source),
-          !trial && await publishingNote(path),
+          !trial && alert('notice', 'It has to send its stream to the path ', h('code', {}, path), '. Its page gives you the URL and a stream key.'),
           effects,
         ],
         done() {
           location.hash = channels ? href('paths') : href('path', { path });
-          return `Added ${title || path}.`;
+          return `Added ${title || path}${trial?.tracks.length === 0 ? ', but it cannot be read yet. Its page says why' : ''}.`;
         },
       };
     },
@@ -215,17 +208,17 @@ export async function editCamera(name, tracks) {
     more: [await camera.moreFields(), camera.converts && conversionField(true)],
     edits,
     async plan(form, progress) {
-      const { body, batch, source, steps, effects, ...rest } = await camera.plan(form, name);
+      const { body, batch, source, effects, ...rest } = await camera.plan(form, name);
       if (!Object.keys(body).length && !batch) throw invalid('Nothing has been changed');
       const trial = await camera.trial(name, body, progress);
       return {
         ...rest,
-        steps: [pathStep(edits ? 'patch' : 'add', name, body, batch), ...steps],
+        step: pathStep(edits ? 'patch' : 'add', name, body, batch),
         verb: trial?.tracks.length === 0 ? 'Save anyway' : '',
         effects: [
           trial && trialResult(trial, source),
           effects,
-          !edits && alert('warning', `${name} gets an entry of its own, and no longer takes the settings of a pattern such as all_others.`),
+          !edits && ownEntryWarning(name),
           (trial || body.record || body.recordPreRoll) && form.get('recording') !== 'never' && unplayableWarning(trial?.tracks ?? tracks),
         ],
         done: () => 'Saved.',

@@ -3,13 +3,15 @@
 // that plays, in `at`.
 
 /** @import { WeftPlayer } from '../shared.js' */
-/** @import { Camera, Child, RecordingStatus, Viewer } from '../types.js' */
+/** @import { Camera, Child, Viewer } from '../types.js' */
 import { reporting } from '../shell/actions.js';
 import { authorizationHeader, credentials, get, nodeUrl } from '../shell/api.js';
 import { boxesOf } from './boxes.js';
 import { editCamera } from './camera-form.js';
 import { liveSource, problemNote, recordingMark } from './cameras.js';
 import { alert, badge, h, redraw } from '../shell/dom.js';
+import { makeStreamKey } from './encoder.js';
+import { clearForwardStates, forwardPanel } from './forward-states.js';
 import { editForwards } from './forwards.js';
 import { share } from '../people/links.js';
 import { Loaded } from '../shell/loaded.js';
@@ -44,17 +46,16 @@ let boxes = null;
 
 /** @type {Loaded<Viewer>} */
 const others = new Loaded();
-/** @type {Loaded<RecordingStatus>} */
+/** @type {Loaded<Viewer>} */
 const status = new Loaded();
 const protection = new ProtectionList();
 
 /**
  * @param {Viewer} viewer
- * @param {Child} state a badge, if more is known than whether the path is live
  * @param {Child} moreActions
  * @returns {Child}
  */
-export function cameraPage(viewer, state, moreActions) {
+export function cameraPage(viewer, moreActions) {
   const { path: name = '' } = route().parameters;
   const camera = viewer.items.find((one) => one.name === name);
   if (!camera) return [h('div.title', {}, h('h1', {}, name)), alert('', viewer.isAdministrator ? 'No path can have this name.' : 'There is no such camera, or you may not see it.')];
@@ -72,14 +73,16 @@ export function cameraPage(viewer, state, moreActions) {
   return [
     h('div.title', {},
       h('h1', { dir: 'auto' }, titleOf(name)), titleOf(name) !== name && h('span.soft', {}, name),
-      isReplaying ? badge('replay') : state || badge(camera.ready ? 'live' : 'offline'), !isGone && recordingMark(camera),
+      badge(isReplaying ? 'replay' : isGone ? 'offline' : camera.state), !isGone && recordingMark(camera),
       h('div.buttons.end', {}, cameraChoice(camera), !viewer.linkExpires && h('button', { onclick: () => share(camera, moment()) }, 'Share…'),
+        isManaged && camera.hasEncoder && camera.kind === 'camera' && action('Stream key', makeStreamKey),
         isManaged && action('Settings', () => editCamera(name, camera.tracks)))),
     h('section.panel.camera', {}, h('div.picture', {}, picture(camera, player, timeline)), hasTimeline && slot('timeline')),
-    footageFacts(camera, viewer),
+    footageFacts(camera),
     isAdministrator && !hasTimeline && playbackOffer(camera, closeCamera),
     camera.original && h('p.soft', {}, 'This is a rendition of ', pathLink(camera.original), '.'),
     isManaged && h('div.buttons.manage', {}, action('Forwards', editForwards), action('Rename', renameCamera), action('Remove', removeCamera), moreActions),
+    isManaged && forwardPanel(camera),
     isAdministrator && protection.panel(),
   ];
 }
@@ -104,11 +107,12 @@ function picture(camera, player, timeline) {
   return h('div.screen', {}, mayWatch && 'No camera has this name now. ', hasTimeline ? 'Choose a time on the timeline.' : 'There are no recordings.');
 }
 
-/** @type {(camera: Camera, viewer: Viewer) => Child} */
-function footageFacts({ name, kind, recording, retentionSeconds }, { isAdministrator }) {
+/** @type {(camera: Camera) => Child} */
+function footageFacts({ name, kind, recording, retentionSeconds }) {
   const isKept = kind !== 'footage' && retentionSeconds !== undefined && (RECORDED.includes(recording) || open?.timeline.root.hidden === false);
-  const all = isKept && isAdministrator && status.use(String(Math.floor(performance.now() / STATUS_INTERVAL)), () => get('v3/recordings/status')).value;
-  const allowed = all && diskAllowance(all, name);
+  const key = `${recording} ${Math.floor(performance.now() / STATUS_INTERVAL)}`;
+  const described = isKept && status.use(key, () => get(`v3/viewer/paths${toQuery({ names: name, disks: 1 })}`)).value?.items[0];
+  const allowed = described && diskAllowance(described);
   return h('p.soft.kept', {},
     kind === 'camera' && !RECORDED.includes(recording) && 'This camera is not recorded. ',
     isKept && `Footage is kept for ${keptFor(retentionSeconds)}. `, allowed && ['The disk has room for ', allowed, '. '],
@@ -184,5 +188,6 @@ export function closeCamera() {
   open = null;
   player = null;
   boxes = null;
+  clearForwardStates();
   for (const loaded of [others, status, protection]) loaded.clear();
 }

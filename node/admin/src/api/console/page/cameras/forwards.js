@@ -6,14 +6,13 @@ import { get, inUrl } from '../shell/api.js';
 import { invalid, openChange } from '../shell/change.js';
 import { h } from '../shell/dom.js';
 import { VERBATIM, checkbox, field, textOf } from '../shell/fields.js';
-import { entryOf } from './path-form.js';
+import { entryOf, ownEntryWarning, pathStep } from './path-form.js';
 import { titleOf } from '../shell/titles.js';
 
 export async function editForwards(/** @type {string} */ name) {
   const edits = await entryOf(name);
-  if (!edits) throw invalid(`${name} has no entry of its own: save its settings first`);
   /** @type {Keys[]} */
-  const shown = edits.body.forward;
+  const shown = edits?.body.forward ?? [];
   const rows = shown.map(({ dest, disabled }, at) => h('div.stack.forward', {},
     field(dest, `dest${at}`, { ...VERBATIM, placeholder: 'Enter a URL to replace it' }),
     h('div.checks', {}, checkbox('On', `on${at}`, !disabled), checkbox('Remove', `remove${at}`, false))));
@@ -28,15 +27,17 @@ export async function editForwards(/** @type {string} */ name) {
         form.has(`remove${at}`) || textOf(form, `dest${at}`) !== '' || form.has(`on${at}`) === Boolean(disabled));
       const dest = textOf(form, 'dest');
       if (!dest && !shown.some(isChanged)) throw invalid('Nothing has been changed');
+      const entered = [dest, ...shown.map((_, at) => textOf(form, `dest${at}`))];
+      if (entered.some((url) => url && !/^[\w+]+:\/\//.test(url))) throw invalid('A destination needs its protocol, as in rtmp://example.com/live#STREAM-KEY');
       // Destinations that differ only in their key look alike without it.
       /** @type {Keys[]} */
-      const stored = (await get(`v3/config/paths/get/${inUrl(name)}?secrets=true`)).forward;
+      const stored = edits ? (await get(`v3/config/paths/get/${inUrl(name)}?secrets=true`)).forward : [];
       const kept = stored.flatMap((record, at) => (
         form.has(`remove${at}`) ? [] : [{ ...record, dest: textOf(form, `dest${at}`) || record.dest, disabled: !form.has(`on${at}`) }]));
       const forward = [...kept, ...(dest ? [{ dest }] : [])].map((record) => Object.fromEntries(Object.entries(record).filter(([, value]) => value)));
       return {
-        steps: [{ method: 'PATCH', path: `v3/config/paths/patch/${inUrl(name)}`, body: { forward } }],
-        effects: h('p', {}, 'Destinations that are on get the stream at once. Those that are removed or switched off are disconnected.'),
+        step: pathStep(edits ? 'patch' : 'add', name, { forward }),
+        effects: [!edits && ownEntryWarning(name), h('p', {}, 'Destinations that are on get the stream at once. Those that are removed or switched off are disconnected.')],
         done: () => 'Saved.',
       };
     },

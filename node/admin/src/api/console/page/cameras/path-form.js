@@ -8,6 +8,7 @@ import { alert, h } from '../shell/dom.js';
 import { VERBATIM, field, textOf } from '../shell/fields.js';
 import { unusedPath } from './path-name.js';
 import { href, toQuery } from '../shell/route.js';
+import { decoded } from '../shared.js';
 import { subStreamOf } from './sub-stream.js';
 import { titleOf } from '../shell/titles.js';
 import { allUsers } from '../people/users.js';
@@ -31,13 +32,6 @@ export async function entryOf(/** @type {string} */ name) {
 export function splitSource(/** @type {string} */ source) {
   const [, scheme, user, password = '', rest] = source.match(/^([\w+]+:\/\/)([^:/@]*)(?::(?!\d+\/)(.*))?@([^@]*)$/) || [];
   if (!scheme) return { address: source === 'publisher' ? '' : source, user: '', password: '' };
-  const decoded = (/** @type {string} */ text) => {
-    try {
-      return decodeURIComponent(text);
-    } catch {
-      return text;
-    }
-  };
   return { address: scheme + rest, user: decoded(user), password: decoded(password) };
 }
 
@@ -47,12 +41,24 @@ export function sourceOf(form, before) {
   const user = typed.user || textOf(form, 'user');
   const password = typed.password || String(form.get('password'));
   if (typed.address === old.address && user === old.user && !password) return before;
+  if (!typed.address && (password || user !== old.user) && (user || password)) {
+    throw invalid('Enter the camera’s address too. An encoder that sends its stream here needs no user or password: its page will give you a stream key');
+  }
   if (!typed.address) return 'publisher';
   if (/^[\w.:[\]-]+$/.test(typed.address)) typed.address = `onvif://${typed.address}`;
   if (!typed.address.includes('://')) throw invalid(`The address needs its protocol, as in rtsp://${typed.address}`);
   // The stored password must not go to an address that it was not meant for.
   if (user && !password && old.password === REDACTED) throw invalid('Enter the password again, because the address or the user has changed');
   return withLogin(typed.address, user, password);
+}
+
+/** Moves a login from the address into its own fields, where it can be corrected. */
+export function moveLogin(/** @type {{ target: HTMLInputElement }} */ { target }) {
+  const { address, user, password } = splitSource(target.value.trim());
+  if (!target.form || !(user || password)) return;
+  target.value = address;
+  target.form.user.value = user;
+  target.form.password.value = password || target.form.password.value;
 }
 
 /** @type {(address: string, user: string, password: string) => string} */
@@ -70,6 +76,9 @@ export async function titleWarning(title, path) {
   return found?.items.some((other) => other.title === title && other.name !== path) && alert('warning', `Another camera is named “${title}” too.`);
 }
 
+export const ownEntryWarning = (/** @type {string} */ name) => (
+  alert('warning', `${name} gets settings of its own, and no longer takes those that it shares with other paths through a pattern.`));
+
 /** @type {(body: Keys) => Step} */
 export const batchStep = (body) => ({ method: 'POST', path: 'v3/config/paths/batch', body });
 
@@ -82,7 +91,7 @@ export function pathStep(verb, path, body, batch) {
 /** @type {(name: string) => Promise<[import('../shell/change.js').Original, Keys | null]>} */
 async function ownEntryAndSubStream(name) {
   const edits = await entryOf(name);
-  if (!edits) throw invalid(`${name} has no entry of its own: its publisher has chosen the name`);
+  if (!edits) throw invalid(`${name} has no settings of its own: its publisher has chosen the name`);
   return [edits, await subStreamOf(edits.body)];
 }
 
@@ -96,21 +105,19 @@ export async function renameCamera(/** @type {string} */ name) {
     async plan(form) {
       const [title, to] = [textOf(form, 'title'), textOf(form, 'name')];
       const rename = { [name]: to, ...(sub && to !== name && { [sub.name]: sub.name === `${to}-sub` ? undefined : await unusedPath(`${to}-sub`) }) };
-      const moves = to === name ? [] : [sub ? batchStep({ rename }) : { method: 'POST', path: route('rename', name), body: { name: to } }];
-      const retitles = title === edits.body.title ? [] : [pathStep('patch', to, { title })];
+      const [moves, retitles] = [to !== name, title !== edits.body.title];
+      const retitle = retitles ? pathStep('patch', name, { title }) : null;
       return {
-        // The new path does not exist until the rename.
-        steps: moves.length ? moves : retitles,
-        finalSteps: moves.length ? retitles : [],
+        step: moves ? batchStep({ rename, patch: retitles ? { [name]: { title } } : {} }) : retitle,
         effects: [
-          retitles.length > 0 && [h('p', {}, `Its name becomes “${title || to}”.`), await titleWarning(title, name)],
-          moves.length > 0 && h('p', {}, `Its path becomes ${to}, and its permissions follow. Viewers and publishers that use the old URLs stop working.`),
+          retitles && [h('p', {}, `Its name becomes “${title || to}”.`), await titleWarning(title, name)],
+          moves && h('p', {}, `Its path becomes ${to}, and its permissions follow. Viewers and publishers that use the old URLs stop working.`),
         ],
         hides: ({ kind }) => ['accessGained', 'accessLost'].includes(kind),
-        titles: new Map(Object.entries(rename).flat().map((path) => [path ?? '', title || to])),
+        titles: new Map(Object.entries(rename).flatMap(([from, next = from]) => [[from, titleOf(name)], [next, title || to]])),
         done() {
           location.replace(href('path', { path: to }));
-          return `Renamed it to ${title || to}.`;
+          return retitles ? `Renamed it to ${title || to}.` : `Its path is now ${to}.`;
         },
       };
     },
@@ -129,6 +136,6 @@ export async function removeCamera(/** @type {string} */ name) {
     location.hash = href('paths');
     return `Removed ${title}.`;
   };
-  const steps = [sub ? batchStep({ delete: [name, sub.name] }) : { method: 'DELETE', path: route('delete', name) }];
-  openChange({ title: `Remove ${title}?`, verb: 'Remove', edits, plan: async () => ({ steps, effects, hides: ({ kind }) => kind === 'footageLeft', done }) });
+  const step = sub ? batchStep({ delete: [name, sub.name] }) : { method: 'DELETE', path: route('delete', name) };
+  openChange({ title: `Remove ${title}?`, verb: 'Remove', edits, plan: async () => ({ step, effects, hides: ({ kind }) => kind === 'footageLeft', done }) });
 }

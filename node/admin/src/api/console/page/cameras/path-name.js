@@ -36,15 +36,21 @@ async function grantedPaths() {
   return new Set(grants.map(({ path }) => path));
 }
 
+async function hasHistory(/** @type {string} */ path) {
+  const name = inUrl(path);
+  return await find(`v3/config/paths/get/${name}`) || await find(`v3/paths/get/${name}`) || (await find(`v3/recordings/segments/${name}?limit=1`))?.items.length
+    || (await find(`cluster/audit?path=${name}`))?.items.length;
+}
+
 /** Returns `base`, with a number if necessary: a path that has no entry, stream, footage, viewer in the trail, permission or link. */
 export async function unusedPath(/** @type {string} */ base) {
   const granted = [...await grantedPaths()];
   for (let number = RESERVED.includes(base) ? 2 : 1; ; number += 1) {
     const path = number > 1 ? `${base}-${number}` : base;
-    const name = inUrl(path);
+    // A recorder's channels go into a folder of that name. The list of paths may not know their footage yet.
     const isUsed = granted.some((other) => other === path || other?.startsWith(`${path}/`))
-      || await find(`v3/config/paths/get/${name}`) || await find(`v3/paths/get/${name}`) || (await find(`v3/recordings/segments/${name}?limit=1`))?.items.length
-      || (await find(`cluster/audit?path=${name}`))?.items.length;
+      || (await Promise.all([path, `${path}/1`, `${path}/01`].map(hasHistory))).some(Boolean)
+      || (await get(`v3/viewer/paths?group=${inUrl(path)}&itemsPerPage=1`)).itemCount > 0;
     if (!isUsed) return path;
   }
 }

@@ -2,7 +2,7 @@
 // The list of paths as tiles with thumbnails.
 
 /** @import { Frame, Path } from '../types.js' */
-import { hasVideo } from './cameras.js';
+import { STATE_WORDS, hasVideo } from './cameras.js';
 import { isCluster } from '../shell/connection.js';
 import { badge, h } from '../shell/dom.js';
 import { bitrate, count } from '../shell/format.js';
@@ -11,9 +11,6 @@ import { thumbnail } from './thumbnails.js';
 import { titleOf } from '../shell/titles.js';
 
 const ORDERS = { '': 'By name', readers: 'Most readers', inbound: 'Most inbound', outbound: 'Most outbound' };
-
-/** Why a path in this state has no thumbnail. */
-const REASONS = new Map([['idle', 'Not started'], ['waiting', 'No publisher'], ['failing', 'No signal'], ['unknown', 'No report from its node']]);
 
 export const hasTiles = () => route().parameters.layout !== 'table';
 
@@ -46,6 +43,6 @@ function tile(/** @type {Path} */ path) {
 
 /** Only live paths are asked for a snapshot. */
 function preview(/** @type {Path} */ { name, state, tracks }) {
-  if (state !== 'live') return h('div.preview', {}, REASONS.get(state));
+  if (state !== 'live') return h('div.preview', {}, STATE_WORDS.get(state));
   return hasVideo(tracks) ? thumbnail(name) : h('div.preview', {}, 'No video');
 }

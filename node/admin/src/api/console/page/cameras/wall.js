@@ -38,6 +38,7 @@ export const wallView = {
     const chosen = paths.split(',').filter(Boolean);
     const total = paths ? chosen.length : viewer.itemCount;
     if (!total && !group) return [h('h1', {}, 'Live'), viewer.isAdministrator ? welcome(viewer) : empty('There are no cameras that you may watch yet.')];
+    if (page > 0 && page * tiles >= total) queueMicrotask(() => refine({ page: Math.max(Math.ceil(total / tiles) - 1, 0) }));
     const place = (/** @type {Camera} */ camera) => chosen.findIndex((name) => namesOf(camera).includes(name));
     const cameras = [...viewer.items].sort((a, b) => place(a) - place(b));
     const gone = chosen.slice(page * tiles, (page + 1) * tiles).filter((name) => !cameras.flatMap(namesOf).includes(name));

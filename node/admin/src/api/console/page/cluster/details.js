@@ -9,7 +9,7 @@ import { POINTS, STEP, charts } from './charts.js';
 import { isCluster } from '../shell/connection.js';
 import { badge, empty, h, panel } from '../shell/dom.js';
 import { age, bitrate, count, milliseconds, number, percent, sentence } from '../shell/format.js';
-import { eventList, pathTable, sessionTable, sourceOf, table } from '../shell/lists.js';
+import { NO_PATHS_ON_NODE, eventList, pathTable, sessionTable, sourceOf, table } from '../shell/lists.js';
 import { isAbout, problemPanel } from './problems.js';
 import { href, nodeLink, route } from '../shell/route.js';
 import { codecName } from '../shared.js';
@@ -31,11 +31,11 @@ export const pathView = {
   lead(viewer, frame) {
     const [path, nodes] = [frame && openPath(frame), frame?.status.nodes ?? []];
     const canMove = path?.pulled && alternatives(path.node, nodes).length > 0;
-    return cameraPage(viewer, path && badge(path.state), path && canMove && h('button', { onclick: () => move(path, nodes) }, 'Move…'));
+    return cameraPage(viewer, path && canMove && h('button', { onclick: () => move(path, nodes) }, 'Move…'));
   },
   render(frame) {
     const path = openPath(frame);
-    const access = route().parameters.path && accessPanels(route().parameters.path, frame.revision);
+    const access = route().parameters.path && accessPanels(route().parameters.path, frame.applied);
     if (!path) return [access, events(frame)];
     const { name } = path;
     const listed = problemPanel(frame, (problem) => isAbout(problem, 'path', name));
@@ -72,7 +72,7 @@ export const nodeView = {
       problemPanel(frame, (problem) => problem.nodes.includes(node) || isAbout(problem, 'node', node)),
       (load || member.state === 'down') && charts(frame.history, load ? [load] : []),
       h('div.columns', {}, panel('Links', null, linkTable(node, frame)), panel('Member', null, nodeFacts(member))),
-      panel('Paths owned or relayed', h('a', { href: href('paths', { node }) }, `All (${number(frame.pathCount)})`), pathTable(frame, true)),
+      panel('Paths owned or relayed', h('a', { href: href('paths', { node }) }, `All (${number(frame.pathCount)})`), pathTable(frame, true, NO_PATHS_ON_NODE)),
       panel('Sessions', h('a', { href: href('sessions', { node }) }, `All (${number(frame.sessionCount)})`), sessionTable(frame)),
       events(frame),
     ];

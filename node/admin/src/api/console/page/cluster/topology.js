@@ -7,6 +7,7 @@ import { badge, h, redraw } from '../shell/dom.js';
 import { bitrate, count, milliseconds, percent } from '../shell/format.js';
 import { isAbout } from './problems.js';
 import { href } from '../shell/route.js';
+import { titleOf } from '../shell/titles.js';
 
 /** @typedef {{ x: number, y: number, width: number, height: number }} Box */
 /** @typedef {Box & { member: Member, facing: number }} Card `facing` is 1 in the left column and -1 in the right */
@@ -187,7 +188,7 @@ function label(link, box, paths) {
  * Names the first path if there are only a few; otherwise gives their number.
  * @type {(total: number, first?: Path) => string}
  */
-const named = (total, first) => (first && total > 0 && total < 4 ? first.name + (total > 1 ? ` +${total - 1}` : '') : count(total, 'path'));
+const named = (total, first) => (first && total > 0 && total < 4 ? titleOf(first.name) + (total > 1 ? ` +${total - 1}` : '') : count(total, 'path'));
 
 function pointAt(/** @type {string} */ node) {
   if (node === pointed) return;

@@ -5,13 +5,12 @@
 /** @import { Recordings } from '../shared.js' */
 import { thumbnail } from '../cameras/thumbnails.js';
 import { menu } from '../cameras/wall.js';
+import { DATE_FORMATS } from '../shared.js';
 import { h } from '../shell/dom.js';
 import { href, refine } from '../shell/route.js';
 
 /** The events that are loaded to find the day's labels, and those of them that are shown. */
 const [EVENTS_LOADED, EVENTS_SHOWN] = [500, 48];
-
-export const CLOCK = new Intl.DateTimeFormat(undefined, { timeStyle: 'medium', hourCycle: 'h23' });
 
 /** @typedef {{ id: string, label: string | null, score: number | null, date: string, start: string }} RecordedEvent */
 /** @typedef {{ events: RecordedEvent[], hasMore: boolean, labels: string[] }} DayEvents */
@@ -49,7 +48,11 @@ export function eventRow(path, { events, hasMore }) {
 
 /** @type {(path: string, event: RecordedEvent) => Child} */
 function eventLink(path, { id, label, score, date, start }) {
-  const words = [CLOCK.format(Date.parse(date)), label, score === null ? null : Number(score.toPrecision(2))];
+  const words = [
+    DATE_FORMATS.second.format(Date.parse(date)),
+    label,
+    score === null ? null : Number(score.toPrecision(2)),
+  ];
   const caption = words.filter((word) => word !== null).join(' · ');
   return h('a', { 'data-key': id, href: href('path', { path, at: start }) }, thumbnail(path, date, true), caption);
 }

@@ -1,14 +1,15 @@
 // @ts-check
 // The state of recordings: their problems, and the footage of each path, disk and second storage.
 
-/** @import { Amount, Camera, Child, Column, Frame, PathFootage, RecordingStatus, View, Viewer } from '../types.js' */
+/** @import { Amount, Camera, Child, Column, Frame, PathFootage, RecordingProblem, RecordingStatus, View, Viewer } from '../types.js' */
 import { confirmAction, reporting } from '../shell/actions.js';
 import { get, post } from '../shell/api.js';
 import { recordingMark } from '../cameras/cameras.js';
 import { isCluster } from '../shell/connection.js';
 import { alert, badge, empty, h, panel } from '../shell/dom.js';
-import { age, bytes, count, number, sentence, time } from '../shell/format.js';
-import { PAGE_ROWS, nothing, pager, searchBox, table } from '../shell/lists.js';
+import { FULL_DISK_ADVICE, withoutKeys } from '../shell/effects.js';
+import { age, bytes, number, sentence, time } from '../shell/format.js';
+import { PAGE_ROWS, isFound, nothing, pager, searchBox, table } from '../shell/lists.js';
 import { Loaded } from '../shell/loaded.js';
 import { clearPictures, picturePanel } from './pictures.js';
 import { RECORDED } from './playback.js';
@@ -16,7 +17,7 @@ import { ProtectionList } from './protection.js';
 import { editRecordingDefaults } from './recording-choice.js';
 import { diskAllowance, keptFor, roughly } from './retention.js';
 import { nodeLink, pathLink, route, toQuery } from '../shell/route.js';
-import { titleOf } from '../shell/titles.js';
+import { knownTitle, titleOf } from '../shell/titles.js';
 
 /** Milliseconds between two requests. The nodes count their files for each. */
 const REFRESH = 10000;
@@ -25,7 +26,7 @@ const REMOVED = 'Removed, or not sending';
 
 /** @type {Loaded<RecordingStatus>} */
 const loaded = new Loaded();
-/** The titles and problems of the rows that are shown. @type {Loaded<Viewer>} */
+/** The titles, problems and disks of the rows that are shown. @type {Loaded<Viewer>} */
 const described = new Loaded();
 const protection = new ProtectionList();
 
@@ -47,21 +48,43 @@ export const footageView = {
     if (!viewer.isAdministrator) return [title, pictures, h('section.panel', {}, staffTable(viewer.items), pager(viewer.itemCount))];
     if (!frame) return null;
     // The status is requested now and then, and at once when the configuration changes or a problem begins or ends.
-    const key = [Math.floor(performance.now() / REFRESH), frame.revision, frame.unrecorded, frame.problems.length].join();
+    const key = [Math.floor(performance.now() / REFRESH), frame.applied, frame.unrecorded, frame.problems.length].join();
     const { value, error } = loaded.use(key, () => get('v3/recordings/status'));
     return [title, error && alert('error', error), pictures, value ? content(value, frame, viewer, key) : !error && empty('Loading…')];
   },
 };
 
-/** Staff get the way to each timeline, and nothing about disks. */
+/** Staff get the way to each timeline, and learn how far back it can reach. */
 function staffTable(/** @type {Camera[]} */ cameras) {
   const playable = cameras.filter(({ actions, kind }) => actions.includes('playback') && kind !== 'rendition');
   if (!playable.length) return nothing('There are no recordings that you may play.');
+  const withDisks = describe(playable, String(Math.floor(performance.now() / REFRESH)));
   return table(playable, ({ name }) => name, [
     { title: 'Camera', kind: 'wide', cell: ({ name }) => pathLink(name) },
     { title: 'State', kind: 'wide', cell: (camera) => (camera.kind === 'footage' ? REMOVED : stateOf(camera)) },
     { title: 'Kept for', kind: 'number', cell: ({ kind, recording, retentionSeconds = 0 }) => (kind === 'camera' && RECORDED.includes(recording) ? keptFor(retentionSeconds) : '–') },
+    { title: 'Disk allows', kind: 'number', cell: (camera) => allowanceOf(camera.name, withDisks) },
   ]);
+}
+
+/** @type {(rows: { name: string }[], key: string) => Camera[]} */
+function describe(rows, key) {
+  const query = toQuery({ names: rows.map(({ name }) => name).join() || ',', disks: 1 });
+  return described.use(key + query, () => get(`v3/viewer/paths${query}`)).value?.items ?? [];
+}
+
+/** @type {(name: string, cameras: Camera[]) => Child} */
+function allowanceOf(name, cameras) {
+  const camera = cameras.find((one) => one.name === name && one.diskAllows && one.kind !== 'footage');
+  return camera ? diskAllowance(camera) : '–';
+}
+
+/** System has the node's own words, with its keys and commands. */
+function problemText(/** @type {RecordingProblem} */ { kind, subject, message }) {
+  if (kind === 'held') return 'Some footage is older than its retention, but is held: it was recorded with a longer one, or the clock is in doubt. You can delete it below.';
+  if (kind === 'recordingWillStop') return `The disk of ${subject} fills up with footage that may not be deleted, and recording then stops. ${FULL_DISK_ADVICE}`;
+  if (kind === 'retentionShort') return `Little footage of ${titleOf(subject)} is kept, because other footage on its disk may not be deleted. ${FULL_DISK_ADVICE}`;
+  return sentence(withoutKeys(message));
 }
 
 function stateOf(/** @type {Camera} */ camera) {
@@ -71,20 +94,19 @@ function stateOf(/** @type {Camera} */ camera) {
 /** @type {(status: RecordingStatus, frame: Frame, viewer: Viewer, key: string) => Child} */
 function content(status, frame, viewer, key) {
   const { paths, disks, storages, problems, missingNodes } = status;
-  const { search = '', offset = 0 } = route().parameters;
+  const { offset = 0 } = route().parameters;
   // The node has searched the titles.
-  const found = paths.filter(({ name, state }) => `${name} ${state}`.toLowerCase().includes(search.toLowerCase()) || viewer.items.some((one) => one.name === name));
+  const found = paths.filter(({ name, state }) => isFound(name, state, knownTitle(name)) || viewer.items.some((one) => one.name === name));
   const rows = found.slice(Number(offset), Number(offset) + PAGE_ROWS);
-  const query = toQuery({ names: rows.map(({ name }) => name).join() || ',' });
-  const cameras = [...viewer.items, ...described.use(key + query, () => get(`v3/viewer/paths${query}`)).value?.items ?? []];
+  const cameras = [...viewer.items, ...describe(rows, key)];
   const where = (/** @type {string} */ node) => isCluster() && h('strong', {}, `Node ${node}: `);
   const unrecorded = viewer.items.filter(({ kind, recording }) => kind === 'camera' && !RECORDED.includes(recording));
   // A stop is shown with its path.
   const general = problems.filter(({ kind }) => kind !== 'stopped');
   return [
     missingNodes.length > 0 && h('p.alert', { 'data-state': 'warning' }, `The recordings on ${missingNodes.join(', ')} are not counted.`),
-    general.map(({ severity, node, message }) => h('p.alert', { 'data-state': severity }, where(node), sentence(message))),
-    h('section.panel', {}, footageTable(rows, cameras, status, frame), pager(found.length)),
+    general.map((problem) => alert(problem.severity, where(problem.node), problemText(problem))),
+    h('section.panel', {}, footageTable(rows, cameras, frame), pager(found.length)),
     unrecorded.length > 0 && h('p.soft.unrecorded', {}, 'Not recorded: ', unrecorded.map(({ name }, at) => [at > 0 && ', ', pathLink(name)]), '.'),
     protection.of(rows.filter(({ oldest }) => oldest).map(({ name }) => name)).panel(),
     disks.length > 0 && panel('Disks', null, table(disks, ({ node, folder }) => `${node} ${folder}`, [
@@ -104,8 +126,8 @@ function content(status, frame, viewer, key) {
   ];
 }
 
-/** @type {(paths: PathFootage[], cameras: Camera[], status: RecordingStatus, frame: Frame) => Child} */
-function footageTable(paths, cameras, status, frame) {
+/** @type {(paths: PathFootage[], cameras: Camera[], frame: Frame) => Child} */
+function footageTable(paths, cameras, frame) {
   if (!paths.length) return nothing('No camera is recorded. Turn that on in a camera’s settings, or in the defaults.');
   const rows = paths.map((path) => {
     const camera = cameras.find(({ name }) => name === path.name);
@@ -115,26 +137,26 @@ function footageTable(paths, cameras, status, frame) {
     return stop ? { ...path, state: 'stopped', reason: `Since ${time(stop.since)}: ${stop.cause}` } : path;
   });
   const note = (/** @type {PathFootage} */ { state, reason, missingCopies }) => (
-    missingCopies > 0 ? h('small.problem', {}, 'Its copy is missing.') : reason && h(state === 'stopped' ? 'small.problem' : 'small', {}, sentence(reason)));
+    missingCopies > 0 ? h('small.problem', {}, 'Its copy is missing.') : reason && h(state === 'stopped' ? 'small.problem' : 'small', {}, sentence(withoutKeys(reason))));
   /** @type {(title: string, key: 'stored' | 'uploadBacklog' | 'held', cell?: (path: PathFootage) => Child) => Column<typeof rows[number]>[]} */
   const ifAny = (title, key, cell = (path) => size(path[key])) => (paths.some((path) => path[key]?.segments) ? [{ title, kind: 'number', cell }] : []);
   return table(rows, ({ name }) => name, [
     { title: 'Camera', kind: 'wide', cell: (path) => [pathLink(path.name), note(path)] },
     { title: 'State', kind: 'corner', cell: ({ state }) => badge(state) },
     { title: 'Kept for', kind: 'number', cell: ({ retentionSeconds }) => (retentionSeconds === null ? '–' : keptFor(retentionSeconds)) },
-    { title: 'Disk allows', kind: 'number', cell: ({ name, state }) => (state !== 'footage' && diskAllowance(status, name)) || '–' },
+    { title: 'Disk allows', kind: 'number', cell: ({ name }) => allowanceOf(name, cameras) },
     { title: 'Oldest', kind: 'number', cell: ({ oldest }) => (oldest ? age(oldest, frame.time) : '–') },
     { title: 'On disks', kind: 'number', cell: ({ local }) => size(local) },
     ...ifAny('Stored', 'stored'),
     ...ifAny('To upload', 'uploadBacklog'),
-    ...ifAny('Held', 'held', (path) => (path.held.segments ? h('button', { onclick: () => release(path) }, `${size(path.held)}…`) : '–')),
+    ...ifAny('Held', 'held', (path) => (path.held.segments ? h('button', { onclick: () => release(path) }, `Delete ${size(path.held)}…`) : '–')),
   ]);
 }
 
 const size = (/** @type {Amount | null} */ amount) => (amount?.segments ? bytes(amount.bytes) : '–');
 
 function release(/** @type {PathFootage} */ { name, held }) {
-  const effect = `${count(held.segments, 'segment')} (${bytes(held.bytes)}) are kept only by an earlier retention, or because the clock is in doubt.`;
+  const effect = `This footage (${bytes(held.bytes)}) is kept only by an earlier retention, or because the clock is in doubt.`;
   confirmAction(`Delete the held footage of ${titleOf(name)}?`, 'Delete', h('p', {}, effect), async () => {
     await post(`v3/recordings/release${toQuery({ path: name })}`);
     return `The held footage of ${titleOf(name)} is being deleted.`;

@@ -5,13 +5,13 @@
 /** @import { DayEvents } from './events.js' */
 import { thumbnail } from '../cameras/thumbnails.js';
 import { menu } from '../cameras/wall.js';
-import { Recordings } from '../shared.js';
+import { DATE_FORMATS, Recordings } from '../shared.js';
 import { credentials, nodeUrl } from '../shell/api.js';
 import { empty, h, panel } from '../shell/dom.js';
 import { Loaded } from '../shell/loaded.js';
 import { href, refine, route, toQuery } from '../shell/route.js';
 import { titleOf } from '../shell/titles.js';
-import { CLOCK, eventRow, labelMenu, loadEvents } from './events.js';
+import { eventRow, labelMenu, loadEvents } from './events.js';
 
 /** Milliseconds: an hour; and between two requests for the hours, and for the events. */
 const [HOUR, REFRESH, REFRESH_EVENTS] = [3600000, 30000, 3000];
@@ -75,7 +75,12 @@ function eventsOf(path, day, label) {
 function hourRow(path, hours) {
   const link = (/** @type {number} */ start) => {
     const at = new Date(start).toISOString();
-    return h('a', { 'data-key': start, href: href('path', { path, at }) }, thumbnail(path, at), CLOCK.format(start));
+    return h(
+      'a',
+      { 'data-key': start, href: href('path', { path, at }) },
+      thumbnail(path, at),
+      DATE_FORMATS.second.format(start),
+    );
   };
   return hours.length > 0 && [h('h3', {}, 'Hours'), h('div.moments', {}, hours.map(link))];
 }

@@ -1,7 +1,7 @@
 // @ts-check
 // Explains why recordings cannot be played, and offers to turn playback on.
 
-/** @import { Camera, Child, Step } from '../types.js' */
+/** @import { Camera, Child } from '../types.js' */
 import { get } from '../shell/api.js';
 import { openChange } from '../shell/change.js';
 import { alert, h } from '../shell/dom.js';
@@ -10,8 +10,7 @@ import { Loaded } from '../shell/loaded.js';
 /** The states of a camera that is meant to be recorded. */
 export const RECORDED = ['recording', 'armed', 'stopped', 'waiting'];
 
-/** @type {Step} */
-export const START_PLAYBACK = { method: 'PATCH', path: 'v3/config/global/patch', body: { playback: true } };
+export const START_PLAYBACK = { method: 'PATCH', path: 'v3/config/global/patch', body: { playback: true }, failure: 'But playback could not be turned on.' };
 
 export const playbackEffect = () => h('p', {},
   'The playback server starts, so that the timeline can play recordings. They are open to whoever has the permission playback.');
@@ -32,7 +31,7 @@ export function playbackOffer({ name, recording }, onStarted) {
     onStarted();
     return 'Playback is on.';
   };
-  const plan = async () => ({ steps: [START_PLAYBACK], effects: playbackEffect(), done });
+  const plan = async () => ({ step: null, followUp: START_PLAYBACK, effects: playbackEffect(), done });
   const onclick = () => openChange({ title: 'Turn playback on?', verb: 'Turn on', edits: null, plan });
   return alert('notice', 'Its recordings have no timeline, because playback is off on this server. ', h('button', { onclick }, 'Turn playback on…'));
 }

@@ -1,12 +1,13 @@
 // @ts-check
 // The choice of when to record, for how long, and what a full disk does: for one camera, and for the defaults.
 
-/** @import { Child, Effect, Keys, RecordingStatus, Step } from '../types.js' */
+/** @import { Child, Effect, Keys, Plan, RecordingStatus } from '../types.js' */
 import { get, getTagged } from '../shell/api.js';
 import { dryRun, openChange, original } from '../shell/change.js';
 import { h } from '../shell/dom.js';
 import { checkbox, choice, field, pair, radios } from '../shell/fields.js';
 import { bitrate } from '../shell/format.js';
+import { batchStep } from '../cameras/path-form.js';
 import { START_PLAYBACK, isPlaybackOff, playbackEffect } from './playback.js';
 import { UNITS, UNIT_NAMES, inLargestUnit, keptFor, roughly, secondsOf } from './retention.js';
 
@@ -58,11 +59,12 @@ export class RecordingChoice {
   fields(subject) {
     const { keys, stated, defaults } = this;
     const isAdded = subject === 'new' || (subject === 'camera' && modeOf(keys) === 'never');
-    const isUsual = isAdded && !stated.recordDeleteAfter && keys.recordDeleteAfter === defaults.recordDeleteAfter && secondsOf(keys.recordDeleteAfter) > 0;
+    // The defaults show what a new camera gets.
+    const isUsual = (isAdded || subject === 'defaults') && !stated.recordDeleteAfter && keys.recordDeleteAfter === defaults.recordDeleteAfter && secondsOf(keys.recordDeleteAfter) > 0;
     const seconds = secondsOf(isUsual ? USUAL_RETENTION : keys.recordDeleteAfter);
     const [amount, unit] = inLargestUnit(seconds);
     const units = [...new Set(/** @type {const} */ (['h', 'd', unit]))].map((name) => [name, `${UNIT_NAMES[name]}s`]);
-    const mode = subject === 'new' && modeOf(keys) === 'never' && stated.record !== false ? 'always' : modeOf(keys);
+    const mode = subject !== 'camera' && modeOf(keys) === 'never' && stated.record !== false ? 'always' : modeOf(keys);
     const asks = subject === 'defaults' || (isAdded && defaults.recordWhenFull === 'stop' && !this.isUndecided);
     const present = subject === 'defaults' ? defaults.recordWhenFull : stated.recordWhenFull;
     return h('div.stack.recording-choice', {},
@@ -89,11 +91,12 @@ export class RecordingChoice {
   }
 
   /**
-   * The keys that differ, their effects, and the further steps that they need.
-   * @type {(form: FormData, subject: 'new' | 'camera' | 'defaults') => Promise<{ changes: Keys, effects: Child, steps: Step[], hides: (effect: Effect) => boolean }>}
+   * The keys that differ, those of the defaults that a camera changes, and their effects.
+   * @type {(form: FormData, subject: 'new' | 'camera' | 'defaults', isOnDemand?: boolean) =>
+   *   Promise<{ changes: Keys, pathDefaults: Keys | null } & Required<Pick<Plan, 'effects' | 'followUp' | 'hides'>>>}
    */
-  async changes(form, subject) {
-    const { keys, defaults } = this;
+  async changes(form, subject, isOnDemand = false) {
+    const { keys, defaults, stated } = this;
     const [mode, before] = [String(form.get('recording')), modeOf(keys)];
     const recordDeleteAfter = form.get('unit') === 'forever' ? '0s' : `${form.get('keep')}${form.get('unit')}`;
     const starts = mode !== 'never' && (before === 'never' || subject === 'new');
@@ -101,32 +104,31 @@ export class RecordingChoice {
     const recordPreRoll = mode === 'never' ? '0s' : mode === 'events' && keys.recordPreRoll === '0s' ? PRE_ROLL : keys.recordPreRoll;
     const recordWhenFull = form.get('whenFull') ?? (starts && this.isUndecided ? 'deleteOldest' : defaults.recordWhenFull);
     const setsWhenFull = isKept && recordWhenFull !== defaults.recordWhenFull;
+    const statesMode = mode !== before || subject === 'new' || (subject === 'defaults' && !('record' in stated));
     const changes = {
       // A stated value stays when the default changes.
-      ...((mode !== before || subject === 'new') && { record: mode === 'always' }),
+      ...(statesMode && { record: mode === 'always' }),
       ...((recordPreRoll !== keys.recordPreRoll || (mode === 'never' && subject === 'new')) && { recordPreRoll }),
       ...(isKept && (starts || secondsOf(recordDeleteAfter) !== secondsOf(keys.recordDeleteAfter)) && { recordDeleteAfter }),
       ...(setsWhenFull && subject === 'defaults' && { recordWhenFull }),
     };
     const needsPlayback = starts && await isPlaybackOff();
-    const steps = [
-      ...(setsWhenFull && subject !== 'defaults' ? [{ method: 'PATCH', path: `${DEFAULTS}/patch`, body: { recordWhenFull } }] : []),
-      ...(needsPlayback ? [START_PLAYBACK] : []),
-    ];
+    const pathDefaults = setsWhenFull && subject !== 'defaults' ? { recordWhenFull } : null;
     const seconds = secondsOf(recordDeleteAfter);
     const effects = [
-      (subject === 'new' ? starts : mode !== before) && h('p', {}, MODE_EFFECTS.get(mode)),
+      (subject === 'new' ? starts : statesMode) && !(isOnDemand && mode === 'always') && h('p', {}, MODE_EFFECTS.get(mode)),
       'recordDeleteAfter' in changes && h('p', {}, `${subject === 'defaults' ? 'By default, footage' : 'Footage'} is kept for ${keptFor(seconds)}.`),
       setsWhenFull && h('p', {}, `When the disk is full, ${recordWhenFull === 'stop' ? 'recording stops' : 'the oldest footage of any camera is deleted'}.`),
       needsPlayback && playbackEffect(),
     ];
-    // The camera's step is checked before the defaults have changed.
-    const undone = setsWhenFull && subject !== 'defaults' ? ['recordingWillStop'] : [];
-    return { changes, effects, steps, hides: ({ kind }) => kind === 'retentionChanged' || undone.includes(kind) };
+    return { changes, pathDefaults, effects, followUp: needsPlayback && START_PLAYBACK, hides: ({ kind }) => kind === 'retentionChanged' };
   }
 }
 
 const INCLUDE = 'Include cameras that have their own retention';
+
+const SCOPE = 'These settings apply to every camera that has none of its own.';
+const UNSAVED_SCOPE = 'This is what a new camera gets. Once you save it, it also applies to every other camera that has no settings of its own.';
 
 const isOwnRetention = (/** @type {Effect} */ { kind, key }) => kind === 'defaultOverridden' && key === 'recordDeleteAfter';
 
@@ -142,27 +144,25 @@ export async function editRecordingDefaults() {
   openChange({
     title: 'Defaults for recording',
     verb: 'Save',
-    fields: [h('p.soft', {}, 'These settings apply to every camera that has none of its own.'), recording.fields('defaults'), checkbox(INCLUDE, 'include', false)],
+    fields: [h('p.soft', {}, 'record' in recording.stated ? SCOPE : UNSAVED_SCOPE), recording.fields('defaults'), checkbox(INCLUDE, 'include', false)],
     edits,
     async plan(form) {
-      const { changes, effects, steps, hides } = await recording.changes(form, 'defaults');
+      const { changes, effects, followUp, hides } = await recording.changes(form, 'defaults');
       const others = await exceptions();
       const includes = form.has('include') && others.length > 0;
       const recordDeleteAfter = changes.recordDeleteAfter ?? edits.body.recordDeleteAfter;
-      const batch = (/** @type {string | null} */ value) => (
-        { method: 'POST', path: 'v3/config/paths/batch', body: { patch: Object.fromEntries(others.map((name) => [name, { recordDeleteAfter: value }])) } });
-      const defaults = Object.keys(changes).length ? [{ method: 'PATCH', path: `${DEFAULTS}/patch`, body: changes }] : [];
+      // Without a value of their own, they follow the next change too.
+      const patch = Object.fromEntries((includes ? others : []).map((name) => [name, { recordDeleteAfter: null }]));
+      const seconds = secondsOf(recordDeleteAfter);
       return {
-        steps: [...defaults, ...(includes ? [batch(recordDeleteAfter)] : []), ...steps],
-        // Without a value of their own, they follow the next change too. A dry run would check this against the old default.
-        finalSteps: includes ? [batch(null)] : [],
+        step: includes || Object.keys(changes).length ? batchStep({ pathDefaults: changes, patch }) : null,
+        followUp,
         effects: [
           effects,
-          includes && h('p', {}, `Cameras that had their own retention follow the default of ${keptFor(secondsOf(recordDeleteAfter))}.`),
+          includes && h('p', {}, `Cameras that had their own retention follow the default${seconds ? ` of ${keptFor(seconds)}` : ', and keep their footage for ever'}.`),
           !includes && others.length > 0 && 'recordDeleteAfter' in changes && h('p', {}, `For all cameras, go back and choose “${INCLUDE}”.`),
         ],
-        // A plan lists 1,000 paths at most.
-        hides: (effect) => hides(effect) || (includes && others.length < 1000 && isOwnRetention(effect)),
+        hides,
         done: () => 'Saved.',
       };
     },

@@ -1,7 +1,7 @@
 // @ts-check
 // Retentions and forecasts in words.
 
-/** @import { RecordingStatus } from '../types.js' */
+/** @import { Camera } from '../types.js' */
 import { h } from '../shell/dom.js';
 import { count } from '../shell/format.js';
 
@@ -35,12 +35,9 @@ export function roughly(/** @type {number} */ seconds) {
 }
 
 /** How much footage fits on a camera's disk at the present rate of all cameras. It stands out if that is less than the retention. */
-export function diskAllowance(/** @type {RecordingStatus} */ { paths, disks }, /** @type {string} */ name) {
-  const path = paths.find((one) => one.name === name);
-  // The status does not tell which of a node's disks a path is on, so the fullest counts.
-  const own = disks.filter(({ node }) => !path?.node || node === path.node);
-  const seconds = Math.min(...own.map((disk) => (disk.shortPaths.includes(name) ? disk.shortSeconds : (disk.days ?? Infinity) * UNITS.d)));
-  if (!path || seconds === Infinity) return null;
-  if (own.some((disk) => disk.stopsInSeconds !== null)) return h('b.problem', {}, `only ${roughly(seconds)}, then recording stops`);
-  return seconds < (path.retentionSeconds ?? 0) ? h('b.problem', {}, `only ${roughly(seconds)}`) : roughly(seconds);
+export function diskAllowance(/** @type {Camera} */ { diskAllows, recording, retentionSeconds = 0 }) {
+  if (!diskAllows) return null;
+  const { seconds, stopsRecording } = diskAllows;
+  if (stopsRecording) return h('b.problem', {}, recording === 'stopped' ? 'nothing more' : `only ${roughly(seconds)}, then recording stops`);
+  return seconds < retentionSeconds ? h('b.problem', {}, `only ${roughly(seconds)}`) : roughly(seconds);
 }

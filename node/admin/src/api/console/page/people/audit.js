@@ -5,7 +5,7 @@
 import { get } from '../shell/api.js';
 import { alert, empty, h, redraw } from '../shell/dom.js';
 import { count, time } from '../shell/format.js';
-import { PAGE_ROWS, nothing, pager, searchBox, table } from '../shell/lists.js';
+import { PAGE_ROWS, nothing, pager, searchBox, table, userName } from '../shell/lists.js';
 import { Loaded } from '../shell/loaded.js';
 import { nodeLink, pathLink, refine, route, toQuery } from '../shell/route.js';
 import { titleOf } from '../shell/titles.js';
@@ -30,7 +30,7 @@ export const auditView = {
       h('div.title', {}, h('h1', {}, path ? ['Who saw ', pathLink(path)] : 'Audit trail'),
         h('button.end', { onclick: refresh }, 'Refresh'),
         h('label.check', {}, 'Before', h('input', { type: 'datetime-local', value: before, onchange: ({ target }) => refine({ before: target.value }) })),
-        searchBox('Search user, address, act, object')),
+        searchBox('Search user, guest, camera, act')),
       error && alert('error', error),
       value && value.missingNodes.length > 0 && alert('warning', `The entries of ${value.missingNodes.join(', ')} are missing.`),
       value ? h('section.panel', {}, entryTable(rows), pager(value.items.length)) : !error && empty('Loading…'),
@@ -45,8 +45,8 @@ function refresh() {
 }
 
 /** @type {(entry: AuditEntry) => import('../types.js').Child} */
-export function entryUser({ user, address, act, count: total = 0 }) {
-  return total ? [count(total, act === 'snapshot' ? 'request' : 'viewer'), h('small', {}, 'Without a login')] : [user || '–', h('small', {}, address)];
+export function entryUser({ user, note, address, act, count: total = 0 }) {
+  return total ? [count(total, act === 'snapshot' ? 'request' : 'viewer'), h('small', {}, 'Without a login')] : [userName({ user, note }) || '–', h('small', {}, address)];
 }
 
 function entryTable(/** @type {AuditEntry[]} */ entries) {
@@ -57,7 +57,7 @@ function entryTable(/** @type {AuditEntry[]} */ entries) {
   ];
   return table(entries, (entry) => entry.time + entry.node, [
     { title: 'User', kind: 'wide', cell: entryUser },
-    { title: 'Object', kind: 'wide', cell: ({ act, object, detail }) => [(PATH_ACTS.includes(act) ? titleOf(object) : object) || '–', h('small', {}, detail)] },
+    { title: 'Object', kind: 'wide', cell: ({ act, object, detail, note }) => [(PATH_ACTS.includes(act) ? titleOf(object) : object) || '–', h('small', {}, act === 'link' && note && `${note} · `, detail)] },
     { title: 'Act', cell: ({ act }) => act },
     { title: 'Time', cell: (entry) => time(entry.time) },
     { title: 'Node', ofCluster: true, cell: ({ node }) => nodeLink(node) },

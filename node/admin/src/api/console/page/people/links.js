@@ -3,7 +3,8 @@
 
 /** @import { AccessLink, Camera } from '../types.js' */
 import { footer, openDialog } from '../shell/actions.js';
-import { post } from '../shell/api.js';
+import { get, post, send } from '../shell/api.js';
+import { publishingFields } from '../cameras/encoder.js';
 import { h } from '../shell/dom.js';
 import { choice, copyable, field, pair, textOf } from '../shell/fields.js';
 import { time } from '../shell/format.js';
@@ -19,14 +20,26 @@ export const linksView = revocableList({
   title: 'Links that expire',
   kind: 'links',
   none: 'There are none. Make one with Share on a camera’s page.',
-  name: (/** @type {AccessLink} */ { path }) => `the link to ${titleOf(path)}`,
+  name: (/** @type {AccessLink} */ { path, streamKey }) => `the ${streamKey ? 'stream key of' : 'link to'} ${titleOf(path)}`,
   columns: [
     { title: 'Camera', kind: 'wide', cell: ({ path, note }) => [pathLink(path), h('small', {}, note)] },
     { title: 'Allows', cell: ({ action }) => ACTIONS.get(action) },
     { title: 'Made by', cell: ({ user }) => user || '–' },
-    { title: 'Expires', cell: ({ expires }) => time(expires) },
+    { title: 'Expires', cell: ({ expires, streamKey }) => (streamKey ? 'Never' : time(expires)) },
   ],
 });
+
+/**
+ * If the response to an attempt is lost, its link exists although nobody has the token. This revokes such links, and returns the others.
+ * @type {(wanted: Pick<AccessLink, 'path' | 'action' | 'note'>, earlier: AccessLink[] | null) => Promise<AccessLink[]>}
+ */
+async function revokeUnseen({ path, action, note }, earlier) {
+  /** @type {{ items: AccessLink[] }} */
+  const { items } = await get('v3/links/list?itemsPerPage=100000');
+  const unseen = items.filter((link) => earlier?.every(({ id }) => id !== link.id) && link.path === path && link.action === action && link.note === note);
+  await Promise.all(unseen.map(({ id }) => send('DELETE', `v3/links/delete/${id}`)));
+  return earlier ?? items;
+}
 
 /**
  * @param {Camera} camera
@@ -42,12 +55,18 @@ export function share({ name, linkActions }, at) {
     field('Note', 'note', { maxlength: 100, placeholder: 'Who gets it' }));
   const plain = copyable(at ? `This moment, ${time(at)}, for people who can log in` : 'For people who can log in', address({ at }));
   const content = (/** @type {() => void} */ close) => [plain, inputs, result, footer(h('button', { type: 'button', onclick: close }, 'Close'), make)];
+  /** The links before the first attempt. @type {AccessLink[] | null} */
+  let earlier = null;
   openDialog(`Share ${titleOf(name)}`, content, async (form) => {
     if (inputs.hidden) return;
     const action = textOf(form, 'action');
-    const { token, expires } = await post('v3/links/add', { path: name, action, validForSeconds: Number(form.get('lifetime')), note: textOf(form, 'note') });
+    const wanted = { path: name, action, note: textOf(form, 'note') };
+    // Only administrators learn the ports.
+    const keys = action === 'publish' ? await get('v3/config/global/get?records=false').catch(() => ({})) : {};
+    earlier = await revokeUnseen(wanted, earlier);
+    const { token, expires } = await post('v3/links/add', { ...wanted, validForSeconds: Number(form.get('lifetime')) });
     result.replaceChildren(
-      action === 'publish' ? copyable('Stream key, or the end of any URL to publish to', `${name}?token=${token}`)
+      action === 'publish' ? h('div.stack', {}, publishingFields(keys, name, token))
         : copyable('For somebody without a login', address({ at: action === 'playback' ? at : '', token })),
       h('p.soft', {}, `It works until ${time(expires)}, and is shown only now. You can revoke it under People.`));
     [inputs.hidden, make.hidden, result.hidden] = [true, true, false];

@@ -21,9 +21,9 @@ export const loginsView = revocableList({
 });
 
 /** Exchanges the password that has just been entered for a token. */
-export async function saveLogin() {
+export async function saveLogin(/** @type {string} */ name) {
   try {
-    const { id, token } = await post('v3/logins/add', { note: deviceName() });
+    const { id, token } = await post('v3/logins/add', { note: name ? `${name} (${deviceName()})` : deviceName() });
     forgetLogin();
     savedLogin({ id, header: `Bearer ${token}` });
     setCredentials('', token);

@@ -1,10 +1,11 @@
 // @ts-check
 // The first steps on a new node: the page behind the setup link, and the way to the first camera.
 
-/** @import { Child, InternalUser, View, Viewer } from '../types.js' */
+/** @import { Child, InternalUser, Keys, View, Viewer } from '../types.js' */
 import { footer, openDialog, reporting } from '../shell/actions.js';
 import { explain, get, post, setCredentials } from '../shell/api.js';
 import { addCamera } from '../cameras/camera-form.js';
+import { publishingOrigin } from '../cameras/encoder.js';
 import { invalid } from '../shell/change.js';
 import { alert, empty, h } from '../shell/dom.js';
 import { VERBATIM, checkbox, field, textOf } from '../shell/fields.js';
@@ -105,5 +106,15 @@ export const welcome = (/** @type {Viewer} */ viewer) => [
     h('h2', {}, 'Add your first camera'),
     h('p', {}, 'You need its address and its password. Weft tries it, and shows you its picture before it saves anything.'),
     viewer.needsSetup ? setupNotice(viewer) : addCameraButton(),
-    h('p.soft', {}, 'An encoder such as OBS can also publish to ', h('code', {}, `rtmp://${location.hostname}/NAME${viewer.needsSetup ? '' : '?user=USER&pass=PASSWORD'}`), '.')),
+    encoderHint(viewer)),
 ];
+
+/** @type {Loaded<Keys>} */
+const globalKeys = new Loaded();
+
+function encoderHint(/** @type {Viewer} */ { needsSetup }) {
+  if (!needsSetup) return h('p.soft', {}, 'For an encoder such as OBS, leave the address empty. Its page then gives you a stream key.');
+  const { value } = globalKeys.use('global', () => get('v3/config/global/get?records=false'));
+  const origin = value && publishingOrigin(value, 'rtmp');
+  return origin && h('p.soft', {}, 'An encoder such as OBS can also publish to ', h('code', {}, `${origin}/NAME`), '.');
+}

@@ -8,8 +8,9 @@ import { invalid, openChange, original } from '../shell/change.js';
 import { alert, empty, h } from '../shell/dom.js';
 import { VERBATIM, checkbox, field, pair, textOf } from '../shell/fields.js';
 import { hasPrivateNetworks, networks } from './networks.js';
-import { PAGE_ROWS, nothing, pager, searchBox, table } from '../shell/lists.js';
+import { PAGE_ROWS, isFound, nothing, pager, searchBox, table } from '../shell/lists.js';
 import { Loaded } from '../shell/loaded.js';
+import { resolveOtherPath } from './other-path.js';
 import { route } from '../shell/route.js';
 import { setupNotice } from './setup.js';
 import { learnTitles, loadTitles, titleOf } from '../shell/titles.js';
@@ -36,7 +37,7 @@ export const usersView = {
   leave: () => loaded.clear(),
   lead(viewer, frame) {
     if (frame) {
-      loaded.use(String(frame.revision), async () => {
+      loaded.use(String(frame.applied), async () => {
         const [users, { authMethod, authInternalUsersFirst }] = await Promise.all([allUsers(), get('v3/config/global/get')]);
         return { users, method: authMethod, areUsed: authMethod === 'internal' || authInternalUsersFirst };
       });
@@ -67,8 +68,8 @@ export function describe(/** @type {Permission[]} */ permissions) {
 
 /** @type {(users: InternalUser[], viewer: Viewer) => Child} */
 function userTable(users, viewer) {
-  const { search = '', offset = 0 } = route().parameters;
-  const found = users.filter((user) => `${nameOf(user)} ${describe(user.permissions)} ${user.permissions.map(({ path }) => path)}`.toLowerCase().includes(search.toLowerCase()));
+  const { offset = 0 } = route().parameters;
+  const found = users.filter((user) => isFound(nameOf(user), networks(user.ips), describe(user.permissions), user.permissions.map(({ path }) => path)));
   if (!found.length) return nothing('There are no users, so nobody may do anything.');
   /** @type {(label: string, open: typeof removeUser, user: InternalUser) => HTMLElement} */
   const button = (label, open, user) => h('button', { onclick: reporting(() => open(user.id, viewer)), 'aria-label': `${label} ${nameOf(user)}` }, `${label}…`);
@@ -107,9 +108,8 @@ function letAdministratorWatch(/** @type {{ target: HTMLInputElement }} */ { tar
   for (const box of target.form?.querySelectorAll('input') ?? []) box.checked ||= ['read ', 'playback '].includes(box.value);
 }
 
-/** @returns {Permission[]} */
-function permissionsOf(/** @type {FormData} */ form) {
-  const other = textOf(form, 'other');
+/** @type {(form: FormData, other: string) => Permission[]} */
+function permissionsOf(form, other) {
   const permissions = form.getAll('permission').map((value) => {
     const [, action, path] = String(value).match(/^(\w+)(?: ([^]*))?$/) || [];
     // An empty path would stand for all.
@@ -141,15 +141,16 @@ async function editUser(id, viewer) {
     edits,
     async plan(form) {
       const [user, pass] = [isAnybody ? 'any' : textOf(form, 'user'), String(form.get('pass') ?? '')];
-      const next = { ...old, user, pass: pass || old.pass, ips: textOf(form, 'ips').split(/[\s,]+/).filter(Boolean), permissions: permissionsOf(form) };
+      const other = await resolveOtherPath(textOf(form, 'other'));
+      const next = { ...old, user, pass: pass || old.pass, ips: textOf(form, 'ips').split(/[\s,]+/).filter(Boolean), permissions: permissionsOf(form, other.path) };
       if (user !== old.user && user.includes(':')) throw invalid('A name cannot contain a colon');
-      if (user !== old.user && users.some((other) => other.user === user)) throw invalid(`There is a user named ${user} already`);
+      if (user !== old.user && users.some((one) => one.user === user)) throw invalid(`There is a user named ${user} already`);
       const effects = changeEffects(old, next, pass !== '');
       if (id && !effects.some(Boolean)) throw invalid('Nothing has been changed');
       const body = { user, ips: next.ips, permissions: next.permissions, ...(pass && { pass, hashPass: true }) };
       return {
-        steps: [id ? { method: 'PATCH', path: `${USERS}/patch/${id}`, body } : { method: 'POST', path: `${USERS}/add`, body }],
-        effects: [effects, warnings(users, old, next, viewer)],
+        step: id ? { method: 'PATCH', path: `${USERS}/patch/${id}`, body } : { method: 'POST', path: `${USERS}/add`, body },
+        effects: [warnings(users, old, next, viewer), other.warning, effects],
         hides: isOwnEffect,
         done() {
           if (pass && old.user === viewer.user) setCredentials(user, pass);
@@ -179,16 +180,19 @@ function changeEffects(old, next, hasNewPassword) {
 function warnings(users, old, next, viewer) {
   const isAdministrator = (/** @type {InternalUser} */ { permissions }) => has(permissions, 'api', '');
   const after = [...users.filter(({ id }) => id !== old.id), ...(next ? [next] : [])];
-  const own = after.filter((user) => user.user === (viewer.user ?? 'any') && isAdministrator(user));
   const concernsViewer = old.user === (viewer.user ?? 'any') && isAdministrator(old);
+  const own = after.filter((user) => (user.user === old.user || user === next) && isAdministrator(user));
+  const twins = after.filter((user) => user !== next && user.user === old.user && old.user !== 'any');
   const anonymous = after.filter(({ user, ips }) => user === 'any' && (!ips.length || hasPrivateNetworks(ips)));
   const open = anonymous.flatMap(({ permissions }) => permissions).filter(({ action, path }) => PATH_ACTIONS.has(action) && !path);
   const everybody = anonymous.some(({ ips }) => !ips.length) ? 'Everybody' : 'Everybody in a private network';
   return [
     concernsViewer && !own.length && alert('error', h('strong', {}, 'You lose your own access to these pages. '),
-      after.some(isAdministrator) ? 'Another administrator can give it back.' : 'No administrator is left: run weft setup on the server’s machine to create one.'),
+      after.some(isAdministrator) ? 'Another administrator can give it back.' : 'No administrator is left, and only somebody at the server’s machine can create one.'),
     concernsViewer && own.length > 0 && own.every(({ ips }) => ips.length) && String(next?.ips) !== String(old.ips)
       && alert('warning', 'You lose your own access unless your address is among those.'),
+    concernsViewer && own.length > 0 && next && next.user !== old.user && h('p', {}, `You then log in as ${next.user}.`),
+    twins.length > 0 && alert('warning', `Another entry for ${old.user} stays, with its own password. It may ${describe(twins.flatMap(({ permissions }) => permissions)) || 'do nothing'}.`),
     next && isAdministrator(next) && ![...next.permissions, ...open].some(({ action }) => action === 'read')
       && alert('warning', `${nameOf(next)} sees no live picture without the permission Live.`),
     next?.user !== 'any' && open.length > 0 && alert('warning', `${everybody} may still ${describe(open)} without a login. Edit that entry to end it.`),
@@ -199,7 +203,19 @@ function warnings(users, old, next, viewer) {
 async function removeUser(id, viewer) {
   const [edits, users] = await Promise.all([original(`${USERS}/get/${id}`), allUsers()]);
   const name = nameOf(edits.body);
-  const effects = [h('p', {}, `${name} may no longer ${describe(edits.body.permissions) || 'log in'}. Sessions, links and saved logins end at once.`), warnings(users, edits.body, null, viewer)];
-  const plan = async () => ({ steps: [{ method: 'DELETE', path: `${USERS}/delete/${id}` }], effects, hides: isOwnEffect, done: () => `Removed ${name}.` });
-  openChange({ title: `Remove ${name}?`, verb: 'Remove', edits, plan });
+  const twins = users.filter((user) => user.id !== id && user.user === edits.body.user && user.user !== 'any');
+  const plan = async (/** @type {FormData} */ form) => {
+    const removed = form.has('twins') ? twins : [];
+    const kept = twins.filter((user) => !removed.includes(user));
+    const old = { ...edits.body, permissions: [edits.body, ...removed].flatMap(({ permissions }) => permissions) };
+    const loss = `${kept.length ? `This entry no longer lets ${name}` : `${name} may no longer`} ${describe(old.permissions) || 'log in'}.`;
+    return {
+      step: { method: 'DELETE', path: `${USERS}/delete/${id}${removed.length ? '?allEntries=true' : ''}` },
+      effects: [warnings(users.filter((user) => !removed.includes(user)), old, null, viewer), h('p', {}, `${loss} Sessions, links and saved logins end at once.`)],
+      hides: isOwnEffect,
+      done: () => `Removed ${kept.length ? `one entry of ${name}` : name}.`,
+    };
+  };
+  const fields = twins.length > 0 && checkbox(`Also remove the other entries for ${name}, through which they would keep access`, 'twins', true);
+  openChange({ title: `Remove ${name}?`, verb: 'Remove', fields, edits, plan });
 }

@@ -8,8 +8,8 @@ import { choice } from './fields.js';
 import { protocol, sentence } from './format.js';
 import { titleOf } from './titles.js';
 
-/** How long a toast is shown, in milliseconds. */
-const TOAST = 5000;
+/** How long a toast is shown at least, and for each letter of a long one, in milliseconds. */
+const [TOAST, TOAST_LETTER] = [5000, 80];
 
 /**
  * Opens a dialog with a form. An error stays in the dialog.
@@ -18,6 +18,8 @@ const TOAST = 5000;
  * @param {(form: FormData, close: () => void) => Promise<void>} submit
  */
 export function openDialog(title, content, submit) {
+  // A double click asks for it twice.
+  if (document.querySelector('dialog[open]')) return;
   const close = () => dialog.close();
   const onsubmit = async (/** @type {SubmitEvent} */ event) => {
     event.preventDefault();
@@ -39,6 +41,8 @@ export function openDialog(title, content, submit) {
   const dialog = /** @type {HTMLDialogElement} */ (h('dialog.panel', { 'aria-label': title, onclose: () => dialog.remove() }, form));
   document.body.append(dialog);
   dialog.showModal();
+  // The focus may be on a button far below.
+  dialog.scrollTop = 0;
 }
 
 /** The end of a dialog: the place for errors, and the buttons. */
@@ -65,7 +69,7 @@ export const reporting = (/** @type {() => Promise<unknown>} */ open) => () => o
 export function toast(/** @type {string} */ text) {
   const line = h('p', {}, text);
   byId('toast').replaceChildren(line);
-  setTimeout(() => line.remove(), TOAST);
+  setTimeout(() => line.remove(), Math.max(TOAST, text.length * TOAST_LETTER));
 }
 
 export function kick(/** @type {Session} */ { list, id, state, path, remoteAddr, node }) {

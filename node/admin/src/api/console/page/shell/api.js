@@ -6,6 +6,7 @@
 import { sentence } from './format.js';
 
 const CREDENTIALS = `weft-console ${location.pathname}`;
+const LINK = `weft-link ${location.pathname}`;
 
 /** Milliseconds without a frame after which the node counts as lost. A machine that loses power closes no connection. */
 const SILENCE = 6000;
@@ -27,6 +28,12 @@ export class ApiError extends Error {
     this.code = code;
   }
 }
+
+/** Whether a request that has failed may have been carried out all the same. */
+export const isOutcomeUnknown = (/** @type {unknown} */ error) => !(error instanceof ApiError) || error.status >= 500;
+
+/** A value for `Idempotency-Key`. `crypto.randomUUID` needs HTTPS. */
+export const newRequestKey = () => crypto.getRandomValues(new Uint32Array(4)).join('-');
 
 export const explain = (/** @type {unknown} */ error) => (error instanceof ApiError ? error.message : 'The server is not responding.');
 
@@ -51,7 +58,23 @@ export function stored(place, key, text) {
  */
 export const savedLogin = (login) => JSON.parse(stored('localStorage', CREDENTIALS, JSON.stringify(login)) || 'null');
 
-let authorization = stored('sessionStorage', CREDENTIALS) || savedLogin()?.header || '';
+const ownLogin = () => stored('sessionStorage', CREDENTIALS) || savedLogin()?.header || '';
+
+/** The header of a share link that was opened in this tab. It stands in for the tab's own login, which stays. */
+let link = stored('sessionStorage', LINK);
+
+let authorization = link || ownLogin();
+
+export const usesLink = () => link !== '';
+
+export const hasOwnLogin = () => ownLogin() !== '';
+
+/** Without a token, the tab returns to its own login. */
+export function setLink(token = '') {
+  link = stored('sessionStorage', LINK, token && `Bearer ${utf8(token.trim())}`);
+  authorization = link || ownLogin();
+  isNewLogin = link !== '';
+}
 
 export const usesSavedLogin = () => authorization === savedLogin()?.header;
 
@@ -86,6 +109,7 @@ export const basicLogin = (user, password) => `Basic ${btoa(utf8(`${user}:${pass
 /** Without a user, the secret is a token. Without either, the viewer is logged out. */
 export function setCredentials(user = '', secret = '') {
   const header = user ? basicLogin(user, secret) : secret && `Bearer ${utf8(secret.trim())}`;
+  link = stored('sessionStorage', LINK, '');
   authorization = stored('sessionStorage', CREDENTIALS, header);
   isNewLogin = header !== '';
 }

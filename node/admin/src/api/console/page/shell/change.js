@@ -1,18 +1,21 @@
 // @ts-check
 // The course of every form that changes the configuration: fill it in, see what it will do, confirm.
 //
-// A form sends only what its user has changed, and only if the thing that it edits is still as the form has loaded it.
+// A form sends only what its user has changed, and only if the thing that it edits is still as the form has loaded it. That is
+// one commit. If its response is lost, the form can only repeat it, and the node applies it once.
 
 /** @import { Child, DryRun, Plan, Step } from '../types.js' */
 import { footer, openDialog, toast } from './actions.js';
-import { ApiError, getTagged, send } from './api.js';
+import { ApiError, explain, getTagged, isOutcomeUnknown, newRequestKey, send } from './api.js';
 import { h } from './dom.js';
-import { consequences } from './review.js';
+import { consequences, worstFirst } from './review.js';
 
 /** How often a change is repeated while others change something else. */
 const ATTEMPTS = 5;
 
 /** @typedef {{ path: string, body: any }} Original the route of what a form edits, and its response */
+
+/** @typedef {{ plan: Plan, key: string, tag: string }} Commit `tag` is the revision for which it was last sent */
 
 /** @type {(path: string) => Promise<Original>} */
 export const original = async (path) => ({ path, body: (await getTagged(path)).body });
@@ -52,6 +55,8 @@ export function openChange({ title, verb, fields, pages = fields ? [{ fields }] 
   let step = 0;
   /** @type {Plan | null} */
   let reviewed = null;
+  /** @type {Commit | null} */
+  let unanswered = null;
   const show = (/** @type {number} */ next) => {
     step = next;
     [...sets, review].forEach((part, at) => { part.hidden = at !== step; });
@@ -77,21 +82,27 @@ export function openChange({ title, verb, fields, pages = fields ? [{ fields }] 
       if (await pages[next].enter?.(form, progress) !== false) return advance(next);
     }
     const made = await plan(form, progress);
-    if (!made.steps.length) throw invalid('Nothing has been changed');
+    if (!made.step && !made.followUp) throw invalid('Nothing has been changed');
     await assertUnchanged(edits);
-    review.replaceChildren(h('div.stack', {}, made.effects, await consequences(await Promise.all(made.steps.map(dryRun)), made)));
+    review.replaceChildren(worstFirst(made.effects, made.step && await consequences(await dryRun(made.step), made)));
     if (pages.length > 1 && !review.querySelector('.alert')) return made;
     reviewed = made;
     return advance(pages.length);
   };
   const cancel = (/** @type {() => void} */ onclick) => h('button', { type: 'button', onclick }, 'Cancel');
   openDialog(title, (close) => [sets, folded, review, status, footer(back, cancel(close), submit)], async (form, close) => {
-    const confirmed = await proceed(form).finally(() => status.replaceChildren());
+    const confirmed = unanswered?.plan ?? await proceed(form).finally(() => status.replaceChildren());
     // Its user may have cancelled while a camera was being tried.
     if (!confirmed || !submit.isConnected) return;
-    await apply([...confirmed.steps, ...confirmed.finalSteps ?? []], edits);
+    const commit = unanswered ?? { plan: confirmed, key: newRequestKey(), tag: '' };
+    await apply(commit, edits).catch((error) => {
+      unanswered = commit.tag && isOutcomeUnknown(error) ? commit : null;
+      for (const part of [...sets, folded, back]) part.inert = unanswered !== null;
+      throw unanswered ? invalid(`${explain(error)} The change may have been saved. Try again: it is never made twice`) : error;
+    });
+    const failure = await followUp(confirmed);
     close();
-    toast(confirmed.done());
+    toast(`${confirmed.done()} ${failure}`.trim());
     window.dispatchEvent(new Event('changed'));
   });
   if (pages.length) show(0);
@@ -99,7 +110,7 @@ export function openChange({ title, verb, fields, pages = fields ? [{ fields }] 
 }
 
 /** @type {(step: Step) => Promise<DryRun>} */
-export const dryRun = ({ method, path, body }) => send(method, `${path}?dryRun=true`, body);
+export const dryRun = ({ method, path, body }) => send(method, `${path}${path.includes('?') ? '&' : '?'}dryRun=true`, body);
 
 /** Returns the present revision's tag. */
 async function assertUnchanged(/** @type {Original | null} */ edits) {
@@ -111,18 +122,30 @@ async function assertUnchanged(/** @type {Original | null} */ edits) {
   return tag;
 }
 
-/** @type {(steps: Step[], edits: Original | null) => Promise<void>} */
-async function apply([first, ...others], edits) {
+/** @type {(commit: Commit, edits: Original | null) => Promise<void>} */
+async function apply(commit, edits) {
+  if (!commit.plan.step) return;
+  const { method, path, body } = commit.plan.step;
   for (let attempt = 1; ; attempt += 1) {
-    const tag = await assertUnchanged(edits);
+    // A repeat skips the check, which would take its own change for somebody else's.
+    commit.tag ||= await assertUnchanged(edits);
     try {
-      await send(first.method, first.path, first.body, { 'If-Match': tag });
-      break;
+      await send(method, path, body, { 'If-Match': commit.tag, 'Idempotency-Key': commit.key });
+      return;
     } catch (error) {
       if (!(error instanceof ApiError && error.status === 412) || attempt === ATTEMPTS) throw error;
+      commit.tag = '';
     }
   }
-  for (const { method, path, body } of others) {
-    await send(method, path, body).catch((error) => { throw new ApiError(error.status, `The change is saved, but a part of it has failed: ${error.message}`); });
+}
+
+/** Returns a sentence if it fails after a commit. That is saved, so the form must not be sent again. */
+async function followUp(/** @type {Plan} */ { step, followUp: next }) {
+  try {
+    if (next) await send(next.method, next.path, next.body);
+    return '';
+  } catch (error) {
+    if (!step || !next) throw error;
+    return `${next.failure} ${explain(error)}`;
   }
 }

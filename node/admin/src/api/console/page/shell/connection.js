@@ -3,7 +3,7 @@
 
 /** @import { Frame, View, Viewer } from '../types.js' */
 import { ApiError, frames, get, hasCredentials, isProxyLogin, takeNewLogin } from './api.js';
-import { rememberNodes } from './other-nodes.js';
+import { consolesOf, rememberNodes } from './other-nodes.js';
 import { route, toQuery } from './route.js';
 
 /** Milliseconds between attempts to connect, and between two requests for the viewer's paths. */
@@ -27,6 +27,12 @@ function reloadIfProxyLoginEnded(/** @type {unknown} */ error) {
   throw error;
 }
 
+/** The page's other parameters may have another meaning in `cluster/live`. */
+function frameFilters() {
+  const { search, path, node, sort, offset } = route().parameters;
+  return { search, path, node, sort, offset };
+}
+
 const sleep = (/** @type {number} */ milliseconds) => new Promise((done) => { setTimeout(done, milliseconds); });
 
 /**
@@ -45,6 +51,7 @@ export async function follow(view, signal, on) {
       const viewer = await get(`v3/viewer/paths${query}`, limit).catch(reloadIfProxyLoginEnded);
       both.throwIfAborted();
       lastViewer = hasCredentials() ? null : viewer;
+      rememberNodes(viewer.consoles ?? []);
       on.viewer(viewer);
       return viewer;
     };
@@ -52,9 +59,9 @@ export async function follow(view, signal, on) {
       for (;;) await sleep(LIST_INTERVAL).then(() => list(AbortSignal.any([both, AbortSignal.timeout(LIST_TIMEOUT)])));
     };
     const keepStreaming = async () => {
-      for await (const frame of frames(toQuery({ ...route().parameters, ...view.wants }), both)) {
+      for await (const frame of frames(toQuery({ ...frameFilters(), ...view.wants }), both)) {
         memberCount = frame.status.nodes.length;
-        rememberNodes(frame);
+        rememberNodes(consolesOf(frame));
         // A view without frames needs only the first.
         if (!view.wants) return;
         on.frame(frame);

@@ -7,7 +7,7 @@ import { h } from './dom.js';
 /** Keeps browsers from correcting names and addresses. */
 export const VERBATIM = { autocomplete: 'off', autocapitalize: 'none', spellcheck: 'false' };
 
-/** @type {(label: string, name: string, attributes?: Record<string, string | number | boolean>, hint?: Child) => HTMLElement} */
+/** @type {(label: string, name: string, attributes?: Parameters<typeof h>[1], hint?: Child) => HTMLElement} */
 export const field = (label, name, attributes = {}, hint = null) => h('label', {}, label, h('input', { name, ...attributes }), hint && h('small', {}, hint));
 
 /** @type {(label: Child, name: string, checked: boolean, value?: string) => HTMLElement} */

@@ -1,9 +1,9 @@
 // @ts-check
 // Human-readable numbers, times and names.
 
+import { DATE_FORMATS } from '../shared.js';
+
 const NUMBERS = new Intl.NumberFormat('en');
-const TIMES = new Intl.DateTimeFormat(undefined, { timeStyle: 'medium', hourCycle: 'h23' });
-const DAYS = new Intl.DateTimeFormat(undefined, { month: 'short', day: 'numeric' });
 
 export const number = (/** @type {number} */ value) => NUMBERS.format(value);
 
@@ -23,10 +23,12 @@ export const bytes = (/** @type {number} */ value) => scaled(value, 'B');
 export const milliseconds = (/** @type {number | null} */ value) => (value === null ? '–' : `${rounded(value)}\u00a0ms`);
 export const percent = (/** @type {number | null} */ value) => (value === null ? '–' : `${rounded(value)}%`);
 
-/** The local time, with the day unless it is today. */
+/** The local time, with the day unless it is today, and the year unless it is this one. */
 export function time(/** @type {string | number} */ at) {
-  const date = new Date(at);
-  return `${date.toDateString() === new Date().toDateString() ? '' : `${DAYS.format(date)}, `}${TIMES.format(date)}`;
+  const [date, now] = [new Date(at), new Date()];
+  if (date.getFullYear() !== now.getFullYear()) return DATE_FORMATS.full.format(date);
+  const clock = DATE_FORMATS.second.format(date);
+  return date.toDateString() === now.toDateString() ? clock : `${DATE_FORMATS.day.format(date)}, ${clock}`;
 }
 
 /** @type {(since: string, now: string) => string} */

@@ -12,6 +12,8 @@ import { hasTiles, layoutControls, tiles } from '../cameras/tiles.js';
 
 export const PAGE_ROWS = 50;
 
+export const NO_PATHS_ON_NODE = 'This node has no cameras now.';
+
 /** Debounce time for searches, in milliseconds. */
 const TYPING = 150;
 
@@ -37,9 +39,9 @@ export function table(rows, key, all) {
   return h('table', {}, h('thead', {}, h('tr', {}, heads)), h('tbody', {}, rows.map((row) => h('tr', { 'data-key': key(row) }, cells(row)))));
 }
 
-/** @type {(frame: Frame, isSortable: boolean) => Child} */
-export function pathTable({ paths }, isSortable) {
-  if (!paths.length) return nothing('There are no cameras. Add one, or publish a stream to this server.');
+/** @type {(frame: Frame, isSortable: boolean, none?: string) => Child} */
+export function pathTable({ paths }, isSortable, none = 'There are no cameras. Add one, or publish a stream to this server.') {
+  if (!paths.length) return nothing(none);
   /** @type {(key: 'inbound' | 'outbound') => (path: Path) => string} */
   const rate = (key) => ({ load }) => (load[key] ? bitrate(load[key]) : '–');
   const note = (/** @type {Path} */ { error, record, tracks }) => (
@@ -57,7 +59,7 @@ export function pathTable({ paths }, isSortable) {
 }
 
 function pathList(/** @type {Frame} */ frame) {
-  return hasTiles() && frame.paths.length > 0 ? tiles(frame) : pathTable(frame, true);
+  return hasTiles() && frame.paths.length > 0 ? tiles(frame) : pathTable(frame, true, route().parameters.node && NO_PATHS_ON_NODE);
 }
 
 export function sourceOf(/** @type {Path} */ { source, pulled, state }) {
@@ -67,7 +69,7 @@ export function sourceOf(/** @type {Path} */ { source, pulled, state }) {
 export function sessionTable(/** @type {Frame} */ { sessions, time: now }) {
   if (!sessions.length) return nothing('No clients are connected.');
   return table(sessions, ({ id, node }) => id + node, [
-    { title: 'Client', kind: 'wide', cell: (one) => [one.user && `${one.user} · `, one.remoteAddr, clipped(one.userAgent)] },
+    { title: 'Client', kind: 'wide', cell: (one) => [one.user && `${userName(one)} · `, one.remoteAddr, clipped(one.userAgent)] },
     { title: 'Camera', kind: 'wide', cell: ({ path, query }) => [pathLink(path), clipped(query && `?${query}`)] },
     { title: 'Role', cell: ({ state }) => badge(state) },
     { title: 'Protocol', cell: ({ list }) => protocol(list) },
@@ -104,6 +106,15 @@ export function pager(/** @type {number} */ total) {
     h('button', { disabled: offset === 0, onclick: () => refine({ offset: Math.max(0, Math.min(offset, total) - PAGE_ROWS) }) }, 'Previous'),
     h('button', { disabled: end === total, onclick: () => refine({ offset: end }) }, 'Next'));
 }
+
+/** Whether each word of the page's search occurs in one of these texts. */
+export function isFound(/** @type {unknown[]} */ ...texts) {
+  const all = texts.join(' ').toLowerCase();
+  return (route().parameters.search ?? '').toLowerCase().split(/\s+/).every((word) => all.includes(word));
+}
+
+/** A guest is known by the note of their link. */
+export const userName = (/** @type {{ user: string, note?: string }} */ { user, note }) => (note && user.startsWith('link-') ? `${note} (${user})` : user);
 
 export const nothing = (/** @type {string} */ text) => empty(route().parameters.search ? 'Nothing matches this search.' : text);
 

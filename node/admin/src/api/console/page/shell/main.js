@@ -3,7 +3,7 @@
 
 /** @import { Frame, Viewer } from '../types.js' */
 import { toast } from './actions.js';
-import { ApiError, explain, hasCredentials, isProxyLogin, setCredentials, stored, usesSavedLogin } from './api.js';
+import { ApiError, explain, hasCredentials, hasOwnLogin, isProxyLogin, setCredentials, setLink, stored, usesLink, usesSavedLogin } from './api.js';
 import { mountCamera, togglePause } from '../cameras/camera.js';
 import { follow, isCluster } from './connection.js';
 import { byId, empty, h, patch } from './dom.js';
@@ -38,6 +38,8 @@ let isCurrent = { viewer: false, frame: false };
 let failure = '';
 /** A refused token is kept until the next login, because a node that lags or throttles logins refuses a valid one too. */
 let isSavedLoginRefused = false;
+/** Why the share link no longer works. */
+let linkRefusal = '';
 let connection = new AbortController();
 
 function navigate() {
@@ -46,13 +48,14 @@ function navigate() {
   if (wanted.opensTo === 'everybody') login.hidden = true;
   else if (token) {
     // A link that expires is a login, and leaves the address so that it is not passed on by accident.
-    setCredentials('', token);
+    setLink(token);
     history.replaceState(null, '', href(page, parameters));
-    [viewer, frame, subject, login.hidden] = [null, null, '', true];
+    [viewer, frame, subject, linkRefusal, login.hidden] = [null, null, '', '', true];
   }
   const next = JSON.stringify([page, parameters.path, parameters.node]);
   if (next !== subject) {
     view.leave?.();
+    document.querySelector('dialog')?.close();
     expireTitles();
     if (subject) main.focus();
     window.scrollTo(0, 0);
@@ -67,7 +70,7 @@ function navigate() {
 function connect() {
   connection.abort();
   connection = new AbortController();
-  if (document.hidden || !login.hidden || view.opensTo === 'everybody') return;
+  if (document.hidden || !login.hidden || linkRefusal || view.opensTo === 'everybody') return;
   follow(view, connection.signal, {
     viewer(next) {
       if (!viewer && hasCredentials() && next.user === null) toast('Your credentials were not verified. This address needs none.');
@@ -79,13 +82,14 @@ function connect() {
       else location.replace(href('wall'));
     },
     frame(next) {
-      if (frame && frame.revision !== next.revision) expireTitles();
+      if (frame && frame.applied !== next.applied) expireTitles();
       [frame, isCurrent.frame, failure] = [next, true, ''];
       learnTitles(Object.entries(next.titles).map(([name, title]) => ({ name, title })));
       draw();
     },
     failure(error) {
-      if (error instanceof ApiError && [401, 429].includes(error.status)) {
+      if (error instanceof ApiError && error.status === 401 && usesLink()) return endVisit(error.message);
+      if (error instanceof ApiError && !usesLink() && [401, 429].includes(error.status)) {
         isSavedLoginRefused = usesSavedLogin();
         // A proxy may have sent the token.
         const reason = hasCredentials() || error.code === 'invalidToken' ? error.message : '';
@@ -97,6 +101,22 @@ function connect() {
   });
 }
 
+/** A guest has no use for the login form. */
+function endVisit(/** @type {string} */ refusal) {
+  forgetViewer();
+  linkRefusal = refusal;
+  draw();
+}
+
+function leaveLink() {
+  forgetViewer();
+  setLink();
+  [subject, linkRefusal] = ['', ''];
+  navigate();
+}
+
+const leaveLinkButton = () => h('button.account', { onclick: leaveLink }, hasOwnLogin() ? 'Back to your login' : 'Log in');
+
 function logOut() {
   login.stay.checked = false;
   isSavedLoginRefused = false;
@@ -105,18 +125,24 @@ function logOut() {
   askForLogin();
 }
 
-/** Clears the credentials and all data loaded with them, then shows the login form. */
-function askForLogin(refusal = '') {
+/** Clears all data that was loaded with the present credentials. */
+function forgetViewer() {
   connection.abort();
-  // A viewer who was admitted by address or through a proxy can cancel.
-  login.cancel.hidden = viewer?.user !== null && !isProxyLogin(viewer);
-  setCredentials();
   expireTitles({ forgets: true });
   view.leave?.();
   document.querySelector('dialog')?.close();
-  [viewer, frame, failure, login.hidden] = [null, null, '', false];
-  byId('refusal').textContent = refusal;
   byId('toast').replaceChildren();
+  [viewer, frame, failure] = [null, null, ''];
+}
+
+/** Clears the credentials, and shows the login form. */
+function askForLogin(refusal = '') {
+  // A viewer who was admitted by address or through a proxy can cancel.
+  login.cancel.hidden = viewer?.user !== null && !isProxyLogin(viewer);
+  setCredentials();
+  forgetViewer();
+  login.hidden = false;
+  byId('refusal').textContent = refusal;
   draw();
   (login.user.value ? login.secret : login.user).focus();
 }
@@ -138,6 +164,7 @@ function draw() {
 
 function content() {
   if (view.opensTo === 'everybody') return view.lead?.(STRANGER, null);
+  if (linkRefusal) return h('div.panel.card', {}, h('h1', {}, 'This link has ended'), h('p', {}, linkRefusal, ' Ask whoever has sent it for a new one.'), leaveLinkButton());
   const current = isCurrent.frame ? frame : null;
   const parts = viewer && isCurrent.viewer ? [view.lead?.(viewer, current), current && view.render?.(current)] : [];
   return [sectionTabs(viewer), parts.some(Boolean) ? parts : !failure && empty('Loading…')];
@@ -164,6 +191,7 @@ function header() {
 }
 
 function accountButton(/** @type {Viewer} */ shown) {
+  if (usesLink()) return leaveLinkButton();
   // Only the proxy can end its login.
   if (isProxyLogin(shown)) return h('button.account', { onclick: logOut, title: 'Log in as somebody else' }, shown.user || 'Log in');
   return h('button.account', { onclick: logOut, title: shown.user || false }, shown.user === null ? 'Log in' : 'Log out');
@@ -207,7 +235,7 @@ login.addEventListener('submit', async (event) => {
   setCredentials(login.user.value.trim(), login.secret.value);
   [login.secret.value, login.hidden] = ['', true];
   if (isSavedLoginRefused) forgetLogin();
-  if (login.stay.checked) await saveLogin();
+  if (login.stay.checked) await saveLogin(login.device.value.trim());
   navigate();
 });
 login.addEventListener('reset', () => {

@@ -38,6 +38,9 @@ export async function loadTitles(/** @type {string[]} */ paths) {
   return names.length > 0;
 }
 
+/** For a long list, whose titles must not all be looked up. */
+export const knownTitle = (/** @type {string} */ path) => known.get(path)?.title ?? '';
+
 /** @type {(path: string) => string} */
 export function titleOf(path) {
   const { title, original } = find(path);
