@@ -16,7 +16,7 @@ export let ends = false;
  * @param {import('puppeteer-core').LaunchOptions} [options]
  */
 export async function openPage(size, screenshot, options) {
-  const profile = mkdtempSync(join(tmpdir(), 'weft-chromium-'));
+  const profile = options?.userDataDir ?? mkdtempSync(join(tmpdir(), 'weft-chromium-'));
   const browser = await puppeteer.launch({
     ...options,
     executablePath: process.env.WEFT_CHROMIUM || '/usr/bin/chromium',
@@ -37,7 +37,7 @@ export async function openPage(size, screenshot, options) {
   const end = async () => {
     ends = true;
     await browser.close().catch(() => {});
-    rmSync(profile, { recursive: true, force: true });
+    if (!options?.userDataDir) rmSync(profile, { recursive: true, force: true });
     process.exit(0);
   };
   process.on('SIGINT', end);

@@ -81,10 +81,10 @@ export async function openConsole(folder, name, options) {
       await page.setViewport(DESKTOP);
     },
 
-    /** Prints `done: STEP` after each step, and `done: all` at the end. */
+    /** Prints `done: STEP` after each step, and `done: all` at the end. STEP selects steps by a regular expression. */
     async run(steps) {
       try {
-        for (const [title, step] of Object.entries(steps)) {
+        for (const [title, step] of Object.entries(steps).filter(([title]) => title.match(process.env.STEP ?? ''))) {
           const start = Date.now();
           await step();
           console.log(`done: ${title} (${Date.now() - start} ms)`);

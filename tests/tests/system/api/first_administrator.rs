@@ -90,10 +90,12 @@ fn owner_takes_every_default_in_browser() {
         let _publisher = Ffmpeg9.publish_looping(&cameras, Tcp, "cam", Media::new(Video::H264, Audio::Aac));
         cameras.wait_ready("cam");
         let disk = tempfile::tempdir().unwrap();
-        tools::mount_disk(disk.path(), &DISK_BYTES.to_string());
+        // Most of the disk holds other files.
+        tools::mount_disk(disk.path(), &(3 * DISK_BYTES).to_string());
+        std::fs::write(disk.path().join("other"), vec![1; 2 * DISK_BYTES as usize]).unwrap();
         let place = disk.path().join("%path/%s");
         let server = Server::with(&format!(
-            "playbackAddress: 127.0.0.1:{}\npathDefaults: {{recordPath: '{}', recordSegmentDuration: 5s}}",
+            "playbackAddress: 127.0.0.1:{}\npathDefaults: {{recordPath: '{}', recordSegmentDuration: 5s, recordMinFree: 7M}}",
             ports::tcp(),
             place.display()
         ));

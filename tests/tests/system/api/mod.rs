@@ -2,6 +2,7 @@
 
 mod compatibility;
 pub(crate) mod console;
+pub(crate) mod console_tasks;
 mod first_administrator;
 mod forms;
 mod guarded_keys;

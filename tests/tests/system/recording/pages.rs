@@ -1,9 +1,10 @@
 //! The timeline of the HLS page and the console. The browser's steps are in `tests/browser/timeline.mjs`.
 
 use std::process::Command;
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use serde_json::Value;
+use weft_proto::recording::RecordingFormat;
 use weft_tests::browser::{finish_script, script};
 use weft_tests::cluster::{Cluster, Setup};
 use weft_tests::deadline::Deadline;
@@ -15,6 +16,7 @@ use weft_tests::{http, tools, wait};
 
 use super::footage::{Footage, RECORD_PATH, date};
 use super::{decode, download, files, playback_address};
+use crate::api::console_tasks::{Camera, console_script, users};
 
 const USERS: &str = "authInternalUsers:
   - {user: viewer, pass: secret, permissions: [{action: read}, {action: playback}, {action: api}]}
@@ -136,4 +138,27 @@ pub(super) fn publish_clock(url: &str) -> Process {
     let mut ffmpeg = Command::new(tools::ffmpeg());
     ffmpeg.args(QUIET).args(arguments.split_whitespace());
     Process::start("ffmpeg", ffmpeg)
+}
+
+#[test]
+fn kept_footage_is_explained_in_browser() {
+    const DAY: i64 = 86_400;
+    let _limit = Deadline::seconds(400);
+    let names = ["own", "short", "clips", "moved", "removed"];
+    let retention = |name| if name == "clips" { "0s" } else { "14d" };
+    let keys = |name| format!("  {name}: {{record: yes, recordDeleteAfter: {}}}\n", retention(name));
+    let global = format!("{}{}pathDefaults: {{recordPath: '{RECORD_PATH}'}}\n", users("secret"), playback_address().1);
+    let mut server = Server::with_paths(&global, &names.map(keys).concat());
+    let (start, footage) = (now_millis() / 1000 - 5 * DAY, Footage::new(20));
+    let record = |name, start| {
+        let (part, segment) = (Duration::from_secs(1), Duration::from_secs(3600));
+        footage.clone().dated(start).record_in_parts(server.folder(), name, RecordingFormat::Fmp4, part, segment);
+    };
+    names.into_iter().for_each(|name| record(name, start));
+    record("clips", start - 60 * DAY);
+    server.kill_and_start();
+    let camera = Camera::start();
+    let mut command = console_script("kept-footage.mjs", &server);
+    command.args([(start * 1000).to_string(), camera.source()]);
+    finish_script(command, 360);
 }
