@@ -100,6 +100,14 @@ impl Tracks {
         self.into_iter()
     }
 
+    /// The codecs of the video and of the audio, where a reader takes no track of that kind.
+    pub fn left_out(&self, is_taken: impl Fn(TrackId, &Track) -> bool) -> Vec<&'static str> {
+        let is_missing = |kind| !self.iter().any(|(id, track)| track.kind() == kind && is_taken(id, track));
+        let media =
+            self.iter().map(|(_, track)| track).filter(|track| matches!(track.kind(), Kind::Video | Kind::Audio));
+        media.filter(|track| is_missing(track.kind())).map(|track| track.codec.label()).collect()
+    }
+
     /// Number of tracks, never zero.
     #[expect(clippy::len_without_is_empty, reason = "never empty")]
     pub fn len(&self) -> usize {

@@ -7,7 +7,7 @@ use moq_msf::{Packaging, Role};
 use serde::{Deserialize, Serialize};
 use weft_cluster::Subscription;
 use weft_proto::bitstream::declared_frame_rate;
-use weft_proto::media::{Codec, Kind, Track, TrackId, TrackTags};
+use weft_proto::media::{Codec, Track, TrackId, TrackTags};
 use weft_proto::mp4::{self, TrackEntry};
 use weft_serve::view::offered_languages;
 
@@ -33,14 +33,8 @@ pub(super) struct OtherTracks {
 
 impl OtherTracks {
     pub(super) fn of(subscription: &Subscription, chosen: &[TrackId]) -> Self {
-        let tracks = subscription.tracks();
-        let mut left_out = Vec::new();
-        for kind in [Kind::Video, Kind::Audio] {
-            let of_kind = || tracks.iter().filter(|(_, track)| track.kind() == kind);
-            if !of_kind().any(|(id, _)| chosen.contains(&id)) {
-                left_out.extend(of_kind().map(|(_, track)| track.codec.label().to_owned()));
-            }
-        }
+        let left_out = subscription.tracks().left_out(|id, _| chosen.contains(&id));
+        let left_out = left_out.into_iter().map(str::to_owned).collect();
         Self { left_out, languages: offered_languages(subscription) }
     }
 }

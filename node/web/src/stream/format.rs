@@ -163,11 +163,7 @@ impl<'a> TrackChoice<'a> {
     }
 
     pub(super) fn left_out(&self, tracks: &Tracks) -> Vec<&'static str> {
-        let all = || tracks.iter().map(|(_, track)| track);
-        let is_missing = |kind| !all().any(|track| track.kind() == kind && self.accepts(track));
-        let missing =
-            all().filter(|track| matches!(track.kind(), Kind::Video | Kind::Audio) && is_missing(track.kind()));
-        missing.map(|track| track.codec.label()).collect()
+        tracks.left_out(|_, track| self.accepts(track))
     }
 
     /// Chooses the first video and audio track that the reader takes, or all of them for MPEG-TS.
