@@ -65,7 +65,7 @@ pub struct PathDescription {
     pub outbound_bytes: u64,
     /// Number of inbound units that were lost or damaged.
     pub inbound_units_in_error: u64,
-    /// Whether the newest group exceeded `groupMax`, in which case new readers start at the live edge.
+    /// Whether the newest group exceeded `groupMaxBytes`, in which case new readers start at the live edge.
     pub group_overgrown: bool,
     /// The names of its timed data, with the traffic that this node has admitted.
     pub messages: Vec<MessageRate>,

@@ -31,7 +31,7 @@ pub struct LogLimits {
 }
 
 impl Default for LogLimits {
-    /// `groupMax` of 32 MB or 20 s, and 4 s kept.
+    /// `groupMaxBytes` of 32 MB or 20 s, and 4 s kept.
     fn default() -> Self {
         Self { keep: Duration::from_secs(4), group_bytes_max: 32 << 20, group_age_max: Duration::from_secs(20) }
     }

@@ -348,7 +348,7 @@ impl Stream {
         self.log.read().bytes()
     }
 
-    /// Whether the newest group outgrew `groupMax`, so that new readers start live.
+    /// Whether the newest group outgrew `groupMaxBytes`, so that new readers start live.
     pub(crate) fn is_overgrown(&self) -> bool {
         self.log.read().is_overgrown()
     }
