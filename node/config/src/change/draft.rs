@@ -118,6 +118,9 @@ impl Draft {
             _ if edit.paths().is_none() => vec![update.undone_renames(wanted, None)],
             _ => edit.renames().iter().map(|&(from, to)| NameChanges::from([(from.into(), to.into())])).collect(),
         };
+        if edit.paths().is_none() {
+            steps.iter().for_each(|undone| names::follow_undone_renames(&self.contents, wanted, undone));
+        }
         update.apply(wanted, &steps, matches!(edit, Edit::Rollback(..)));
         update.keep_titles(wanted, touched.iter());
     }

@@ -332,7 +332,7 @@ pub(crate) fn checked(
             break;
         }
         let key = level.table().find(name);
-        if let Some(key) = key.filter(|_| written.is_null()).filter(|key| !key.kind.is_list()) {
+        if let Some(key) = key.filter(|_| written.is_null()) {
             unset.push(key.name.to_owned());
             continue;
         }

@@ -59,9 +59,6 @@ fn edits_are_validated_like_files() {
     assert!(add("x", json!({"source": "nonsense"})).starts_with("`source` expects `publisher`"));
     assert!(add("~^x", json!({"source": "rtsp://a/b"})).contains("needs `sourceOnDemand: yes`"));
     assert!(add("x", json!({"maxReader": null})).starts_with("unknown key"));
-    assert!(
-        refused(&before, &Edit::PatchPath("cam".into(), fields(json!({"forward": null})))).contains("may not be empty")
-    );
     let patch = |value| refused(&before, &Edit::PatchPath("gone".into(), fields(value)));
     assert_eq!(patch(json!({})), "path configuration not found");
     assert_eq!(refused(&before, &Edit::DeletePath("gone".into())), "path configuration not found");

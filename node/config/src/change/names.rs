@@ -14,6 +14,7 @@ use crate::keys::shared::{KeyValues, SharedConfig};
 use crate::keys::stored_keys::StoredKeys;
 use crate::keys::{ADDED_IN, USERS};
 use crate::records::Contents;
+use crate::records::history::NameChanges;
 use crate::settings::auth::Action;
 use crate::settings::paths::plain_name;
 use crate::settings::renditions;
@@ -116,12 +117,34 @@ pub(crate) fn end_orphaned_links(before: &Contents, after: &mut Contents, rename
 /// Ends the newer links to names that had another source in the revision `target`.
 pub(crate) fn end_links_to_other_sources(before: &SharedConfig, after: &mut Contents, target: &Contents) {
     after.records.links.retain(|link| {
-        // Another password does not make it another camera.
-        let source = |config: &SharedConfig| {
-            config.paths.get(link.path.as_str())?.values().get("source")?.as_str().map(url_secrets::redacted)
-        };
-        target.records.links.contains(link) || source(before) == source(&target.shared)
+        let name = link.path.as_str();
+        target.records.links.contains(link) || source_of(before, name) == source_of(&target.shared, name)
     });
+}
+
+/// Takes the links of a camera back to the name that a rollback or an import has given it again.
+pub(crate) fn follow_undone_renames(before: &Contents, after: &mut Contents, undone: &NameChanges) {
+    let Contents { shared, records } = after;
+    // The links that a name has had in between were for another camera.
+    records.links.retain(|link| {
+        let is_affected = |(from, to): (&String, &String)| from == link.path.as_str() || to == link.path.as_str();
+        link.action == Action::Playback || !undone.iter().any(is_affected)
+    });
+    for link in before.records.links.iter().filter(|link| link.action != Action::Playback) {
+        if let Some(name) = undone.get(link.path.as_str())
+            && source_of(&before.shared, link.path.as_str()) == source_of(shared, name)
+            && let Some(path) = plain_name(name)
+        {
+            let mut moved = link.clone();
+            moved.path = path;
+            records.links.push(moved);
+        }
+    }
+}
+
+/// Leaves out the password, because another one does not make it another camera.
+fn source_of(config: &SharedConfig, name: &str) -> Option<String> {
+    config.paths.get(name)?.values().get("source")?.as_str().map(url_secrets::redacted)
 }
 
 /// Edits the lists of permissions: those of the users and roles, and those that need no credentials.

@@ -38,7 +38,8 @@ pub(crate) fn plan(sides: [PlanSide<'_>; 2], edit: Option<&Edit>) -> Vec<ChangeE
     let mut effects = access::effects(before, after, edit);
     if let Some(Edit::Rollback(..)) = edit {
         // Every other change names the paths that it removes, or has a file that shows them.
-        let removed = before.changed_paths(after).filter(|name| !after.paths.contains_key(*name));
+        let is_renamed = |name: &str| sides[1].records.renames.iter().any(|rename| rename.from == name);
+        let removed = before.changed_paths(after).filter(|name| !after.paths.contains_key(*name) && !is_renamed(name));
         effects.extend(ChangeEffect::on_paths(EffectKind::PathRemoved, removed, |names| format!("it removes {names}")));
     }
     effects.extend(video::rendition_effects(sides, edit));
@@ -71,11 +72,15 @@ fn link_effects([before, after]: [PlanSide<'_>; 2]) -> Vec<ChangeEffect> {
         };
         let action = link.action.as_str();
         let note = if link.note.is_empty() { String::new() } else { format!(" ({})", sanitize(&link.note)) };
+        let subject = match link.is_stream_key() {
+            true => format!("the stream key of `{}`", link.path),
+            false => format!("a {action} link to `{}`{note}", link.path),
+        };
         effects.push(ChangeEffect {
             actions: vec![action.to_owned()],
             path: Some(path.to_string()),
             link: Some(link.id.to_string()),
-            ..ChangeEffect::new(kind, format!("a {action} link to `{}`{note} {fate}", link.path))
+            ..ChangeEffect::new(kind, format!("{subject} {fate}"))
         });
     }
     effects

@@ -7,14 +7,17 @@ use weft_base::text::count;
 
 use super::{ChangeEffect, EffectKind};
 use crate::change::edit::Edit;
+use crate::change::names::name_before;
 use crate::settings::paths::Paths;
 
 pub(super) fn effects([before, after]: [&Paths; 2], edit: Option<&Edit>) -> Vec<ChangeEffect> {
     let entries =
         edit.and_then(Edit::affected_paths).unwrap_or_else(|| after.records().map(|(name, _)| name).collect());
+    let renames = edit.map(Edit::renames).unwrap_or_default();
     let mut groups = BTreeMap::<_, Vec<&str>>::new();
     for entry in entries {
-        let Some((old, new)) = before.record_of_entry(entry).zip(after.record_of_entry(entry)) else { continue };
+        let old = before.record_of_entry(name_before(&renames, entry));
+        let Some((old, new)) = old.zip(after.record_of_entry(entry)) else { continue };
         if old.delete_after != new.delete_after {
             groups.entry(("recordDeleteAfter", "recordings", new.delete_after)).or_default().push(entry);
         }

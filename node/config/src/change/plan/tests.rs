@@ -319,7 +319,38 @@ fn rollback_shows_no_other_camera_to_a_link() {
     node.apply(&Edit::RenamePath("door".into(), "gate".into())).unwrap();
     node.apply(&Edit::AddPath("door".into(), fields(&json!({"source": "rtsp://public/"})))).unwrap();
     node.apply(&node.share("any", Action::Read, "door")).unwrap();
-    assert_eq!(texts(node.apply(&node.rollback(0)).unwrap()), ["a read link to `door` ends"]);
+    assert_eq!(texts(node.apply(&node.rollback(0)).unwrap()), ["it removes `gate`", "a read link to `door` ends"]);
+}
+
+#[test]
+fn links_follow_an_undone_rename() {
+    for by_import in [false, true] {
+        let mut node = TestNode::new(&json!({"paths": {"door": {"source": "rtsp://camera/"}}}));
+        let export = node.config.export(crate::Secrets::Shown);
+        node.apply(&node.share("any", Action::Read, "door")).unwrap();
+        node.apply(&Edit::RenamePath("door".into(), "gate".into())).unwrap();
+        let plan = if by_import { node.import(&export, false) } else { node.apply(&node.rollback(0)) };
+        assert_eq!(texts(plan.unwrap()), ["a read link to `gate` moves to `door`"]);
+    }
+}
+
+#[test]
+fn renamed_path_names_its_new_retention() {
+    let mut node = TestNode::new("paths: {door: }");
+    let patch = Edit::PatchPath("door".into(), fields(&json!({"recordDeleteAfter": "2h"})));
+    let plan = node.apply(&Edit::Batch(vec![patch, Edit::RenamePath("door".into(), "gate".into())]));
+    assert_eq!(texts(plan.unwrap()), ["recordings of `gate` are now kept for 2 hours"]);
+}
+
+#[test]
+fn null_unsets_a_list() {
+    let mut node = TestNode::new("authInternalUsers: [{user: ann, pass: x}]\npaths: {door: }");
+    let before = node.config.shared.clone();
+    for (users, forward) in [(json!([]), json!([{"dest": "rtmp://host/app"}])), (Json::Null, Json::Null)] {
+        node.apply(&Edit::Global(fields(&json!({"authInternalUsers": users})))).unwrap();
+        node.apply(&Edit::PatchPath("door".into(), fields(&json!({"forward": forward})))).unwrap();
+    }
+    assert_eq!(node.config.shared.differences(&before), []);
 }
 
 #[test]
