@@ -106,6 +106,27 @@ await run({
     await go('links');
     await sees('tbody tr:only-child', 'Never');
   },
+  async 'a key that somebody has just made is not replaced unasked'() {
+    await add({ hall: {} });
+    await openCamera('hall');
+    await press('button', 'Stream key');
+    await sees('dialog .primary', 'Make key');
+    const { id } = await api('POST /v3/links/stream-key/hall');
+    await press('dialog .primary', 'Make key');
+    await sees('dialog .primary', 'Replace key');
+    await closeDialog();
+    await api(`DELETE /v3/links/delete/${id}`);
+  },
+  async 'a camera that takes no encoder gets no key'() {
+    await add({ pulled: { source: source() } });
+    const request = { method: 'POST', headers: { Authorization: 'Bearer owner:secret' } };
+    assert.equal((await fetch(new URL('../v3/links/stream-key/pulled', url), request)).status, 400);
+  },
+  async 'a name under a disabled pattern is disabled'() {
+    await add({ '~^off': { disabled: true } });
+    await openCamera('off1');
+    await sees('.title .badge', 'disabled');
+  },
   async 'a login without an address is not dropped'() {
     await startAdding({ user: 'obs', password: 'secret\n' });
     await sees('dialog [role=alert]', 'stream key');

@@ -77,6 +77,17 @@ await run({
     await confirm('Remove');
     assert.deepEqual(await entriesOf('twin'), []);
   },
+  async 'a removed administrator leaves stream keys'() {
+    await addUser('second', 'api');
+    await api('POST /v3/config/paths/add/hall', { title: 'Great hall' });
+    const headers = { Authorization: 'Bearer second:secret' };
+    assert.ok((await fetch(new URL('../v3/links/stream-key/hall', url), { method: 'POST', headers })).ok);
+    await go('users');
+    await press('[aria-label="Remove second"]');
+    await sees('dialog .alert', 'The stream key of Great hall');
+    await confirm('Remove');
+    await api('DELETE /v3/config/paths/delete/hall');
+  },
   async 'a title stands for its camera in a permission'() {
     await go('users');
     await press('button', 'Add user');
@@ -119,11 +130,11 @@ await run({
     await addUser('somebody');
     await go(`config?revision=${earlier}`);
     await sees('.revision');
-    await api('PATCH /v3/config/global/patch', { srt: false });
+    await api('PATCH /v3/config/global/patch', { srt: false, hlsAllowOrigins: ['https://example.com'] });
     await sees('[data-key="Changed on this server only"] ins', 'srt: false');
     await shots('own-keys');
     await press('button', 'Restore');
-    await sees('dialog .alert', 'does not undo what was changed on this server only: srt');
+    await sees('dialog .alert', 'does not undo what was changed on this server only: hlsAllowOrigins, srt');
     await closeDialog();
     await press('button', 'Undo');
     await press('dialog .primary', 'Undo');

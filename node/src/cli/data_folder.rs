@@ -68,7 +68,8 @@ pub(super) fn restore(loaded: &LoadedConfig, file: &Path) -> Result<String, Stri
         complain("These links work, even if they were revoked after the backup. Revoke them in the console:");
     }
     for link in &restored.links {
-        let (action, until, note) = (link.action.as_str(), rfc3339(link.expires), sanitize(&link.note));
+        let until = if link.is_stream_key() { "it is replaced".to_owned() } else { rfc3339(link.expires) };
+        let (action, note) = (link.action.as_str(), sanitize(&link.note));
         complain(format!("  {}  {action} {}  until {until}  {note}", link.id, link.path).trim_end());
     }
     if restored.has_added_settings {

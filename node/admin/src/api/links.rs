@@ -10,8 +10,8 @@ use axum::{Extension, Json};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use utoipa::ToSchema;
-use weft_config::Edit;
 use weft_config::auth::{AccessLink, LinkEdit};
+use weft_config::{Edit, PathSource};
 use weft_proto::id::PathName;
 use weft_serve::audit::AuditAct;
 use weft_serve::auth::{Action, Rights};
@@ -129,6 +129,9 @@ async fn replace_stream_key(
     if !(rights.is_administrator && (rights.user.is_some() || rights.may_share(Action::Publish, &path).await?)) {
         let refusal = failure(StatusCode::FORBIDDEN, "a stream key needs the login of an administrator");
         return Err(ViewerError::Other(Box::new(refusal)));
+    }
+    if config.in_force().config.path(&path).is_none_or(|(_, found)| found.source != PathSource::Publisher) {
+        return Err(ApiError::BadRequest(format!("no encoder can publish to `{path}`")).into());
     }
     store(&*config, &rights, AccessLink::stream_key(path), "Stream key".to_owned()).await
 }

@@ -119,7 +119,10 @@ impl ReportCache {
         // A node whose readers wait for a publisher names itself as the owner.
         paths.values_mut().filter(|path| path.state == "waiting").for_each(|path| path.node.clear());
         for (name, owner) in owners {
-            let path = paths.entry(name.to_string()).or_insert_with_key(|name| bare(name, "unknown"));
+            // A path that has just started is not yet in its owner's report.
+            let is_complete = self.reports.get(&*owner.node).is_some_and(|(_, report)| report.omitted == 0);
+            let state = if is_complete { "idle" } else { "unknown" };
+            let path = paths.entry(name.to_string()).or_insert_with_key(|name| bare(name, state));
             path.pulled = owner.is_pulled;
             if path.node.is_empty() {
                 path.node = owner.node.to_string();

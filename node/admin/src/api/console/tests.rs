@@ -145,7 +145,7 @@ fn silent_node_keeps_paths_and_history() {
         all.paths.iter().map(|path| json!([path.node, path.state, path.load.readers])).collect::<Value>()
     };
     let whole = merge(vec![report("a", "unknown"), report("b", "live")], 0);
-    assert_eq!(whole, json!([["b", "live", 4], ["b", "unknown", 0], ["", "idle", 0]]));
+    assert_eq!(whole, json!([["b", "live", 4], ["b", "idle", 0], ["", "idle", 0]]));
     assert_eq!(merge(vec![report("a", "unknown")], 1), whole, "one answer may be late");
     assert_eq!(merge(vec![report("a", "unknown")], 9)[0], json!(["b", "unknown", 2]));
 }

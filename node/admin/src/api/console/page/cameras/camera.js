@@ -73,7 +73,7 @@ export function cameraPage(viewer, moreActions) {
   return [
     h('div.title', {},
       h('h1', { dir: 'auto' }, titleOf(name)), titleOf(name) !== name && h('span.soft', {}, name),
-      badge(isReplaying ? 'replay' : isGone ? 'offline' : camera.state), !isGone && recordingMark(camera),
+      badge(isReplaying ? 'replay' : isGone && camera.state !== 'disabled' ? 'offline' : camera.state), !isGone && recordingMark(camera),
       h('div.buttons.end', {}, cameraChoice(camera), !viewer.linkExpires && h('button', { onclick: () => share(camera, moment()) }, 'Share…'),
         isManaged && camera.hasEncoder && camera.kind === 'camera' && action('Stream key', makeStreamKey),
         isManaged && action('Settings', () => editCamera(name, camera.tracks)))),

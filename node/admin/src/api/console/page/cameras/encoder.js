@@ -8,6 +8,10 @@ import { alert, h } from '../shell/dom.js';
 import { copyable } from '../shell/fields.js';
 import { titleOf } from '../shell/titles.js';
 
+const PURPOSE =
+  'You get a URL for your encoder, or a server and key for OBS. They open only this camera, and do not expire.';
+const HAS_KEY = 'It has a key, which cannot be shown again. A new one disconnects the encoder that uses it.';
+
 /**
  * The origin on which this node takes a protocol, if it does.
  * @type {(keys: Keys, protocol: 'rtmp' | 'rtsp' | 'srt') => string | null}
@@ -40,21 +44,28 @@ export function publishingFields(keys, path, token) {
   ];
 }
 
+/** @returns {Promise<AccessLink[]>} */
+export async function streamKeys() {
+  const links = await get('v3/links/list?itemsPerPage=100000');
+  return links.items.filter((/** @type {AccessLink} */ link) => link.streamKey);
+}
+
 export async function makeStreamKey(/** @type {string} */ name) {
-  const [keys, links] = await Promise.all([
-    get('v3/config/global/get?records=false'),
-    get('v3/links/list?itemsPerPage=100000'),
-  ]);
-  const hasKey = links.items.some((/** @type {AccessLink} */ link) => link.streamKey && link.path === name);
-  const notice = hasKey
-    ? alert('warning', 'It has a key, which cannot be shown again. A new one disconnects the encoder that uses it.')
-    : h(
-        'p',
-        {},
-        'You get a URL for your encoder, or a server and key for OBS. They open only this camera, and do not expire.',
-      );
-  const content = h('div.stack', {}, notice);
-  const make = h('button.primary', {}, hasKey ? 'Replace key' : 'Make key');
+  const keys = await get('v3/config/global/get?records=false');
+  const content = h('div.stack', {}, h('p', {}, PURPOSE));
+  const make = h('button.primary', {}, 'Make key');
+  /** The key whose loss the dialog has announced. @type {string | undefined} */
+  let announced;
+  /** Returns whether the camera has a key that the dialog had not announced. */
+  const announceKey = async () => {
+    const key = (await streamKeys()).find(({ path }) => path === name);
+    if (!key || key.id === announced) return false;
+    announced = key.id;
+    content.replaceChildren(alert('warning', HAS_KEY));
+    make.textContent = 'Replace key';
+    return true;
+  };
+  await announceKey();
   const parts = (/** @type {() => void} */ close) => [
     content,
     footer(h('button', { type: 'button', autofocus: true, onclick: close }, 'Close'), make),
@@ -62,6 +73,8 @@ export async function makeStreamKey(/** @type {string} */ name) {
   openDialog(`Stream key of ${titleOf(name)}`, parts, async () => {
     // Enter in a field to copy sends the form too.
     if (make.hidden) return;
+    // Another administrator may have made a key since the dialog opened.
+    if (await announceKey()) return;
     const { token } = await post(`v3/links/stream-key/${inUrl(name)}`);
     const hint = h('p', {}, 'Copy what your encoder needs: the key is shown only now. You can replace it at any time.');
     content.replaceChildren(h('div.stack', {}, hint, publishingFields(keys, name, token)));

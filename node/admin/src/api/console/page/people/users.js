@@ -2,6 +2,7 @@
 // The internal users, and the forms that add, change and remove them.
 
 /** @import { Child, Effect, InternalUser, Permission, View, Viewer } from '../types.js' */
+import { streamKeys } from '../cameras/encoder.js';
 import { reporting } from '../shell/actions.js';
 import { get, setCredentials } from '../shell/api.js';
 import { invalid, openChange, original } from '../shell/change.js';
@@ -201,8 +202,10 @@ function warnings(users, old, next, viewer) {
 
 /** @type {(id: string, viewer: Viewer) => Promise<void>} */
 async function removeUser(id, viewer) {
-  const [edits, users] = await Promise.all([original(`${USERS}/get/${id}`), allUsers()]);
+  const [edits, users, keys] = await Promise.all([original(`${USERS}/get/${id}`), allUsers(), streamKeys()]);
   const name = nameOf(edits.body);
+  const cameras = keys.filter(({ user }) => user === edits.body.user).map(({ path }) => titleOf(path)).join(', ');
+  const keptKeys = cameras && alert('warning', `The stream key of ${cameras}, which ${name} has made, works until you replace it.`);
   const twins = users.filter((user) => user.id !== id && user.user === edits.body.user && user.user !== 'any');
   const plan = async (/** @type {FormData} */ form) => {
     const removed = form.has('twins') ? twins : [];
@@ -211,7 +214,7 @@ async function removeUser(id, viewer) {
     const loss = `${kept.length ? `This entry no longer lets ${name}` : `${name} may no longer`} ${describe(old.permissions) || 'log in'}.`;
     return {
       step: { method: 'DELETE', path: `${USERS}/delete/${id}${removed.length ? '?allEntries=true' : ''}` },
-      effects: [warnings(users.filter((user) => !removed.includes(user)), old, null, viewer), h('p', {}, `${loss} Sessions, links and saved logins end at once.`)],
+      effects: [warnings(users.filter((user) => !removed.includes(user)), old, null, viewer), keptKeys, h('p', {}, `${loss} Sessions, links and saved logins end at once.`)],
       hides: isOwnEffect,
       done: () => `Removed ${kept.length ? `one entry of ${name}` : name}.`,
     };

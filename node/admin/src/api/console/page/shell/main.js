@@ -164,7 +164,7 @@ function draw() {
 
 function content() {
   if (view.opensTo === 'everybody') return view.lead?.(STRANGER, null);
-  if (linkRefusal) return h('div.panel.card', {}, h('h1', {}, 'This link has ended'), h('p', {}, linkRefusal, ' Ask whoever has sent it for a new one.'), leaveLinkButton());
+  if (linkRefusal) return h('div.panel.card', {}, h('h1', {}, 'This link has ended'), h('p', {}, linkRefusal), leaveLinkButton());
   const current = isCurrent.frame ? frame : null;
   const parts = viewer && isCurrent.viewer ? [view.lead?.(viewer, current), current && view.render?.(current)] : [];
   return [sectionTabs(viewer), parts.some(Boolean) ? parts : !failure && empty('Loading…')];
