@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use tokio::sync::Notify;
 use weft_proto::bitstream::ElementaryUnit;
-use weft_proto::media::{StampedMessage, Track};
+use weft_proto::media::{StampedMessage, Track, TrackTags};
 
 use crate::limits::{HLS_AHEAD_BYTES_MAX, HLS_AHEAD_MAX};
 
@@ -50,6 +50,8 @@ impl BufferedUnit {
 pub(super) struct UnitBatch {
     /// The tracks, with `None` for skipped ones.
     pub(super) tracks: Vec<Option<Track>>,
+    /// The language and purpose of each track.
+    pub(super) tags: Vec<TrackTags>,
     /// One queue per track.
     pub(super) queues: Vec<VecDeque<BufferedUnit>>,
     /// Units were skipped before this batch.
@@ -76,9 +78,9 @@ impl PlayoutBuffer {
     }
 
     /// Starts a batch with a new track list.
-    pub(super) fn begin(&self, tracks: Vec<Option<Track>>, jumped: bool) {
+    pub(super) fn begin(&self, tracks: Vec<Option<Track>>, tags: Vec<TrackTags>, jumped: bool) {
         let queues = tracks.iter().map(|_| VecDeque::new()).collect();
-        self.batches.borrow_mut().push_back(UnitBatch { tracks, queues, jumped, seen: false });
+        self.batches.borrow_mut().push_back(UnitBatch { tracks, tags, queues, jumped, seen: false });
         self.shared.filled.notify_one();
     }
 

@@ -2,7 +2,7 @@
 
 use weft_media::ingress::ts::TsIngressError;
 use weft_proto::bitstream::ElementaryUnit;
-use weft_proto::media::{StampedMessage, Track};
+use weft_proto::media::{StampedMessage, Track, TrackTags};
 use weft_proto::mp4;
 use weft_proto::ts::{PackedAudioDemuxer, TsDemuxer};
 
@@ -105,6 +105,14 @@ impl SegmentDemuxer {
             Self::Ts(demuxer) => demuxer.tracks().collect(),
             Self::Packed(packed) => vec![packed.track()],
             Self::Mp4(reader) => reader.tracks().collect(),
+        }
+    }
+
+    /// The language and purpose of each of [`Self::tracks`], as far as the segments state them.
+    pub(super) fn tags(&self) -> Vec<TrackTags> {
+        match self {
+            Self::Ts(demuxer) => demuxer.streams().map(|stream| stream.tags).collect(),
+            _ => vec![TrackTags::default(); self.tracks().len()],
         }
     }
 

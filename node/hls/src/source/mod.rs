@@ -26,7 +26,7 @@ use futures_util::stream::{FuturesUnordered, StreamExt};
 use tracing::{debug, info};
 use url::Url;
 use weft_proto::hls::{RemoteMedia, RemotePlaylist};
-use weft_proto::media::Tracks;
+use weft_proto::media::{TrackTags, Tracks};
 use weft_proto::time::Now;
 use weft_serve::pull::{PullContext, SourceEnd};
 
@@ -52,6 +52,7 @@ struct InitialPlaylist {
     /// The base for relative URIs.
     base: Url,
     client: Client,
+    tags: TrackTags,
     playlist: Option<(RemoteMedia, Now)>,
 }
 
@@ -76,8 +77,8 @@ async fn run(pull: &PullContext) -> Result<(), SourceEnd> {
         .into_iter()
         .zip(&buffers)
         .enumerate()
-        .map(|(place, (InitialPlaylist { url, base, client, playlist }, buffer))| {
-            let mut rendition = RenditionLoader::new(pull, client, (url, base), buffer.clone());
+        .map(|(place, (InitialPlaylist { url, base, client, tags, playlist }, buffer))| {
+            let mut rendition = RenditionLoader::new(pull, client, (url, base), tags, buffer.clone());
             async move {
                 match rendition.follow(playlist).await {
                     Err(end) if place > 0 => rendition.leave_out(end),
@@ -124,7 +125,8 @@ fn find(
     let playlist = RemotePlaylist::parse(bytes).map_err(|error| SourceEnd::Server(error.to_string()))?;
     let multivariant = match playlist {
         RemotePlaylist::Media(media) => {
-            return Ok(vec![InitialPlaylist { url, base, client, playlist: Some((media, asked)) }]);
+            let tags = TrackTags::default();
+            return Ok(vec![InitialPlaylist { url, base, client, tags, playlist: Some((media, asked)) }]);
         }
         RemotePlaylist::Multivariant(multivariant) => multivariant,
     };
@@ -132,10 +134,10 @@ fn find(
     let best = best.ok_or_else(|| SourceEnd::Server("the playlist has no variant with supported codecs".into()))?;
     info!(path = %pull.path, source = "hlsSource", bandwidth = best.bandwidth, codecs = best.codecs.join(","), "variant chosen");
     let join = |uri: &str| base.join(uri).map_err(|_| SourceEnd::Server("invalid URI in the playlist".into()));
-    let of = |url: Url, client| InitialPlaylist { base: url.clone(), url, client, playlist: None };
-    let mut found = vec![of(join(&best.uri)?, client)];
+    let of = |url: Url, client, tags| InitialPlaylist { base: url.clone(), url, client, tags, playlist: None };
+    let mut found = vec![of(join(&best.uri)?, client, TrackTags::default())];
     for audio in multivariant.audio_of(best) {
-        found.push(of(join(&audio.uri)?, Client::new(session.clone())));
+        found.push(of(join(&audio.uri)?, Client::new(session.clone()), audio.tags));
     }
     // Some servers list the same playlist as both a variant and a rendition.
     let first = found[0].url.clone();

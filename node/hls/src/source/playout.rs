@@ -7,7 +7,7 @@ use tracing::info;
 use weft_cluster::Publication;
 use weft_cluster::path::{EndReason, PublisherEvent};
 use weft_cluster::stream::Replaced;
-use weft_proto::media::{StampedMessage, Track, TrackId, Tracks};
+use weft_proto::media::{StampedMessage, Track, TrackId, TrackTags, Tracks};
 use weft_proto::time::Now;
 use weft_serve::pull::{PullContext, SourceEnd};
 
@@ -41,6 +41,7 @@ pub(super) struct Playout<'a> {
 /// A track of a rendition.
 struct PlayoutTrack {
     track: Option<Track>,
+    tags: TrackTags,
     id: Option<TrackId>,
     timing: TrackTiming,
 }
@@ -126,9 +127,9 @@ impl<'a> Playout<'a> {
     fn update_tracks(&mut self, buffer: usize) -> Result<(), SourceEnd> {
         let update = self.buffers[buffer].first(|batch| {
             let is_new = !core::mem::replace(&mut batch.seen, true);
-            is_new.then(|| (batch.tracks.clone(), batch.jumped))
+            is_new.then(|| (batch.tracks.clone(), batch.tags.clone(), batch.jumped))
         });
-        let Some((tracks, jumped)) = update.flatten() else { return Ok(()) };
+        let Some((tracks, tags, jumped)) = update.flatten() else { return Ok(()) };
         if jumped {
             self.playout_clock.reset();
         }
@@ -148,14 +149,14 @@ impl<'a> Playout<'a> {
             return Ok(());
         }
         let mut old = self.renditions[buffer].take().unwrap_or_default();
-        let slot = |track: Option<Track>| {
+        let slot = |(track, tags): (Option<Track>, TrackTags)| {
             let is_continued = |old: &PlayoutTrack| {
                 old.track.as_ref().zip(track.as_ref()).is_some_and(|(old, new)| new.continues(old))
             };
             let timing = old.iter().position(is_continued).map(|at| old.remove(at).timing).unwrap_or_default();
-            PlayoutTrack { track, id: None, timing }
+            PlayoutTrack { track, tags, id: None, timing }
         };
-        self.renditions[buffer] = Some(tracks.into_iter().map(slot).collect());
+        self.renditions[buffer] = Some(tracks.into_iter().zip(tags).map(slot).collect());
         // Without a publication, readers wait for the next one.
         if let Some(mut publication) = self.publication.take()
             && let Some(tracks) = self.number_tracks()?
@@ -171,9 +172,9 @@ impl<'a> Playout<'a> {
         let (mut tracks, mut next) = (Vec::new(), 0..);
         for slot in self.renditions.iter_mut().flatten().flatten() {
             slot.id = slot.track.as_ref().and_then(|_| next.next()).map(TrackId);
-            tracks.extend(slot.track.clone());
+            tracks.extend(slot.track.clone().map(|track| (track, slot.tags)));
         }
-        let tracks = (!tracks.is_empty()).then(|| Tracks::new(tracks));
+        let tracks = (!tracks.is_empty()).then(|| Tracks::tagged(tracks));
         tracks.transpose().map_err(|error| SourceEnd::Server(error.to_string()))
     }
 

@@ -13,7 +13,7 @@ use url::Url;
 use weft_media::ingress::ts::configured_program;
 use weft_proto::bitstream::ElementaryUnit;
 use weft_proto::hls::{EncryptionKey, MediaSegment, PlaylistTracker, RemoteMedia, Resource, TrackerAction};
-use weft_proto::media::MessageQueue;
+use weft_proto::media::{MessageQueue, TrackTags};
 use weft_proto::time::{ClockRate, Now, WallClock};
 use weft_serve::pull::byte_stream::ByteStream as _;
 use weft_serve::pull::{PullContext, SourceEnd};
@@ -54,6 +54,8 @@ pub(super) struct RenditionLoader<'a> {
     /// The base for relative URIs in the playlist.
     base: Url,
     buffer: Rc<PlayoutBuffer>,
+    /// What the multivariant playlist says about this audio rendition.
+    listed_tags: TrackTags,
     media: SegmentDemuxer,
     gate: TrackGate<BufferedUnit>,
     /// The timed data that goes with the next unit.
@@ -107,6 +109,7 @@ impl<'a> RenditionLoader<'a> {
         pull: &'a PullContext,
         client: Client,
         (url, base): (Url, Url),
+        listed_tags: TrackTags,
         buffer: Rc<PlayoutBuffer>,
     ) -> Self {
         Self {
@@ -118,6 +121,7 @@ impl<'a> RenditionLoader<'a> {
             first_url: url,
             base,
             buffer,
+            listed_tags,
             media: SegmentDemuxer::default(),
             gate: TrackGate::default(),
             messages: MessageQueue::default(),
@@ -198,7 +202,7 @@ impl<'a> RenditionLoader<'a> {
         }
         let (path, url) = (&self.pull.path, self.first_url.path());
         warn!(%path, source = "hlsSource", playlist = url, "skipping an audio rendition: {end}");
-        self.buffer.begin(Vec::new(), false);
+        self.buffer.begin(Vec::new(), Vec::new(), false);
         Ok(())
     }
 
@@ -369,7 +373,7 @@ impl<'a> RenditionLoader<'a> {
         self.trackless += 1;
         if !self.gate.is_open() && self.trackless == TRACKLESS_MAX {
             warn!(path = %self.pull.path, source = "hlsSource", "no tracks found in a playlist");
-            self.buffer.begin(Vec::new(), false);
+            self.buffer.begin(Vec::new(), Vec::new(), false);
         }
     }
 
@@ -377,7 +381,10 @@ impl<'a> RenditionLoader<'a> {
     fn announce_tracks(&mut self, is_over: bool) {
         let tracks = self.media.tracks();
         let Some(held) = self.gate.open(&tracks, is_over) else { return };
-        self.buffer.begin(tracks, core::mem::take(&mut self.jumped));
+        // Players go by the playlist, so the segments of a rendition often keep an encoder's default.
+        let is_listed = self.listed_tags != TrackTags::default();
+        let tags = if is_listed { vec![self.listed_tags; tracks.len()] } else { self.media.tags() };
+        self.buffer.begin(tracks, tags, core::mem::take(&mut self.jumped));
         self.has_tracks = true;
         held.into_iter().for_each(|buffered| self.buffer.put(buffered));
     }

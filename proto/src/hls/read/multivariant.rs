@@ -3,6 +3,7 @@
 use super::attributes::AttributeList;
 use super::{PlaylistError, tag};
 use crate::limits::TRACKS_MAX;
+use crate::media::{AudioRole, Language, TrackTags};
 
 /// Variants and renditions of one programme.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -33,6 +34,8 @@ pub struct AudioRendition {
     pub uri: String,
     /// The group to which it belongs.
     pub group: String,
+    /// Its language and purpose.
+    pub tags: TrackTags,
 }
 
 /// Prefixes of the supported codecs' names, in lower case. Some origins omit the profile (`avc1,mp4a`) or use common names.
@@ -79,7 +82,11 @@ pub(super) fn parse<'a>(lines: impl Iterator<Item = &'a str>) -> Result<RemoteMu
                 if let (Some("AUDIO"), Some(uri), Some(group)) = (attributes.get("TYPE"), uri, group)
                     && playlist.audio.len() < TRACKS_MAX
                 {
-                    playlist.audio.push(AudioRendition { uri: uri.to_owned(), group: group.to_owned() });
+                    playlist.audio.push(AudioRendition {
+                        uri: uri.to_owned(),
+                        group: group.to_owned(),
+                        tags: tags(&attributes),
+                    });
                 }
             }
             None if !line.starts_with('#') => {
@@ -91,6 +98,17 @@ pub(super) fn parse<'a>(lines: impl Iterator<Item = &'a str>) -> Result<RemoteMu
         }
     }
     Ok(playlist)
+}
+
+fn tags(attributes: &AttributeList<'_>) -> TrackTags {
+    // A region, as in `pt-BR`, has no place in the other protocols.
+    let language = attributes.get("LANGUAGE").and_then(|tag| Language::named(tag.split('-').next()?));
+    let role = match attributes.get("CHARACTERISTICS").unwrap_or_default() {
+        names if names.contains("public.accessibility.describes-video") => AudioRole::Description,
+        names if names.contains("public.accessibility.enhances-speech-intelligibility") => AudioRole::HearingImpaired,
+        _ => AudioRole::Main,
+    };
+    TrackTags { language, role, ..TrackTags::default() }
 }
 
 fn stream(attributes: AttributeList<'_>) -> Result<RemoteVariant, PlaylistError> {

@@ -53,7 +53,8 @@ fn key_applies_until_replaced() {
 const MULTIVARIANT: &str = "#EXTM3U\n\
     #EXT-X-MEDIA:TYPE=AUDIO,GROUP-ID=\"a\",NAME=\"x\",DEFAULT=YES\n\
     #EXT-X-MEDIA:TYPE=AUDIO,GROUP-ID=\"a\",NAME=\"y\",URI=\"y.m3u8\"\n\
-    #EXT-X-MEDIA:TYPE=AUDIO,GROUP-ID=\"b\",NAME=\"z\",URI=\"z.m3u8\"\n\
+    #EXT-X-MEDIA:TYPE=AUDIO,GROUP-ID=\"b\",NAME=\"z\",LANGUAGE=\"pt-BR\",\
+    CHARACTERISTICS=\"public.accessibility.describes-video\",URI=\"z.m3u8\"\n\
     #EXT-X-MEDIA:TYPE=SUBTITLES,GROUP-ID=\"a\",NAME=\"s\",URI=\"s.m3u8\"\n\
     #EXT-X-STREAM-INF:BANDWIDTH=900,CODECS=\"avc1.64001f,mp4a.40.2\",AUDIO=\"a\"\nlow.m3u8\n\
     #EXT-X-STREAM-INF:AVERAGE-BANDWIDTH=5,BANDWIDTH=9000,CODECS=\"avc1.64001f, mp4a.40.2\",AUDIO=\"b\"\nhigh.m3u8\n\
@@ -68,6 +69,8 @@ fn selects_best_variant_and_audio() {
     let best = playlist.best().unwrap();
     assert_eq!(best.uri, "high.m3u8");
     assert_eq!(playlist.audio_of(best).map(|audio| audio.uri.as_str()).collect::<Vec<_>>(), ["z.m3u8"]);
+    let tags = playlist.audio[1].tags;
+    assert_eq!((tags.language.unwrap().code(), tags.role), (*b"por", crate::media::AudioRole::Description));
     assert_eq!(playlist.audio_of(&playlist.streams[0]).count(), 1);
     assert_eq!(playlist.audio_of(&playlist.streams[2]).count(), 0);
 }

@@ -1,5 +1,6 @@
 //! A node pulls HLS unaltered, whatever the layout of the playlists and segments.
 
+use std::process::Command;
 use std::time::Duration;
 
 use weft_tests::assert_timing;
@@ -11,7 +12,7 @@ use weft_tests::media::{Audio, Media, Video};
 use weft_tests::origin::{IGNORES_RANGE, Origin};
 use weft_tests::pulled::{WITHIN, assert_unaltered};
 use weft_tests::server::Server;
-use weft_tests::wait;
+use weft_tests::{tools, wait};
 
 /// Weft's playlists have dates, which the pulling node's sender reports follow at 200 µs a second. ffmpeg applies each
 /// report to the timestamps, and reads for up to ten seconds.
@@ -63,6 +64,31 @@ fn mpegts_is_unaltered() {
             ("secret", "-hls_key_info_file key.info -hls_segment_filename {}/%d.ts {}/index.m3u8"),
         ],
     );
+}
+
+#[test]
+fn audio_keeps_its_languages() {
+    let origin = Origin::start();
+    let layouts = [
+        ("muxed", "-metadata:s:a:0 language=eng -metadata:s:a:1 language=spa muxed/index.m3u8"),
+        (
+            "apart",
+            "-b:v 300k -b:a 64k -var_stream_map v:0,agroup:a~a:0,agroup:a,language:en~a:1,agroup:a,language:es-MX \
+             -master_pl_name index.m3u8 -hls_segment_type fmp4 -hls_fmp4_init_filename init_%v.mp4 apart/%v.m3u8",
+        ),
+    ];
+    for (name, options) in layouts {
+        std::fs::create_dir(origin.file(name)).expect("create a folder");
+        let _muxer = origin.mux(Media::new(Video::H264, Audio::Aac), &format!("-map 0:v -map 0:a -map 0:a {options}"));
+        let playlist = format!("{name}/index.m3u8");
+        wait::until("the playlist", 30, || origin.file(&playlist).is_file().then_some(()));
+        let node = Server::with_paths("", &format!("  cam: {{source: '{}'}}\n", origin.url(&playlist)));
+        wait::until("the source", 30, || node.path("cam").filter(|path| path["ready"] == true));
+        let mut ffprobe = Command::new(tools::ffprobe());
+        ffprobe.args("-v error -select_streams a -show_entries stream_tags=language -of csv=p=0".split(' '));
+        let languages = tools::run(ffprobe.arg(node.hls("cam")));
+        assert_eq!(languages.split_whitespace().collect::<Vec<_>>(), ["en", "es"], "{name}");
+    }
 }
 
 #[test]
