@@ -339,21 +339,22 @@ impl Session {
     fn start_recording(&mut self, pending: PendingRequest) {
         let mut sections: Vec<usize> = self.machine.tracks().iter().map(|track| track.track).collect();
         sections.sort_unstable();
-        let (Some(tracks), Ok(path)) = (announced(&self.media, &sections), PathName::new(&self.record.status().path))
-        else {
+        let path = PathName::new(&self.record.status().path);
+        let (Some(tracks), Ok(path)) = (announced(&self.media, &sections), path) else {
             return self.reply(pending, Outcome::refused(StatusCode::BAD_REQUEST));
         };
         let (counters, ordered, now) = (self.record.counters.clone(), !self.uses_udp(), self.connection.now());
         let config = self.connection.services.config.load();
-        let keys = config.path(&path).map(|(_, settings)| &settings.protocol_keys);
-        if let Some(recording) =
-            keys.and_then(|keys| Publisher::demuxing(&path, keys, (&self.media, &sections), ordered, counters, now))
+        let media = (&self.media[..], &sections[..]);
+        if let Some((_, settings)) = config.path(&path)
+            && let Some(recording) = Publisher::demuxing(&path, &settings.protocol_keys, media, ordered, counters, now)
         {
             self.activity = Activity::Recording(Box::new(recording));
             return self.reply(pending, Outcome::Accepted);
         }
         let (fabric, info) = (self.connection.services.fabric.clone(), self.record.info());
-        let (name, codecs, standby) = (path.to_string(), labels(&tracks), standby_rank(&self.record.status().query));
+        let (name, codecs) = (path.to_string(), labels(&tracks));
+        let standby = standby_rank(&self.record.status().query);
         let work = async move { Ok(fabric.publish_as(path, info, tracks, standby?).await?) };
         self.reply_later(pending, Role::Publisher, name, work, move |session, publication| {
             session.log_publisher(&publication, &codecs);

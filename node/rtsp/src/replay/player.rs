@@ -130,12 +130,14 @@ impl ReplayPlayer {
 
     /// The time of the next frame to be shown, and its date.
     pub(super) fn position(&self) -> Option<(i64, WallClock)> {
-        let shown = |entry: &Arc<Entry>| {
-            let micros = self.tracks.get(entry.unit.track)?.clock_rate.to_micros(entry.unit.pts);
-            Some((micros, entry.date.at(micros)))
-        };
-        let last = self.latest.map(|(micros, zero)| (micros, UnitDate { zero, state: DateState::Firm }.at(micros)));
-        self.queue.front().and_then(shown).or(last)
+        if let Some(entry) = self.queue.front()
+            && let Some(track) = self.tracks.get(entry.unit.track)
+        {
+            let micros = track.clock_rate.to_micros(entry.unit.pts);
+            return Some((micros, entry.date.at(micros)));
+        }
+        let (micros, zero) = self.latest?;
+        Some((micros, UnitDate { zero, state: DateState::Firm }.at(micros)))
     }
 
     /// Takes one step. Call it only when all earlier packets are written.
@@ -220,9 +222,11 @@ impl ReplayPlayer {
                     unit = with_broken_link(&unit, &self.tracks);
                 }
                 let exact = self.timeline.place(&mut unit, rate, zero);
-                let is_near =
-                    |known: &WallClock| known.unix_micros().abs_diff(exact.unix_micros()) <= self.date_tolerance_micros;
-                let zero = self.latest.map(|(_, known)| known).filter(is_near).unwrap_or(exact);
+                let distance = |known: WallClock| known.unix_micros().abs_diff(exact.unix_micros());
+                let zero = match self.latest {
+                    Some((_, known)) if distance(known) <= self.date_tolerance_micros => known,
+                    _ => exact,
+                };
                 self.latest = Some((rate.to_micros(unit.dts), zero));
                 self.push_unit(unit);
             }
