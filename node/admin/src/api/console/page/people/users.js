@@ -204,7 +204,9 @@ function warnings(users, old, next, viewer) {
 async function removeUser(id, viewer) {
   const [edits, users, keys] = await Promise.all([original(`${USERS}/get/${id}`), allUsers(), streamKeys()]);
   const name = nameOf(edits.body);
-  const cameras = keys.filter(({ user }) => user === edits.body.user).map(({ path }) => titleOf(path)).join(', ');
+  const keyPaths = keys.filter(({ user }) => user === edits.body.user).map(({ path }) => path);
+  await loadTitles(keyPaths);
+  const cameras = keyPaths.map((path) => titleOf(path)).join(', ');
   const keptKeys = cameras && alert('warning', `The stream key of ${cameras}, which ${name} has made, works until you replace it.`);
   const twins = users.filter((user) => user.id !== id && user.user === edits.body.user && user.user !== 'any');
   const plan = async (/** @type {FormData} */ form) => {
