@@ -103,14 +103,14 @@ fn install_asks_for_the_file_with_the_users() {
     assert!(is_installed, "{output}");
 }
 
-/// As in the download folder after an adoption. The running node has the default port, in a network of its own.
+/// As in the download folder after an adoption. The running node has a copy of the file, and a network of its own.
 #[test]
 fn rollback_does_not_guess_between_two_nodes() {
     let _limit = Deadline::seconds(120);
     let site = used_site();
     let script = r#"exec unshare --net sh -ec '
         ip link set lo up
-        mkdir other && cd other
+        mkdir other && cp weft.yml *.crt *.key other && cd other
         "$WEFT" >log &
         trap "kill $!" EXIT
         until "$WEFT" health --ready >/dev/null 2>&1; do sleep 0.1; done
