@@ -88,6 +88,15 @@ await run({
     await confirm('Remove');
     await api('DELETE /v3/config/paths/delete/hall');
   },
+  async 'the permissions of a camera stand in one row'() {
+    await go('users');
+    await press('button', 'Add user');
+    await sees('.matrix');
+    const tops = await page.$$eval('.matrix [aria-label$=": Front door"]', (all) => all.map((box) => box.offsetTop));
+    assert.equal(new Set(tops).size, 1);
+    await shots('permissions');
+    await closeDialog();
+  },
   async 'a title stands for its camera in a permission'() {
     await go('users');
     await press('button', 'Add user');
