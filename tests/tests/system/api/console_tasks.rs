@@ -88,6 +88,9 @@ fn return_after_a_power_cut() {
     // Chromium reloads an error page only on a machine that has a network.
     for arguments in [
         "link add lan type veth peer name far",
+        // An IPv6 address would appear a second later, and Chromium aborts its requests when the addresses change.
+        "link set lan addrgenmode none",
+        "link set far addrgenmode none",
         "address add 192.0.2.1/24 dev lan",
         "link set lan up",
         "link set far up",
