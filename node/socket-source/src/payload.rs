@@ -41,20 +41,21 @@ pub(super) trait SocketInput {
 pub(super) struct TsInput {
     ingress: TsIngress,
     senders: SenderChoice,
+    unwrapper: RtpUnwrapper,
     path: PathName,
 }
 
 impl TsInput {
     pub(super) fn new(pull: &PullContext) -> Self {
         let ingress = TsIngress::new(pull.path.clone(), &pull.config.protocol_keys, pull.fabric.clock().now());
-        Self { ingress, senders: SenderChoice::default(), path: pull.path.clone() }
+        Self { ingress, senders: SenderChoice::default(), unwrapper: RtpUnwrapper::default(), path: pull.path.clone() }
     }
 }
 
 impl SocketInput for TsInput {
     fn push(&mut self, bytes: &[u8], sender: Option<SocketAddr>, now: Now) {
         if sender.is_none_or(|sender| self.senders.admits(sender, now)) {
-            self.ingress.push(without_rtp_header(bytes).unwrap_or(bytes), now);
+            self.ingress.push(self.unwrapper.payload(bytes), now);
         }
         if let Some((kept, ignored)) = self.senders.take_conflict() {
             warn!(path = %self.path, %kept, %ignored, "two senders use the source's port; give each its own");
@@ -98,6 +99,20 @@ pub(super) fn demuxes_rtp(pull: &PullContext) -> bool {
 }
 
 /// Broadcast equipment often sends whole TS packets in RTP (SMPTE ST 2022-2).
+#[derive(Default)]
+struct RtpUnwrapper {
+    follows_bare_datagram: bool,
+}
+
+impl RtpUnwrapper {
+    fn payload<'a>(&mut self, datagram: &'a [u8]) -> &'a [u8] {
+        let payload = without_rtp_header(datagram);
+        // ffmpeg splits packets across datagrams, and the rest of one can look like an RTP header.
+        let follows_bare_datagram = core::mem::replace(&mut self.follows_bare_datagram, payload.is_none());
+        payload.filter(|_| !follows_bare_datagram).unwrap_or(datagram)
+    }
+}
+
 fn without_rtp_header(datagram: &[u8]) -> Option<&[u8]> {
     let [0x80..=0xbf, ..] = datagram else { return None };
     let payload = datagram.get(payload_start(datagram)?..)?;
@@ -214,5 +229,21 @@ impl SocketInput for RtpInput {
 
     fn last_media(&self) -> Now {
         self.last_media
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn rest_of_a_split_packet_is_no_header() {
+        let packets = [0x47; 2 * PACKET_BYTES];
+        // With five contributing sources, a header has 32 bytes.
+        let lookalike = [&[0x85; 32][..], &packets].concat();
+        let mut unwrapper = RtpUnwrapper::default();
+        assert_eq!(unwrapper.payload(&lookalike), packets);
+        assert_eq!(unwrapper.payload(&[0x47; 1472]).len(), 1472);
+        assert_eq!(unwrapper.payload(&lookalike), lookalike);
     }
 }
