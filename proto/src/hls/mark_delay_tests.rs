@@ -6,15 +6,25 @@ use super::tests::{TestEntry, log, tracks};
 use super::*;
 use crate::id::Epoch;
 use crate::media::marks::SpreadsAudio;
-use crate::media::{TrackId, Unit};
+use crate::media::{SegmentMark, TrackId, Unit};
 
 /// The bodies of all parts, for a node that reads from the entry at `from`.
 fn parts(bursts: [usize; 2], spreads_audio: bool, from: usize) -> Vec<Option<Bytes>> {
     parts_until(None, bursts, spreads_audio, from)
 }
 
-/// The same if another publisher follows in the epoch `next`. The last bursts never arrive.
-fn parts_until(next: Option<Epoch>, bursts: [usize; 2], spreads_audio: bool, from: usize) -> Vec<Option<Bytes>> {
+/// The way in which the stream goes on.
+#[derive(Clone, Copy)]
+enum Sequel {
+    OtherPublisher,
+    /// The path moves to another node, whose first segment may follow a discontinuity.
+    OtherOwner {
+        discontinuity: bool,
+    },
+}
+
+/// The same if the last bursts have not arrived when the sequel begins.
+fn parts_until(next: Option<Sequel>, bursts: [usize; 2], spreads_audio: bool, from: usize) -> Vec<Option<Bytes>> {
     let mut entries = Vec::new();
     let mut waiting = [Vec::new(), Vec::new()];
     let original = log(9, 1_000, 1);
@@ -40,12 +50,20 @@ fn parts_until(next: Option<Epoch>, bursts: [usize; 2], spreads_audio: bool, fro
         let input = SegmenterInput { epoch: Epoch(1), unit, dts_micros: *dts_micros, marks: *marks, tracks: &tracks };
         segmenter.push(&input, &mut events);
     }
-    if let Some(epoch) = next {
-        let unit = &tests::unit(1, 10 * 48_000, true, &[0]);
+    if let Some(sequel) = next {
+        let epoch = if matches!(sequel, Sequel::OtherPublisher) { Epoch(1) } else { Epoch(2) };
         segmenter.set_publication(epoch, 1);
-        segmenter
-            .push(&SegmenterInput { epoch, unit, dts_micros: 10_000_000, marks: None, tracks: &tracks }, &mut events);
-        segmenter.finish(&mut events);
+        let unit = &tests::unit(1, 10 * 48_000, true, &[0]);
+        let audio = SegmenterInput { epoch, unit, dts_micros: 10_000_000, marks: None, tracks: &tracks };
+        segmenter.push(&audio, &mut events);
+        if let Sequel::OtherOwner { discontinuity } = sequel {
+            let mut marks = entries.iter().filter_map(|entry| entry.2).rfind(|it| it.segment.is_some()).unwrap();
+            marks.segment = marks.segment.map(|last| SegmentMark { number: last.number + 1, discontinuity, ..last });
+            let unit = &tests::unit(0, 10 * 90_000, true, &[0x65]);
+            segmenter.push(&SegmenterInput { unit, marks: Some(marks), ..audio }, &mut events);
+        } else {
+            segmenter.finish(&mut events);
+        }
     }
     let bodies = |event| if let SegmenterEvent::Part { bodies, .. } = event { bodies } else { Vec::new() };
     events.into_iter().flat_map(bodies).collect()
@@ -65,16 +83,18 @@ fn no_language_has_an_empty_part() {
 
 #[test]
 fn silence_replaces_the_audio_that_a_publisher_owes() {
-    for bursts in [[1, 35], [17, 11], [100, 23]] {
-        let whole = parts_until(Some(Epoch(1)), bursts, true, 0);
-        assert!(whole.iter().all(Option::is_some), "{bursts:?}");
-        assert!(whole.ends_with(&parts_until(Some(Epoch(1)), bursts, true, 200)), "{bursts:?}");
+    for sequel in [Sequel::OtherPublisher, Sequel::OtherOwner { discontinuity: true }] {
+        for bursts in [[1, 35], [17, 11], [100, 23]] {
+            let whole = parts_until(Some(sequel), bursts, true, 0);
+            assert!(whole.iter().all(Option::is_some), "{bursts:?}");
+            assert!(whole.ends_with(&parts_until(Some(sequel), bursts, true, 200)), "{bursts:?}");
+        }
     }
 }
 
 #[test]
-fn audio_that_another_node_may_have_is_not_replaced() {
-    assert!(parts_until(Some(Epoch(2)), [100, 23], true, 0).contains(&None));
+fn audio_that_the_next_owner_delivers_is_not_replaced() {
+    assert!(parts_until(Some(Sequel::OtherOwner { discontinuity: false }), [100, 23], true, 0).contains(&None));
 }
 
 #[test]

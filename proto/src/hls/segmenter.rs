@@ -96,6 +96,10 @@ pub struct Segmenter {
     publication: u32,
     /// The epoch in which that number holds.
     publication_epoch: Epoch,
+    /// The epoch of the latest segment mark, which may still be delayed.
+    marked_epoch: Option<Epoch>,
+    /// The latest epoch whose successor began with a discontinuity.
+    replaced_epoch: Option<Epoch>,
     /// This node lacks the payload of the current unit.
     is_omitted: bool,
     /// The latest initialisation segments and the tracks they were built from.
@@ -160,6 +164,8 @@ impl Segmenter {
             startup_skips: 0,
             publication: 0,
             publication_epoch: Epoch(0),
+            marked_epoch: None,
+            replaced_epoch: None,
             is_omitted: false,
             inits: None,
             message_streams: ts::MessageStreams::default(),
@@ -190,7 +196,7 @@ impl Segmenter {
 
     /// Processes the marks of a unit that is itself left out, because others replace it.
     pub fn push_marks(&mut self, piece: &SegmenterInput<'_>, out: &mut Vec<SegmenterEvent>) {
-        if piece.marks.is_some() {
+        if self.enter_epoch(piece) && piece.marks.is_some() {
             self.flush(out);
         }
         // On no track, its timestamp does not set the duration of a sample.
@@ -229,12 +235,25 @@ impl Segmenter {
 
     /// Processes the next unit of the log. Timed data goes to [`Self::push_message`] instead.
     pub fn push(&mut self, piece: &SegmenterInput<'_>, out: &mut Vec<SegmenterEvent>) {
-        if piece.unit.is_covered_audio(piece.tracks) {
+        if piece.unit.is_covered_audio(piece.tracks) || !self.enter_epoch(piece) {
             return;
         }
         let Some(delay) = &mut self.delay else { return self.add(piece, self.publication, self.is_omitted, out) };
         let ready = delay.push(piece, self.publication, self.is_omitted, None);
         self.add_delayed(&ready, out);
+    }
+
+    /// Returns whether a segment mark of the unit's epoch has arrived. Earlier units belong to no segment, and must not end
+    /// the wait for audio, because only that mark tells whether the audio can still come.
+    fn enter_epoch(&mut self, piece: &SegmenterInput<'_>) -> bool {
+        if self.marked_epoch != Some(piece.epoch) {
+            let Some(mark) = piece.marks.and_then(|marks| marks.segment) else { return false };
+            let previous = self.marked_epoch.replace(piece.epoch);
+            if mark.discontinuity {
+                self.replaced_epoch = previous;
+            }
+        }
+        true
     }
 
     fn flush(&mut self, out: &mut Vec<SegmenterEvent>) {
@@ -426,9 +445,9 @@ impl Segmenter {
         let last_micros = || end_of(&open.tracks, &open.units[open.part_from..], open.part_start_micros);
         let end_micros = next.map_or_else(last_micros, |next| next.dts_micros);
         let duration_micros = (end_micros - open.part_start_micros).max(0);
-        // The audio that a replaced publisher owes never comes, and hls.js may stall for good at a gap. After a change of
-        // the epoch, another node may have received it.
-        if open.epoch == self.publication_epoch && open.publication != self.publication {
+        // The audio that a replaced publisher owes never comes, and hls.js may stall for good at a gap.
+        let is_replaced_here = open.epoch == self.publication_epoch && open.publication != self.publication;
+        if is_replaced_here || self.replaced_epoch == Some(open.epoch) {
             for playlist in self.renditions.iter().filter(|rendition| rendition.is_audio()) {
                 open.fill_if_empty(*playlist, self.variant, end_micros);
             }

@@ -48,6 +48,9 @@ impl Segmenter {
 
     /// Processes a unit of the log that holds this message.
     pub fn push_message(&mut self, piece: &SegmenterInput<'_>, message: SegmentMessage, out: &mut Vec<SegmenterEvent>) {
+        if !self.enter_epoch(piece) {
+            return;
+        }
         let Some(delay) = &mut self.delay else { return self.add_message(piece, &message, out) };
         let ready = delay.push(piece, self.publication, false, Some(Box::new(message)));
         self.add_delayed(&ready, out);
