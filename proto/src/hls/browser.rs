@@ -5,9 +5,9 @@
 //! - It starts one segment before the viewer joined, and grows like the playlist of a new stream. Players that ignore
 //!   parts would otherwise start three target durations behind. `HOLD-BACK` cannot be lower (section 4.4.3.8), and
 //!   `EXT-X-START` would delay other players too.
-//! - The first segment after a pause has no date. Shaka Player 5.3 subtracts a date jump at a discontinuity from its
-//!   timeline. Once any date has been corrected by a millisecond, it does so again on each reload, and stalls. It
-//!   treats a jump one segment later as a gap, and skips it.
+//! - The first segment after a pause has its date only in a comment, which Weft's player reads. Shaka Player 5.3
+//!   subtracts a date jump at a discontinuity from its timeline. Once any date has been corrected by a millisecond, it
+//!   does so again on each reload, and stalls. It treats a jump one segment later as a gap, and skips it.
 //! - A player that waits for a segment's last part learns of the segment's end one reload later. If hls.js 1.7 learns
 //!   both while appending the previous part, it considers the segment buffered, and stalls until those parts have left
 //!   the playlist.
@@ -87,6 +87,8 @@ pub fn browser_playlist(
     for segment in segments.iter().skip(1) {
         if segment.follows_pause {
             text.copy(source, done..segment.date.start);
+            let (_, date) = source.plain()[segment.date.clone()].trim_end().split_once(':')?;
+            text.line(format_args!("#WEFT-DATE:{date}"));
             done = segment.date.end;
         }
         if request.awaits_part_of(segment) {

@@ -128,9 +128,9 @@ fn browser_playlist_starts_one_segment_back() {
 }
 
 #[test]
-fn browser_playlist_omits_date_after_pause() {
+fn browser_playlist_has_date_after_pause_only_as_comment() {
     let text = for_browser(&stamped(paused(|_| true)), BrowserRequest::default()).unwrap();
-    assert!(text.contains("#EXT-X-DISCONTINUITY\n#EXT-X-PART:"), "{text}");
+    assert!(text.contains("#EXT-X-DISCONTINUITY\n#WEFT-DATE:1970-01-01T00:00:05.000Z\n#EXT-X-PART:"), "{text}");
     assert_eq!(text.matches("DATE-TIME").count(), 6, "{text}");
     assert_eq!(for_browser(&stamped(log(8, 99, 1)), BrowserRequest::default()), None);
 }

@@ -50,6 +50,11 @@ test('radio plays one language at a time', () => {
   }
 });
 
+test('the date after a pause comes as a comment', () => {
+  const { segments } = parseMedia(['#WEFT-DATE:1970-01-01T00:00:05.000Z', '#EXTINF:2,', 's.mp4'].join('\n'), BASE);
+  assert.equal(segments[0].date, 5000);
+});
+
 test('a date range is not a segment or its date', () => {
   const range = '#EXT-X-DATERANGE:ID="1",START-DATE="2027-01-01T00:00:00Z",DURATION=30,SCTE35-OUT=0xFC';
   const { segments } = parseMedia(['#EXT-X-PROGRAM-DATE-TIME:1970-01-01T00:00:01Z', '#EXTINF:2,', range, 's.mp4'].join('\n'), BASE);

@@ -154,7 +154,7 @@ export function parseMedia(text, base) {
       list.holdBack = Number(values['PART-HOLD-BACK'] || 0);
       list.blocking = values['CAN-BLOCK-RELOAD'] === 'YES';
     } else if (line.startsWith('#EXT-X-MAP:')) map = url(values.URI);
-    else if (line.startsWith('#EXT-X-PROGRAM-DATE-TIME:')) segment.date = Date.parse(value);
+    else if (line.startsWith('#EXT-X-PROGRAM-DATE-TIME:') || line.startsWith('#WEFT-DATE:')) segment.date = Date.parse(value);
     else if (line.startsWith('#EXT-X-GAP')) segment.gap = true;
     else if (line.startsWith('#EXTINF:')) segment.duration = parseFloat(value);
     else if (line.startsWith('#EXT-X-PART:')) {
