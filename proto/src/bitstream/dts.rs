@@ -5,6 +5,7 @@ use smallvec::SmallVec;
 
 use super::{FrameRate, h264, h265};
 use crate::media::Codec;
+use crate::opaque::is_mpeg_video;
 
 /// Derives decoding times for streams that carry only presentation times (RTP).
 ///
@@ -63,8 +64,14 @@ impl DtsEstimator {
 
     /// Returns the DTS of the next unit in decoding order. `codec` must include any changes that this unit brings.
     pub fn dts(&mut self, pts: i64, random_access: bool, codec: &Codec) -> i64 {
-        if !matches!(codec, Codec::H264(_) | Codec::H265(_)) {
-            return pts;
+        match codec {
+            Codec::H264(_) | Codec::H265(_) => {}
+            // Each RTP packet of such a frame is a unit.
+            Codec::Opaque(config) if is_mpeg_video(config) => match self.last {
+                Some(last) if last.pts == pts => return last.dts,
+                _ => {}
+            },
+            _ => return pts,
         }
         if random_access {
             self.follow(codec);
@@ -140,7 +147,7 @@ impl ReorderDepth {
                 Some(sps) => (Some(sps.reorder_pictures), sps.frame_rate),
                 None => (None, None),
             },
-            _ => (Some(0), None),
+            _ => (None, None),
         };
         Self {
             frames: frames.map_or(0, |frames| usize::from(frames).min(DEPTH_MAX)),

@@ -4,7 +4,7 @@ use proptest::prelude::*;
 
 use super::*;
 use crate::bitstream::testdata::*;
-use crate::media::{H264Config, Vp8Config};
+use crate::media::{H264Config, Kind, OpaqueConfig, Vp8Config};
 
 const FRAME: i64 = 3600;
 
@@ -21,6 +21,18 @@ fn estimate(codec: &Codec, order: &[i64]) -> Vec<i64> {
 fn check(order: &[i64], dts: &[i64]) {
     assert!(dts.is_sorted(), "{dts:?}");
     assert!(order.iter().zip(dts).all(|(pts, dts)| dts <= &(pts * FRAME)), "{dts:?}");
+}
+
+#[test]
+fn packets_of_mpeg_video_share_the_dts_of_their_frame() {
+    for label in ["MPEG-1/2 Video", "MPEG-4 Video"] {
+        let config =
+            OpaqueConfig { kind: Kind::Video, label, payload_type: 32, rtpmap: None, fmtp: None, in_band: None };
+        let order = [0, 3, 1, 2, 6, 4, 5, 9, 7, 8].map(|frame| [frame; 3]).concat();
+        let dts = estimate(&Codec::Opaque(config), &order);
+        check(&order, &dts);
+        assert!(dts.chunk_by(|a, b| a == b).map(<[i64]>::len).eq([3; 10]), "{dts:?}");
+    }
 }
 
 #[test]
