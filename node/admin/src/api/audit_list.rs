@@ -13,6 +13,7 @@ use weft_proto::time::parse_iso8601;
 use weft_serve::audit::{AuditEntry, AuditFilter, AuditTrail};
 use weft_serve::limits::AUDIT_LISTED_MAX;
 
+use super::list::NameSearch;
 use super::openapi::{Routes, Schema, get};
 use super::peers::{PEER_TIMEOUT, PeerNodes};
 use super::recordings::path_name;
@@ -84,15 +85,13 @@ impl AuditList {
 
     /// The titles that contain some word of a search. Entries have only the names of paths.
     fn titles_with(&self, search: &str) -> BTreeMap<String, String> {
+        let search = NameSearch::new(search);
         if search.is_empty() {
             return BTreeMap::new();
         }
-        let (in_force, search) = (self.config.in_force(), search.to_lowercase());
-        let titles = in_force.titles().map(|(path, title)| (path.to_owned(), title.to_lowercase()));
-        titles
-            .filter(|(_, title)| search.split_whitespace().any(|word| title.contains(word)))
-            .take(TITLES_MAX)
-            .collect()
+        let in_force = self.config.in_force();
+        let found = in_force.titles().filter(|(_, title)| search.matches_any_word(title));
+        found.take(TITLES_MAX).map(|(path, title)| (path.to_owned(), title.to_lowercase())).collect()
     }
 
     fn filter(&self, AuditQuery { search, path, before }: AuditQuery) -> Result<AuditFilter, ApiError> {
@@ -131,7 +130,8 @@ async fn list(
         }
     }
     let items = classes.into_iter().flat_map(|class| newest_first(class).into_iter().take(AUDIT_LISTED_MAX));
-    let (mut items, in_force) = (newest_first(items.collect()), list.config.in_force());
+    let mut items = newest_first(items.collect());
+    let in_force = list.config.in_force();
     // An edge does not know the notes of links.
     for entry in items.iter_mut().filter(|entry| entry.note.is_empty()) {
         in_force.config.auth.link_note(&entry.user).clone_into(&mut entry.note);

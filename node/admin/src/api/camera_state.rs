@@ -2,7 +2,7 @@
 
 use weft_config::{PathConfig, PathSource};
 
-/// What is known about a path's stream.
+/// The known facts about a path's stream.
 #[derive(Clone, Copy)]
 pub(super) struct StreamFacts {
     /// A publisher or source is connected.

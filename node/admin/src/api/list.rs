@@ -16,7 +16,7 @@ pub(super) struct PageQuery {
     search: Option<String>,
 }
 
-/// Selects the names that contain a text, in any case.
+/// A text to search for, in any case.
 #[derive(Debug, Default)]
 pub(super) struct NameSearch(String);
 
@@ -49,7 +49,7 @@ impl PageQuery {
     }
 
     pub(super) fn search(&self) -> NameSearch {
-        NameSearch(self.search.as_deref().unwrap_or_default().to_lowercase())
+        NameSearch::new(self.search.as_deref().unwrap_or_default())
     }
 
     /// Whether the request is limited to this node.
@@ -65,10 +65,33 @@ impl Page {
 }
 
 impl NameSearch {
+    pub(super) fn new(text: &str) -> Self {
+        Self(text.to_lowercase())
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.trim().is_empty()
+    }
+
     /// Whether each word occurs in one of these texts.
-    pub(super) fn matches_words(&self, texts: &[&str]) -> bool {
-        let texts = texts.join(" ").to_lowercase();
-        self.0.split_whitespace().all(|word| texts.contains(word))
+    pub(super) fn matches_words(&self, texts: impl IntoIterator<Item = impl AsRef<str>>) -> bool {
+        // Most lists are not searched, and some are long.
+        if self.is_empty() {
+            return true;
+        }
+        let texts: Vec<_> = texts.into_iter().map(|text| text.as_ref().to_lowercase()).collect();
+        self.0.split_whitespace().all(|word| texts.iter().any(|text| text.contains(word)))
+    }
+
+    /// Whether at least one word occurs in this text.
+    pub(super) fn matches_any_word(&self, text: &str) -> bool {
+        let text = text.to_lowercase();
+        self.0.split_whitespace().any(|word| text.contains(word))
+    }
+
+    /// Whether the search is for exactly this id.
+    pub(super) fn is_id(&self, id: &str) -> bool {
+        self.0.trim() == id
     }
 
     pub(super) fn matches(&self, name: &str) -> bool {

@@ -84,7 +84,7 @@ struct ViewerPathView {
     has_encoder: bool,
     /// The number of its forwards; 0 without the permission `api`.
     forward_count: usize,
-    /// What its disk holds. Only with `disks` and the permission `playback` or `api`.
+    /// The footage that its disk holds. Only with `disks` and the permission `playback` or `api`.
     disk_allows: Option<DiskAllowance>,
     /// Whether it can be read now.
     ready: bool,
@@ -189,11 +189,11 @@ async fn list(
     let folder = selection.group.map(|group| format!("{group}/")).unwrap_or_default();
     // Only administrators see the notes of protections.
     let notes =
-        in_force.records.protections.iter().filter(|it| rights.is_administrator && search.matches_words(&[&it.note]));
+        in_force.records.protections.iter().filter(|it| rights.is_administrator && search.matches_words([&it.note]));
     let noted: HashSet<&str> = notes.map(|protection| protection.path.as_str()).collect();
     paths.retain(|path| {
         let name = path.as_str();
-        name.starts_with(&folder) && (search.matches_words(&[name, &in_force.title(name)]) || noted.contains(name))
+        name.starts_with(&folder) && (search.matches_words([name, &in_force.title(name)]) || noted.contains(name))
     });
     paths.retain(|path| selection.names.is_none() || named.contains(*path));
 
@@ -211,7 +211,9 @@ async fn list(
         item.former_names = renames.iter().filter(|it| it.to == item.name).map(|it| it.from.clone()).collect();
         let may_play = item.actions.contains(&Action::Playback.as_str());
         item.has_footage = known.has_footage(path) && may_play;
-        item.disk_allows = allowances.get(&item.name).copied().filter(|_| may_play || rights.is_administrator);
+        if may_play || rights.is_administrator {
+            item.disk_allows = allowances.get(&item.name).copied();
+        }
         let absent_since = catalog.console.publisher_absent_since(path);
         item.offline_since = absent_since.or_else(|| reported_absence(&item.problems)).map(Timestamp);
         items.push(item);
@@ -277,7 +279,8 @@ async fn describe(
         is_online: state["online"] == true && state["source"]["type"] != RELAY_KIND,
         is_failing: is_dark || state["sourceError"].is_string(),
     };
-    let forward_count = state["forwardDestCount"].as_u64().filter(|_| rights.is_administrator).unwrap_or_default();
+    let forward_count =
+        if rights.is_administrator { state["forwardDestCount"].as_u64().unwrap_or_default() } else { 0 };
     Ok(ViewerPathView {
         name: path.to_string(),
         title: in_force.title(path.as_str()),

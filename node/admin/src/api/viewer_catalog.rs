@@ -81,7 +81,7 @@ impl PathCatalog {
         Self { aggregator, console, config, recording, known, recorded, allowances }
     }
 
-    /// What the disks allow each recorded path.
+    /// How much footage the disks allow each recorded path.
     pub(super) async fn allowances(&self) -> Arc<BTreeMap<String, DiskAllowance>> {
         let load = async {
             let status = self.recording.status(ArchiveScope::Cluster).await;

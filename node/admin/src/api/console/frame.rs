@@ -17,6 +17,7 @@ use super::inventory::{Inventory, NodeLoads};
 use super::journal::ClusterEvent;
 use super::meter::MediaLoad;
 use super::report::{LinkSummary, PathSummary, SessionSummary};
+use crate::api::list::NameSearch;
 use crate::api::{StatusView, Timestamp};
 use crate::limits::CONSOLE_ROWS_MAX;
 use crate::problems::ProblemEntry;
@@ -146,12 +147,11 @@ impl LiveQuery {
         inventory: &'a Inventory,
         title: impl Fn(&str) -> String,
     ) -> Vec<&'a PathSummary> {
-        let search = self.search.to_lowercase();
-        let has_word = |path: &PathSummary, word| path.matches(word) || title(&path.name).to_lowercase().contains(word);
+        let search = NameSearch::new(&self.search);
         let is_found = |path: &&PathSummary| {
             passes(&self.path, &path.name)
                 && (self.node.is_empty() || path.is_on(&self.node))
-                && search.split_whitespace().all(|word| has_word(path, word))
+                && (search.is_empty() || search.matches_words(path.searched_texts().chain([&title(&path.name)])))
         };
         let mut found: Vec<_> = inventory.paths.iter().filter(is_found).collect();
         match self.sort.as_str() {
@@ -164,8 +164,9 @@ impl LiveQuery {
     }
 
     fn find_sessions<'a>(&self, inventory: &'a Inventory) -> Vec<&'a SessionSummary> {
+        let search = NameSearch::new(&self.search);
         let is_found = |session: &&SessionSummary| {
-            passes(&self.path, &session.path) && passes(&self.node, &session.node) && session.matches(&self.search)
+            passes(&self.path, &session.path) && passes(&self.node, &session.node) && session.matches(&search)
         };
         let mut found: Vec<_> = inventory.sessions.iter().map(|session| &**session).filter(is_found).collect();
         if self.sort == "bytes" {
@@ -175,20 +176,14 @@ impl LiveQuery {
     }
 
     fn find_events<'a>(&self, events: &'a [ClusterEvent]) -> Vec<&'a ClusterEvent> {
+        let search = NameSearch::new(&self.search);
         let is_found = |event: &&ClusterEvent| {
             (self.path.is_empty() || event.paths.contains(&self.path))
                 && (self.node.is_empty() || event.nodes.contains(&self.node))
-                && matches(&self.search, &[&event.text, &event.detail].into_iter().chain(event.paths.iter()))
+                && search.matches_words([&event.text, &event.detail].into_iter().chain(event.paths.iter()))
         };
         events.iter().rev().filter(is_found).collect()
     }
-}
-
-/// Whether each search word occurs in some field, ignoring case.
-pub(super) fn matches<'a>(search: &str, fields: &(impl Iterator<Item = &'a String> + Clone)) -> bool {
-    search.split_whitespace().map(str::as_bytes).all(|word| {
-        fields.clone().any(|field| field.as_bytes().windows(word.len()).any(|part| part.eq_ignore_ascii_case(word)))
-    })
 }
 
 fn passes(filter: &str, value: &str) -> bool {

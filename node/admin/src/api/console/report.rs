@@ -18,8 +18,9 @@ use weft_recording::problems::{ProblemChange, RecordingProblem};
 
 use super::Console;
 use super::assets::ConsoleAddress;
-use super::frame::{LiveQuery, matches};
+use super::frame::LiveQuery;
 use super::meter::MediaLoad;
+use crate::api::list::NameSearch;
 use crate::api::{ApiSource, CodecProps, NodeView, PathInfo, TrackInfo, rows};
 use crate::limits::CONSOLE_LIST_BYTES_MAX;
 
@@ -207,7 +208,7 @@ impl NodeReport {
         let links = links.filter(|link| scope.is_all() || link.paths > 0).collect();
         let load = paths.iter().map(|path| path.load).sum();
         let ReportRequest { paths: path_searches, sessions: session_searches } = request;
-        let omitted = fit(&mut paths, path_searches, PathSummary::matches)
+        let omitted = fit(&mut paths, path_searches, |path, search| search.matches_words(path.searched_texts()))
             + fit(&mut sessions, session_searches, |session, search| session.matches(search));
         let recording = &console.backends.recording;
         let (problems, problem_changes) = match scope.is_all() {
@@ -283,11 +284,8 @@ impl PathSummary {
         }
     }
 
-    pub(super) fn matches(&self, search: &str) -> bool {
-        matches(
-            search,
-            &[&self.name, &self.node, &self.state, &self.source, &self.record].into_iter().chain(&self.tracks),
-        )
+    pub(super) fn searched_texts(&self) -> impl Iterator<Item = &String> {
+        [&self.name, &self.node, &self.state, &self.source, &self.record].into_iter().chain(&self.tracks)
     }
 
     /// Whether the node owns the path or receives it through a relay.
@@ -297,13 +295,10 @@ impl PathSummary {
 }
 
 impl SessionSummary {
-    pub(super) fn matches(&self, search: &str) -> bool {
+    pub(super) fn matches(&self, search: &NameSearch) -> bool {
         let Self { list, id, node, remote_addr, state, path, query, user, note, title, user_agent, .. } = self;
-        id == search.trim()
-            || matches(
-                search,
-                &[list, node, remote_addr, state, path, query, user, note, title, user_agent].into_iter(),
-            )
+        search.is_id(id)
+            || search.matches_words([list, node, remote_addr, state, path, query, user, note, title, user_agent])
     }
 }
 
@@ -331,13 +326,18 @@ async fn sessions(source: &dyn ApiSource, in_force: &EffectiveConfig, here: &str
 }
 
 /// Truncates a list to fit into a report, keeping search matches first. Returns how many items were dropped.
-pub(super) fn fit<T: Serialize>(items: &mut Vec<T>, searches: &[String], is_found: impl Fn(&T, &str) -> bool) -> usize {
+pub(super) fn fit<T: Serialize>(
+    items: &mut Vec<T>,
+    searches: &[String],
+    is_found: impl Fn(&T, &NameSearch) -> bool,
+) -> usize {
     let fitting = |items: &[T]| {
         let left = |left: &mut usize, item| left.checked_sub(rows::size(item) + 1).map(|rest| *left = rest);
         items.iter().scan(CONSOLE_LIST_BYTES_MAX, left).count()
     };
     let all = items.len();
     if fitting(items) < all {
+        let searches: Vec<_> = searches.iter().map(|search| NameSearch::new(search)).collect();
         items.sort_by_cached_key(|item| searches.iter().filter(|search| !is_found(item, search)).count());
         items.truncate(fitting(items));
     }

@@ -166,7 +166,7 @@ fn lists_are_searched_and_bounded() {
 #[test]
 fn truncated_report_keeps_search_matches() {
     let mut items = ["a", "b", "c", "d"].map(|letter| letter.repeat(CONSOLE_LIST_BYTES_MAX / 3)).to_vec();
-    assert_eq!(report::fit(&mut items, &[String::new(), "d".into()], |item, search| item.starts_with(search)), 2);
+    assert_eq!(report::fit(&mut items, &[String::new(), "d".into()], |item, search| search.matches(item)), 2);
     assert!(items[0].starts_with('d'));
 }
 
