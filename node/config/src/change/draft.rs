@@ -101,28 +101,21 @@ impl Draft {
             wanted.records.reverse_undone_renames(&before.records.renames(&before.shared), &wanted.shared);
         }
         wanted.records.update_renames(&wanted.shared, &renames);
-        self.update_history(edit, &mut wanted, &touched);
+        // A backup brings its own history.
+        if !matches!(edit, Edit::Restore(_)) {
+            let history = HistoryUpdate { before, paths: &self.config.paths, now: self.now };
+            let steps = name_changes(edit, &history, &wanted);
+            if edit.paths().is_none() {
+                steps.iter().for_each(|undone| names::follow_undone_renames(before, &mut wanted, undone));
+            }
+            history.apply(&mut wanted, &steps, matches!(edit, Edit::Rollback(..)));
+            history.keep_titles(&mut wanted, touched.iter());
+        }
         let own_password = match edit {
             Edit::User(edit @ UserEdit::Password(..)) => Some(edit.name(&self.base)),
             _ => None,
         };
         Ok(DraftEdit { wanted, touched, own_password })
-    }
-
-    fn update_history(&self, edit: &Edit, wanted: &mut Contents, touched: &BTreeSet<String>) {
-        let update = HistoryUpdate { before: &self.contents, paths: &self.config.paths, now: self.now };
-        let steps = match edit {
-            // A backup brings its own history.
-            Edit::Restore(_) => return,
-            Edit::Rollback(_, target) => vec![update.undone_renames(wanted, Some(target))],
-            _ if edit.paths().is_none() => vec![update.undone_renames(wanted, None)],
-            _ => edit.renames().iter().map(|&(from, to)| NameChanges::from([(from.into(), to.into())])).collect(),
-        };
-        if edit.paths().is_none() {
-            steps.iter().for_each(|undone| names::follow_undone_renames(&self.contents, wanted, undone));
-        }
-        update.apply(wanted, &steps, matches!(edit, Edit::Rollback(..)));
-        update.keep_titles(wanted, touched.iter());
     }
 
     /// A protected key that the edit would change. Ask before [`Self::accept`], whose messages could reveal information
@@ -232,6 +225,15 @@ impl Draft {
             self.own_passwords.iter().for_each(|name| users.note_own_password(name));
         }
         next
+    }
+}
+
+/// The renames that an edit makes, in order. An edit of the whole configuration can only undo earlier ones.
+fn name_changes(edit: &Edit, history: &HistoryUpdate<'_>, wanted: &Contents) -> Vec<NameChanges> {
+    match edit {
+        Edit::Rollback(_, target) => vec![history.undone_renames(wanted, Some(target))],
+        _ if edit.paths().is_none() => vec![history.undone_renames(wanted, None)],
+        _ => edit.renames().iter().map(|&(from, to)| NameChanges::from([(from.into(), to.into())])).collect(),
     }
 }
 
