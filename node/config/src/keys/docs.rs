@@ -61,8 +61,6 @@ Most files need only the common keys. [All keys](#keys) follow by subject, then 
 
 ## Common keys
 
-| Key | Level | |
-|---|---|---|
 ";
 
 const RULES: &str = "
@@ -75,6 +73,8 @@ also be set by an environment variable (`WEFT_LOGLEVEL`, `MTX_LOGLEVEL`, `WEFT_P
 `--set logLevel=debug`. The command line overrides `WEFT_*`, which overrides `MTX_*`, which overrides the file.
 `WEFT_API` is the URL of a node for the admin commands; use `MTX_API` for the key `api`.
 A field of a list entry is set like `MTX_WEBRTCICESERVERS2_0_URL`; entries are numbered from 0.
+
+A duration is written like `10s`, `1h30m` or `2d`, a size like `50M`, and an address like `:8554` or `127.0.0.1:8554`.
 
 *Scope* says where a key is stored. A *node* key is read from the node's file; changes made through the API (`PATCH
 /v3/config/global/patch`) are saved in its data folder and override the file. A *cluster* key is shared by all nodes. With two or more
@@ -92,28 +92,21 @@ A path is looked up by its exact name, then in regular expressions (names that b
 ";
 
 fn common(page: &mut String) {
-    for (table, names, level) in [(&keys::GLOBAL, COMMON, "top"), (&keys::PATH, COMMON_OF_PATHS, "path")] {
-        for Key { name, doc, .. } in names.iter().map(|name| table.find(name).expect("a key of this level")) {
-            let _ = writeln!(page, "| `{name}` | {level} | {doc} |");
-        }
+    for (table, names, level) in [(&keys::GLOBAL, COMMON, "At the top"), (&keys::PATH, COMMON_OF_PATHS, "For a path")] {
+        let keys = names.iter().map(|name| table.find(name).expect("a key of this level"));
+        let names: Vec<_> = keys.map(|key| format!("`{}`", key.name)).collect();
+        let _ = writeln!(page, "- {level}: {}.", names.join(", "));
     }
 }
 
 fn without_effect(page: &mut String) {
     page.push_str(
         "\n## Keys without effect\n\nThese keys of MediaMTX are accepted. A value other than the default causes a warning if its feature is in use.\n\n\
-         | Key | Level | Takes | Default | |\n|---|---|---|---|---|\n",
+         | Key | Level | Default | |\n|---|---|---|---|\n",
     );
     for (table, level) in [(&keys::GLOBAL, "top"), (&keys::PATH, "path")] {
         for key in table.keys().filter(|key| !key.is_served) {
-            let _ = writeln!(
-                page,
-                "| `{}` | {level} | {} | {} | {} |",
-                key.name,
-                key.kind.expected(),
-                default(key),
-                key.doc
-            );
+            let _ = writeln!(page, "| `{}` | {level} | {} | {} |", key.name, default(key), key.doc);
         }
     }
 }
@@ -132,22 +125,49 @@ fn section(page: &mut String, name: &str, keys: &[Key]) {
 
 /// Keys inside a map are reloaded together with `parent`, the top-level key that contains them.
 fn rows(page: &mut String, keys: &[Key], parent: Option<&Key>) {
-    page.push_str("| Key | Takes | Default | Scope | Reload | |\n|---|---|---|---|---|---|\n");
-    for key in keys.iter().filter(|key| key.is_served) {
-        let scope = match key.scope {
-            Scope::Node => "node",
-            Scope::SameOnAllNodes => "node, same on all",
-            Scope::Cluster => "cluster",
-        };
-        let reload = match parent.unwrap_or(key).reload {
-            Reload::Now => "at once",
-            Reload::NextStream => "new streams",
-            Reload::Restart => "restart",
-        };
-        let Key { name, doc, .. } = key;
-        let takes = key.kind.expected();
-        let default = default(key);
-        let _ = writeln!(page, "| `{name}` | {takes} | {default} | {scope} | {reload} | {doc} |");
+    let keys: Vec<_> = keys.iter().filter(|key| key.is_served).collect();
+    let scopes: Vec<_> = keys.iter().map(|key| scope(key)).collect();
+    let reloads: Vec<_> = keys.iter().map(|key| reload(parent.unwrap_or(key))).collect();
+    // A column that is the same in all rows is stated once, above the table.
+    let (constant, columns): (Vec<_>, Vec<_>) = [("Scope", scopes), ("Reload", reloads)]
+        .into_iter()
+        .partition(|(_, cells)| cells.iter().all(|cell| *cell == cells[0]));
+    if !constant.is_empty() {
+        let sentences: Vec<_> = constant.iter().map(|(title, cells)| format!("{title}: {}.", cells[0])).collect();
+        let _ = writeln!(page, "{}\n", sentences.join(" "));
+    }
+    let titles: String = columns.iter().flat_map(|(title, _)| [title, " | "]).collect();
+    let _ = writeln!(page, "| Key | Takes | Default | {titles}|\n|{}", "---|".repeat(4 + columns.len()));
+    for (row, key) in keys.iter().enumerate() {
+        let cells: String = columns.iter().flat_map(|(_, cells)| [cells[row], " | "]).collect();
+        let _ = writeln!(page, "| `{}` | {} | {} | {cells}{} |", key.name, takes(key), default(key), key.doc);
+    }
+}
+
+const fn scope(key: &Key) -> &'static str {
+    match key.scope {
+        Scope::Node => "node",
+        Scope::SameOnAllNodes => "node, same on all",
+        Scope::Cluster => "cluster",
+    }
+}
+
+const fn reload(key: &Key) -> &'static str {
+    match key.reload {
+        Reload::Now => "at once",
+        Reload::NextStream => "new streams",
+        Reload::Restart => "restart",
+    }
+}
+
+/// The page gives the examples of the most common kinds once.
+fn takes(key: &Key) -> String {
+    match key.kind {
+        Kind::Duration(..) => "a duration".into(),
+        Kind::Size => "a size".into(),
+        Kind::Address => "an address".into(),
+        Kind::OptionalAddress => "an address, or nothing".into(),
+        kind => kind.expected(),
     }
 }
 
@@ -185,8 +205,8 @@ mod tests {
     #[test]
     fn keys_inside_cluster_need_a_restart() {
         let page = super::markdown();
-        for key in ["| `zone` |", "| `secretFile` |"] {
-            assert!(page.lines().any(|row| row.starts_with(key) && row.contains("| restart |")), "{key}");
+        for section in ["cluster", "cluster.bootstrap"] {
+            assert!(page.contains(&format!("### `{section}`\n\nReload: restart.\n")), "{section}");
         }
     }
 

@@ -332,7 +332,10 @@ impl Kind {
             Self::OptionalAddress => "an address like `:8189`, or nothing".into(),
             Self::AddressOrSocket => "an address like `:9997`, or a socket like `unix:///run/weft/api.sock`".into(),
             Self::Port => "a port from 0 to 65535".into(),
-            Self::Choice(words) => format!("one of {}", words.join(", ")),
+            Self::Choice(words) => {
+                let shown: Vec<_> = words.iter().map(|word| if word.is_empty() { "\"\"" } else { word }).collect();
+                format!("one of {}", shown.join(", "))
+            }
             Self::Encryption => "one of no, optional, strict".into(),
             Self::MulticastRange => "a block of multicast addresses like `224.1.0.0/16`".into(),
             Self::Budget => "a size like `512M` or a share of the memory like `25%`".into(),
