@@ -32,7 +32,7 @@ pub struct CameraControls {
     talk: bool,
 }
 
-/// What a viewer's page says about its path.
+/// The title and state that a viewer's page shows for its path.
 #[derive(Debug, Default, Serialize)]
 pub struct CameraDescription {
     /// Empty if it has none.

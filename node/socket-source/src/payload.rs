@@ -108,8 +108,12 @@ impl RtpUnwrapper {
     fn payload<'a>(&mut self, datagram: &'a [u8]) -> &'a [u8] {
         let payload = without_rtp_header(datagram);
         // ffmpeg splits packets across datagrams, and the rest of one can look like an RTP header.
-        let follows_bare_datagram = core::mem::replace(&mut self.follows_bare_datagram, payload.is_none());
-        payload.filter(|_| !follows_bare_datagram).unwrap_or(datagram)
+        let may_have_header = !self.follows_bare_datagram;
+        self.follows_bare_datagram = payload.is_none();
+        match payload {
+            Some(payload) if may_have_header => payload,
+            _ => datagram,
+        }
     }
 }
 

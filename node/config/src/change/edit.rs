@@ -332,7 +332,9 @@ pub(crate) fn checked(
             break;
         }
         let key = level.table().find(name);
-        if let Some(key) = key.filter(|_| written.is_null()) {
+        if let Some(key) = key
+            && written.is_null()
+        {
             unset.push(key.name.to_owned());
             continue;
         }

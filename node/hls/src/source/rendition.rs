@@ -54,7 +54,7 @@ pub(super) struct RenditionLoader<'a> {
     /// The base for relative URIs in the playlist.
     base: Url,
     buffer: Rc<PlayoutBuffer>,
-    /// What the multivariant playlist says about this audio rendition.
+    /// The language and purpose of this audio rendition in the multivariant playlist.
     listed_tags: TrackTags,
     media: SegmentDemuxer,
     gate: TrackGate<BufferedUnit>,
