@@ -5,7 +5,6 @@ use smallvec::SmallVec;
 
 use super::{FrameRate, h264, h265};
 use crate::media::Codec;
-use crate::opaque::is_mpeg_video;
 
 /// Derives decoding times for streams that carry only presentation times (RTP).
 ///
@@ -67,7 +66,7 @@ impl DtsEstimator {
         match codec {
             Codec::H264(_) | Codec::H265(_) => {}
             // Each RTP packet of such a frame is a unit.
-            Codec::Opaque(config) if is_mpeg_video(config) => match self.last {
+            Codec::Opaque(config) if config.is_mpeg_video() => match self.last {
                 Some(last) if last.pts == pts => return last.dts,
                 _ => {}
             },

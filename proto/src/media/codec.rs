@@ -189,6 +189,11 @@ pub struct OpaqueConfig {
 }
 
 impl OpaqueConfig {
+    /// Whether the track is MPEG-1/2 video or MPEG-4 video, which may have B-frames.
+    pub(crate) fn is_mpeg_video(&self) -> bool {
+        matches!(self.label, "MPEG-1/2 Video" | "MPEG-4 Video")
+    }
+
     /// Returns the value of an fmtp parameter. Names are case-insensitive (RFC 4855).
     pub fn parameter(&self, name: &str) -> Option<&str> {
         self.fmtp.as_deref()?.split(';').find_map(|pair| {

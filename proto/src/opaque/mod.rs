@@ -19,7 +19,7 @@ pub use jpeg_stream::{JpegSplitter, JpegStreamError};
 pub use keyframe::{AssembledKeyframe, newest_keyframe};
 pub use latm::codec;
 pub use video::{MpegVideoInfo, is_picture, picture, put_frame};
-pub(crate) use video::{begins_keyframe, is_mpeg_video, with_config};
+pub(crate) use video::{begins_keyframe, with_config};
 
 use crate::media::{Codec, OpaqueConfig, Track, Unit};
 

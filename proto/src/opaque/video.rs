@@ -39,12 +39,7 @@ pub struct MpegVideoInfo {
 
 /// Whether the track is MPEG-1/2 video, MPEG-4 video or M-JPEG.
 pub fn is_picture(opaque: &OpaqueConfig) -> bool {
-    jpeg::is_jpeg(opaque) || is_mpeg_video(opaque)
-}
-
-/// Whether the track is MPEG-1/2 video or MPEG-4 video, which may have B-frames.
-pub(crate) fn is_mpeg_video(opaque: &OpaqueConfig) -> bool {
-    MpegStandard::of(opaque).is_some()
+    jpeg::is_jpeg(opaque) || opaque.is_mpeg_video()
 }
 
 /// Returns the track's video properties, or `None` if it has another codec or its `config` is missing or invalid.
