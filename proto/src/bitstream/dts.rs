@@ -66,7 +66,7 @@ impl DtsEstimator {
         match codec {
             Codec::H264(_) | Codec::H265(_) => {}
             // Each RTP packet of such a frame is a unit.
-            Codec::Opaque(config) if config.is_mpeg_video() => match self.last {
+            Codec::Opaque(config) if config.mpeg_standard().is_some() => match self.last {
                 Some(last) if last.pts == pts => return last.dts,
                 _ => {}
             },

@@ -188,10 +188,21 @@ pub struct OpaqueConfig {
     pub in_band: Option<Bytes>,
 }
 
+/// The kinds of MPEG video that travel as opaque tracks. Both may have B-frames.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum MpegStandard {
+    Mpeg4,
+    Mpeg12,
+}
+
 impl OpaqueConfig {
-    /// Whether the track is MPEG-1/2 video or MPEG-4 video, which may have B-frames.
-    pub(crate) fn is_mpeg_video(&self) -> bool {
-        matches!(self.label, "MPEG-1/2 Video" | "MPEG-4 Video")
+    /// Returns `None` unless the track is MPEG video.
+    pub(crate) fn mpeg_standard(&self) -> Option<MpegStandard> {
+        match self.label {
+            "MPEG-4 Video" => Some(MpegStandard::Mpeg4),
+            "MPEG-1/2 Video" => Some(MpegStandard::Mpeg12),
+            _ => None,
+        }
     }
 
     /// Returns the value of an fmtp parameter. Names are case-insensitive (RFC 4855).

@@ -18,6 +18,7 @@ mod video_set;
 
 pub use capture_clock::CaptureClock;
 pub use clock_repair::ClockRepair;
+pub(crate) use codec::MpegStandard;
 pub use codec::{
     AacConfig, Ac3Config, AudioLayout, Av1Config, Codec, FlacConfig, G711Law, H264Config, H265Config, Kind, LpcmConfig,
     MpegAudioConfig, OpaqueConfig, OpusConfig, Vp8Config, Vp9Config,

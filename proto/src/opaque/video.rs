@@ -6,23 +6,7 @@ use super::{config, jpeg};
 use crate::bitstream::mpeg_video::{
     MpegVideoHeaders, is_mpeg4_key, is_mpeg12_key, mpeg4_head, mpeg4_headers, mpeg12_head, mpeg12_headers,
 };
-use crate::media::{Codec, OpaqueConfig, Payload, Track, Unit};
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum MpegStandard {
-    Mpeg4,
-    Mpeg12,
-}
-
-impl MpegStandard {
-    fn of(opaque: &OpaqueConfig) -> Option<Self> {
-        match opaque.label {
-            "MPEG-4 Video" => Some(Self::Mpeg4),
-            "MPEG-1/2 Video" => Some(Self::Mpeg12),
-            _ => None,
-        }
-    }
-}
+use crate::media::{Codec, MpegStandard, OpaqueConfig, Payload, Track, Unit};
 
 /// The properties that a container needs for an opaque video track.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -39,7 +23,7 @@ pub struct MpegVideoInfo {
 
 /// Whether the track is MPEG-1/2 video, MPEG-4 video or M-JPEG.
 pub fn is_picture(opaque: &OpaqueConfig) -> bool {
-    jpeg::is_jpeg(opaque) || opaque.is_mpeg_video()
+    jpeg::is_jpeg(opaque) || opaque.mpeg_standard().is_some()
 }
 
 /// Returns the track's video properties, or `None` if it has another codec or its `config` is missing or invalid.
@@ -50,7 +34,7 @@ pub fn picture(opaque: &OpaqueConfig) -> Option<MpegVideoInfo> {
         // JPEG images are self-contained, so the decoder needs no configuration.
         return Some(MpegVideoInfo { width, height, object_type: 0x6c, config: Vec::new() });
     }
-    let standard = MpegStandard::of(opaque)?;
+    let standard = opaque.mpeg_standard()?;
     let (headers, object_type) = match standard {
         MpegStandard::Mpeg4 => (mpeg4_headers(&config).ok()?, 0x20),
         MpegStandard::Mpeg12 => {
@@ -69,7 +53,7 @@ pub fn put_frame(opaque: &OpaqueConfig, payloads: &[Payload], out: &mut Vec<u8>)
         let at = out.len();
         let slices = payload.frames().flat_map(|frame| frame.slices());
         slices.for_each(|slice| out.extend_from_slice(slice));
-        if MpegStandard::of(opaque) == Some(MpegStandard::Mpeg12) {
+        if opaque.mpeg_standard() == Some(MpegStandard::Mpeg12) {
             strip_rfc2250(out, at);
         }
     }
@@ -77,7 +61,7 @@ pub fn put_frame(opaque: &OpaqueConfig, payloads: &[Payload], out: &mut Vec<u8>)
 
 /// Whether this first payload of an MPEG video frame starts a keyframe; `None` for other codecs.
 pub(crate) fn begins_keyframe(opaque: &OpaqueConfig, first: &Payload) -> Option<bool> {
-    let (standard, mut head) = (MpegStandard::of(opaque)?, Vec::new());
+    let (standard, mut head) = (opaque.mpeg_standard()?, Vec::new());
     put_frame(opaque, core::slice::from_ref(first), &mut head);
     Some(if standard == MpegStandard::Mpeg4 { is_mpeg4_key(&head) } else { is_mpeg12_key(&head) })
 }
@@ -103,7 +87,7 @@ pub(super) struct MpegVideoDepacketizer {
 impl MpegVideoDepacketizer {
     pub(super) fn new(track: &Track) -> Option<Self> {
         let Codec::Opaque(opaque) = &track.codec else { return None };
-        Some(Self { standard: MpegStandard::of(opaque)?, opaque: opaque.clone(), seen: Vec::new() })
+        Some(Self { standard: opaque.mpeg_standard()?, opaque: opaque.clone(), seen: Vec::new() })
     }
 
     pub(super) fn join(&mut self, unit: &Unit, payloads: &[Payload], mut out: impl FnMut(Unit)) {
