@@ -110,7 +110,7 @@ impl Stream {
     /// Stops a local publisher of an earlier epoch, so that the log ends where the owner of `epoch` continues.
     pub(crate) fn hand_over(&self, epoch: Epoch, now: Now) {
         if self.epoch() < epoch {
-            self.writer.lock().hand_over(now);
+            self.writer.lock().hand_over(epoch, now);
         }
     }
 

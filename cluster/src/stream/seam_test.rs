@@ -145,6 +145,26 @@ fn segment_may_be_longer_than_the_log() {
     assert!(stream.join(&standby(camera, 490), at(490)).is_ok());
 }
 
+/// Two moves at once: the node that was granted the path second asks for the tail before the first has begun.
+#[test]
+fn standby_that_a_later_owner_has_overtaken_adds_nothing() {
+    let camera = Connection::default();
+    let stream = path(camera, 15);
+    let handed_over = stream.newest();
+    stream.hand_over(Epoch(3), at(15));
+    assert!(stream.accept_grant(Epoch(2)));
+    let (generation, _) = stream.join(&standby(camera, 18), at(18)).unwrap();
+    camera.send(&stream, generation, 18..20);
+    assert_eq!(stream.newest(), handed_over);
+    assert_eq!(stream.reached().unwrap().epoch, Epoch(1), "the later owner lacks nothing");
+
+    // A still later grant is not held up.
+    assert!(stream.accept_grant(Epoch(4)));
+    camera.send(&stream, stream.begin(tracks()), GROUP_FRAMES..GROUP_FRAMES + 1);
+    assert_eq!(stream.newest().unwrap().epoch, Epoch(4));
+    assert_eq!(stream.reached().unwrap().epoch, Epoch(4));
+}
+
 #[test]
 fn another_encoder_is_not_joined() {
     let other = Connection { encoder: 1, ..Connection::default() };

@@ -55,8 +55,10 @@ pub struct Writer {
     next_epoch: Option<Epoch>,
     /// The epoch whose units are being withheld, and since when. It may resume at its next group.
     withheld: Option<(Epoch, Now)>,
-    /// The latest epoch of which another node is known to have units.
-    pub(super) epoch_elsewhere: Epoch,
+    /// The latest epoch that is known to have units, here or on another node.
+    pub(super) latest_epoch: Epoch,
+    /// The epoch in which another node continues the log, and until when the publishers of earlier epochs are stopped.
+    handover: (Epoch, Now),
     next_seq: u64,
     /// The sequence number of the current group's first unit.
     group: u64,
@@ -100,8 +102,6 @@ struct PublisherState {
     crossing: Option<Box<SeamCrossing>>,
     /// The next leading unit starts a segment, also within a group.
     starts_segment: bool,
-    /// Its units are dropped until then.
-    paused_until: Now,
     messages: PublisherMessages,
 }
 
@@ -112,7 +112,8 @@ impl Writer {
             epoch,
             next_epoch: None,
             withheld: None,
-            epoch_elsewhere: Epoch::default(),
+            latest_epoch: Epoch::default(),
+            handover: (Epoch::default(), Now::default()),
             next_seq: 0,
             group: 0,
             origin,
@@ -159,7 +160,6 @@ impl Writer {
             extra_keyframe: None,
             crossing: None,
             starts_segment: false,
-            paused_until: Now::default(),
             messages: PublisherMessages::default(),
         });
         self.publisher = RandomState::new().hash_one(self.generation);
@@ -185,12 +185,15 @@ impl Writer {
         generation
     }
 
-    /// Stops the present publisher, because another node continues after its last unit.
-    pub(super) fn hand_over(&mut self, now: Now) {
-        if let Some(session) = &mut self.session {
-            session.paused_until = now.after(HANDOVER_PAUSE);
-            session.started.fill(false);
-        }
+    /// Stops the publishers of earlier epochs, because the owner of `epoch` continues after the last unit. That includes
+    /// one that has yet to start: two nodes can be granted the path within moments.
+    pub(super) fn hand_over(&mut self, epoch: Epoch, now: Now) {
+        self.handover = (epoch.max(self.handover.0), now.after(HANDOVER_PAUSE));
+    }
+
+    fn is_handed_over(&self, now: Now) -> bool {
+        let (epoch, until) = self.handover;
+        self.epoch < epoch && now < until
     }
 
     /// Starts a standby in its private log and returns its generation.
@@ -242,7 +245,7 @@ impl Writer {
     /// group after everything they have received.
     pub(super) fn withholds(&mut self, unit: &RelayedUnit, log: &Log, now: Now) -> bool {
         let (epoch, relayed) = (unit.position.epoch, &unit.relayed);
-        self.epoch_elsewhere = self.epoch_elsewhere.max(epoch);
+        self.latest_epoch = self.latest_epoch.max(epoch);
         let since = self.withheld.filter(|(of, _)| *of == epoch).map(|(_, since)| since);
         let continues = relayed.marks.and_then(|marks| marks.segment).is_some_and(|segment| !segment.discontinuity);
         // With B-frames, the next frame of the same stream may be shown before the last one.
@@ -332,7 +335,12 @@ impl Writer {
     /// Turns a unit into an entry, and passes that on after any silence that is due. A track's units are dropped until its
     /// first random access point.
     pub fn write(&mut self, unit: Unit, now: Now, mut push: impl FnMut(Entry)) {
-        let Some(session) = self.session.as_mut().filter(|session| now >= session.paused_until) else { return };
+        let is_handed_over = self.is_handed_over(now);
+        let Some(session) = &mut self.session else { return };
+        if is_handed_over {
+            // If the publisher resumes, its next units lack their references.
+            return session.started.fill(false);
+        }
         let Some(crossing) = &mut session.crossing else { return self.write_now(unit, now, &mut push) };
         let units = crossing.pass(unit, now);
         session.crossing.take_if(|crossing| crossing.is_over());
@@ -425,6 +433,7 @@ impl Writer {
         let random_access = if dependent { unit.random_access && !is_extra_keyframe } else { group_start || !leads };
         let marks = self.mark(role, Lead { dts_micros, random_access });
         self.latest_micros = Some(self.latest_micros.map_or(dts_micros, |latest| latest.max(dts_micros)));
+        self.latest_epoch = self.latest_epoch.max(self.epoch);
         let position = Position { epoch: self.epoch, seq: self.next_seq };
         if group_start {
             self.group = self.next_seq;

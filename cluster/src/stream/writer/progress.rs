@@ -21,7 +21,7 @@ const RESTARTS_MAX: u64 = 100;
 impl Writer {
     /// Adopts another node's progress if it is further along.
     pub(crate) fn reached_elsewhere(&mut self, reached: &PathProgress) {
-        self.epoch_elsewhere = self.epoch_elsewhere.max(reached.epoch);
+        self.latest_epoch = self.latest_epoch.max(reached.epoch);
         if self.latest_micros.is_none_or(|latest| reached.path_micros > latest) {
             self.latest_micros = Some(reached.path_micros);
             self.stamper = Stamper::new(self.cadence, reached.numbers, true);
@@ -71,6 +71,7 @@ impl Writer {
     /// The progress from which another node can continue, or `None` before the first unit.
     pub fn reached(&self) -> Option<PathProgress> {
         let path_micros = self.latest_micros?;
-        Some(PathProgress { epoch: self.epoch, path_micros, numbers: self.stamper.numbers() })
+        // An epoch that was granted but has no unit would make the next owner believe that it lacks some.
+        Some(PathProgress { epoch: self.latest_epoch, path_micros, numbers: self.stamper.numbers() })
     }
 }

@@ -118,6 +118,32 @@ fn moves_lose_no_frame() {
 }
 
 #[test]
+fn two_moves_at_once_repeat_no_frame() {
+    let _limit = Deadline::seconds(180);
+    let camera = Server::start();
+    let _publisher = NumberedPublisher::start(camera.rtsp_address(), PATH, 1).unwrap();
+    let keys = format!("source: '{}?start=live'", camera.rtsp(PATH));
+    let cluster = Cluster::with(&["a", "b", "c"].map(|name| Setup::new(name).with_path(PATH, &keys)));
+    cluster.wait_readable(PATH);
+    let mut readers = [0, 1, 2].map(|node| StrictReader::start(cluster.nodes[node].rtsp_address(), PATH));
+    // Both claims are then under way before either node learns of the other.
+    cluster.nodes.iter().for_each(|node| node.delay(30));
+    for _ in 0..6 {
+        let owner = cluster.wait_owned(PATH);
+        for target in [1, 2].map(|step| &cluster.nodes[(owner + step) % 3]) {
+            let (api, body) = (target.api_address(), serde_json::json!({"path": PATH, "node": target.name}));
+            // The slower request fails only at its deadline, so nothing waits for the responses.
+            let limit = Duration::from_secs(30);
+            std::thread::spawn(move || http::send("POST", api, "/cluster/paths/move", &body.to_string(), limit));
+        }
+        cluster.wait("a move", |cluster| cluster.owner_of(PATH).is_some_and(|node| node != owner));
+        for reader in &mut readers {
+            reader.read_from(1, 75).unwrap();
+        }
+    }
+}
+
+#[test]
 fn kill_loses_no_frame_with_a_source_standby() {
     let _limit = Deadline::seconds(180);
     let mut scene = Scene::start(", sourceStandby: yes");
