@@ -123,7 +123,7 @@ await run({
     await sees('.cell:only-child', 'entrance');
     await sees('.alert', 'Removed, or not sending: gone.');
     await go('recordings');
-    await until(() => /\d\s[kM]B/.test(document.querySelector('[data-key=entrance]')?.textContent));
+    await until(() => /\d\s[kM]B/.test(document.querySelector('tr[data-key=entrance]')?.textContent));
     await lacks('[data-key=door]');
     await press('button', 'Unprotect');
     await press('dialog .primary', 'Unprotect');
