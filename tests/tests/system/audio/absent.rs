@@ -40,10 +40,14 @@ fn files_of_a_mute_camera_play() {
             let mut files = std::fs::read_dir(server.folder().join("recordings").join(path)).ok()?.flatten();
             files.find(|file| file.metadata().is_ok_and(|it| it.len() > 12_000))
         });
-        let options = "-v error -count_frames -show_entries stream=nb_read_frames -of csv=p=0".split(' ');
-        let counts = tools::run(Command::new(tools::ffprobe()).args(options).arg(file.path()));
-        let counts: Vec<u32> = counts.split_whitespace().map(|it| it.trim_matches(',').parse().unwrap()).collect();
-        assert!(counts.len() >= 2 && counts.iter().all(|frames| *frames >= 10), "{path}: {counts:?}");
+        // The recorder holds the silence back for 10 s, in case the audio is only late.
+        wait::until(format!("video and audio in {path}"), 40, || {
+            let options = "-v error -count_frames -show_entries stream=nb_read_frames -of csv=p=0".split(' ');
+            let counts = tools::run(Command::new(tools::ffprobe()).args(options).arg(file.path()));
+            let counts: Vec<&str> = counts.split_whitespace().collect();
+            let has_frames = |count: &&str| count.trim_matches(',').parse().is_ok_and(|frames: u32| frames >= 10);
+            (counts.len() >= 2 && counts.iter().all(has_frames)).then_some(())
+        });
     }
 }
 
