@@ -125,7 +125,9 @@ impl TimestampMapper {
 
     /// The path time of a time on the publisher's timeline, once its first unit has been placed.
     pub(super) fn path_micros(&self, own_micros: i64) -> Option<i64> {
-        Some(own_micros.saturating_add(self.offset_micros?))
+        // Frames move by whole ticks, and a cue must keep the very tick of its frame.
+        let offset_ticks = ClockRate::VIDEO.from_micros(self.offset_micros?);
+        Some(own_micros.saturating_add(ClockRate::VIDEO.to_micros(offset_ticks)))
     }
 
     /// Like [`Self::place`], for timestamps that another path has mapped already. Their steps are true, whenever they arrive.
@@ -371,6 +373,20 @@ mod tests {
             let (at, clock) = (n * 40_000, 900_000 * SECOND);
             let times = (place(&mut timestamps, 0, clock + at, at), place(&mut timestamps, 1, clock + at, at));
             assert!(n < 3 || times == (at, at), "{n}: {times:?}");
+        }
+    }
+
+    #[test]
+    fn message_keeps_the_tick_of_its_frame() {
+        let rate = ClockRate::VIDEO;
+        // Nine ticks are 100 microseconds, so these are all the ways in which the two can be rounded.
+        for (first_micros, ticks) in (0..100).flat_map(|micros| (0..9).map(move |ticks| (micros, ticks))) {
+            let (mut timestamps, mut frame) = (TimestampMapper::new(1), unit(0, ticks, true, 1));
+            timestamps.place(&mut frame, (rate, false), Now::default(), || first_micros);
+            for later in 0..9 {
+                let message = timestamps.path_micros(rate.to_micros(ticks + later)).unwrap();
+                assert_eq!(rate.from_micros(message), frame.pts + later, "{first_micros} µs, tick {ticks} + {later}");
+            }
         }
     }
 
