@@ -12,7 +12,7 @@ use weft_admin::api::{ApiError, CameraSearch};
 use weft_base::query::{self, Callers, PeerQuery, QueryRouter};
 use weft_base::text::sanitize;
 use weft_cluster::membership::Cluster;
-use weft_cluster::task::spawn_local;
+use weft_cluster::task::spawn_local_on;
 use weft_proto::id::PathName;
 use weft_recording::archive::Archive;
 use weft_serve::camera::{Cameras, ClipCause, DiscoveredCamera};
@@ -47,7 +47,7 @@ pub(super) fn start(cameras: &Cameras, cluster: &Cluster, archive: Archive) {
     let control_thread = actix_rt::Arbiter::current();
     cameras.start(cluster.clone(), move |path, cause, length| {
         let archive = archive.clone();
-        control_thread.spawn_fn(move || drop(spawn_local(record_clip(archive, path, cause, length))));
+        spawn_local_on(&control_thread, async move || record_clip(archive, path, cause, length).await);
     });
 }
 

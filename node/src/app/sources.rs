@@ -10,7 +10,7 @@ use arc_swap::ArcSwap;
 use tokio::sync::{oneshot, watch};
 use tokio_util::sync::{CancellationToken, DropGuard};
 use tracing::{debug, error};
-use weft_cluster::task::spawn_local;
+use weft_cluster::task::{spawn_local, spawn_local_on};
 use weft_cluster::{Assignment, Fabric};
 use weft_config::{Config, PathSource, SourceConfig};
 use weft_media::filler::Fillers;
@@ -196,22 +196,20 @@ impl SourceTasks {
         let pull = self.context(path.clone(), spec.clone(), stop);
         let (handle, sources) = &mut self.workers[worker];
         *sources += 1;
-        handle.spawn_fn(move || {
-            spawn_local(async move {
-                if let Some(before) = before {
-                    // Some cameras allow only one connection at a time.
-                    let _ = tokio::time::timeout(PREDECESSOR_TIMEOUT, before).await;
+        spawn_local_on(handle, async move || {
+            if let Some(before) = before {
+                // Some cameras allow only one connection at a time.
+                let _ = tokio::time::timeout(PREDECESSOR_TIMEOUT, before).await;
+            }
+            let attempt = async |pull: &PullContext| {
+                if let Some(address) = client.local_address(&pull.url) {
+                    pull.record.listens(UdpSocket::bind((address, 0)).is_ok());
                 }
-                let attempt = async |pull: &PullContext| {
-                    if let Some(address) = client.local_address(&pull.url) {
-                        pull.record.listens(UdpSocket::bind((address, 0)).is_ok());
-                    }
-                    client.pull(pull).await
-                };
-                run_with_retries(pull.await, attempt).await;
-                // The receiver may have been dropped.
-                let _ = done.send(());
-            });
+                client.pull(pull).await
+            };
+            run_with_retries(pull.await, attempt).await;
+            // The receiver may have been dropped.
+            let _ = done.send(());
         });
         self.running.insert(path, SourceTask { spec, worker, stopper, ended });
     }

@@ -2,7 +2,7 @@
 
 use actix_rt::ArbiterHandle;
 use tokio::sync::oneshot;
-use weft_cluster::task::spawn_local;
+use weft_cluster::task::spawn_local_on;
 
 /// Dropping the receiver cancels the work. It fails if the thread has stopped.
 pub(super) fn run_on<T: Send + 'static>(
@@ -10,15 +10,13 @@ pub(super) fn run_on<T: Send + 'static>(
     work: impl AsyncFnOnce() -> T + Send + 'static,
 ) -> oneshot::Receiver<T> {
     let (mut sender, outcome) = oneshot::channel();
-    thread.spawn_fn(move || {
-        spawn_local(async move {
-            let outcome = tokio::select! {
-                biased;
-                () = sender.closed() => return,
-                outcome = work() => outcome,
-            };
-            let _ = sender.send(outcome);
-        });
+    spawn_local_on(thread, async move || {
+        let outcome = tokio::select! {
+            biased;
+            () = sender.closed() => return,
+            outcome = work() => outcome,
+        };
+        let _ = sender.send(outcome);
     });
     outcome
 }

@@ -14,7 +14,7 @@ use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 use tokio_util::sync::{CancellationToken, DropGuard};
 use weft_cluster::path::PublisherObserver;
-use weft_cluster::task::spawn_local;
+use weft_cluster::task::{spawn_local, spawn_local_on};
 use weft_config::forward::Destination;
 use weft_proto::id::PathName;
 use weft_proto::ts::MessageStreams;
@@ -285,12 +285,10 @@ impl ForwardSupervisor {
             finish: finish.clone(),
         };
         self.workers.rotate_left(1);
-        self.workers.first()?.spawn_fn(move || {
+        spawn_local_on(self.workers.first()?, async move || {
             let Some(worker) = Worker::current() else { return };
-            spawn_local(async move {
-                task.run(worker).await;
-                drop(guard);
-            });
+            task.run(worker).await;
+            drop(guard);
         });
         Some(ForwardTaskHandle { started: Instant::now(), stopper: Some(stop.drop_guard()), finish, has_ended })
     }

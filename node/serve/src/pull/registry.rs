@@ -114,7 +114,8 @@ impl SourceRegistry {
         if let Some(known) = records.get(path).filter(|known| known.url == url) {
             return known.clone();
         }
-        if records.len() >= IDLE_MAX {
+        // Entries in use may exceed the limit, and a pass for each new one would then take quadratic time.
+        if records.len().is_multiple_of(IDLE_MAX) {
             records.retain(|_, record| Arc::strong_count(record) > 1);
         }
         let record = Arc::new(SourceStatus::new(url));

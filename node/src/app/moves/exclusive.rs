@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use tokio::time::{sleep, timeout};
 use tracing::warn;
 use weft_cluster::ownership::NodeId;
-use weft_cluster::task::spawn_local;
+use weft_cluster::task::{spawn_local, spawn_local_on};
 use weft_proto::id::PathName;
 
 use super::SourceMoves;
@@ -33,7 +33,7 @@ impl SourceMoves {
             return false;
         };
         let (moves, path) = (self.clone(), path.clone());
-        self.control.spawn_fn(move || drop(spawn_local(moves.take_from(owner, path))))
+        spawn_local_on(&self.control, async move || moves.take_from(owner, path).await)
     }
 
     async fn take_from(self: Arc<Self>, owner: NodeId, path: PathName) {
