@@ -177,7 +177,7 @@ impl Stream {
 fn check_numbers(log: &[Arc<Entry>], writer: &Writer) -> Result<(), NoSeam> {
     let progress = writer.reached().ok_or(NoSeam::NoFrames)?;
     let is_furthest = log.iter().any(|entry| entry.dts_micros >= progress.path_micros)
-        && log.last().is_some_and(|last| last.position.epoch >= writer.latest_epoch);
+        && log.last().is_some_and(|last| last.position.epoch >= progress.epoch);
     if !is_furthest {
         return Err(NoSeam::LogIsBehind);
     }

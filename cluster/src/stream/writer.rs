@@ -56,7 +56,7 @@ pub struct Writer {
     /// The epoch whose units are being withheld, and since when. It may resume at its next group.
     withheld: Option<(Epoch, Now)>,
     /// The latest epoch that is known to have units, here or on another node.
-    pub(super) latest_epoch: Epoch,
+    latest_epoch: Epoch,
     /// The epoch in which another node continues the log, and until when the publishers of earlier epochs are stopped.
     handover: (Epoch, Now),
     next_seq: u64,

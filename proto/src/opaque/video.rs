@@ -61,7 +61,8 @@ pub fn put_frame(opaque: &OpaqueConfig, payloads: &[Payload], out: &mut Vec<u8>)
 
 /// Whether this first payload of an MPEG video frame starts a keyframe; `None` for other codecs.
 pub(crate) fn begins_keyframe(opaque: &OpaqueConfig, first: &Payload) -> Option<bool> {
-    let (standard, mut head) = (opaque.mpeg_standard()?, Vec::new());
+    let standard = opaque.mpeg_standard()?;
+    let mut head = Vec::new();
     put_frame(opaque, core::slice::from_ref(first), &mut head);
     Some(if standard == MpegStandard::Mpeg4 { is_mpeg4_key(&head) } else { is_mpeg12_key(&head) })
 }

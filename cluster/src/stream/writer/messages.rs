@@ -79,9 +79,10 @@ impl PublisherMessages {
 impl Writer {
     /// Turns posted messages into entries: all of them, or none.
     pub(crate) fn post(&mut self, post: &[PostedMessage], now: Now) -> Result<Vec<Entry>, PostError> {
-        let is_handed_over = self.is_handed_over(now);
-        let session = self.session.as_mut().filter(|_| !is_handed_over);
-        let messages = &mut session.ok_or(PostError::NoPublisher)?.messages;
+        if self.is_handed_over(now) {
+            return Err(PostError::NoPublisher);
+        }
+        let messages = &mut self.session.as_mut().ok_or(PostError::NoPublisher)?.messages;
         let (newest, micros) = messages.newest.zip(self.latest_micros).ok_or(PostError::NoPublisher)?;
         // Units arrive in bursts, and that must not swap two captions.
         let estimate = micros.saturating_add(now.since(newest.arrived).as_micros() as i64);
@@ -97,8 +98,10 @@ impl Writer {
 
     /// Turns a message of the publisher into an entry.
     pub(crate) fn write_message(&mut self, message: StampedMessage, now: Now) -> Option<Entry> {
-        let session = self.session.as_ref().filter(|_| !self.is_handed_over(now))?;
-        let micros = session.timestamps.path_micros(message.micros)?;
+        if self.is_handed_over(now) {
+            return None;
+        }
+        let micros = self.session.as_ref()?.timestamps.path_micros(message.micros)?;
         let latest = self.latest_micros?;
         // Some encoders stamp all their messages with zero.
         let plausible = -STAMP_AGE_MICROS_MAX..=MESSAGE_LEAD_MAX.as_micros() as i64;
