@@ -115,7 +115,8 @@ impl LocalCluster {
 
     /// Creates a token with which a node joins.
     pub(crate) fn join_token(&self, issuer: &Node, for_edge: bool) -> Result<Value> {
-        let request = if for_edge { json!({"edge": true}) } else { Value::Null };
+        // An upgrade starts with 0.5.0, for which `all` is the name of one path.
+        let request = if for_edge { json!({"edge": true, "paths": ["*"]}) } else { Value::Null };
         Ok(self.privileged_api(issuer)?.send("POST", "/cluster/tokens", &request)?["token"].take())
     }
 
