@@ -119,7 +119,17 @@ impl Setup {
     }
 
     pub(super) fn read_url(self, ports: &PortBlock) -> String {
-        let (scheme, listener) = match self {
+        let (scheme, listener) = self.scheme_and_listener();
+        format!("{scheme}://{}/live/load", address(ports, listener))
+    }
+
+    /// The listener of the readers, if that uses TCP.
+    pub(super) fn tcp_listener(self) -> Option<&'static str> {
+        (!matches!(self, Self::Srt | Self::Moq)).then(|| self.scheme_and_listener().1)
+    }
+
+    const fn scheme_and_listener(self) -> (&'static str, &'static str) {
+        match self {
             Self::Rtmp => ("rtmp", "rtmp"),
             Self::Hls => ("http", "hls"),
             Self::SecureHls => ("https", "hls"),
@@ -127,8 +137,7 @@ impl Setup {
             Self::Srt => ("srt", "srt"),
             Self::Moq => ("moqt", "moqQUIC"),
             _ => ("rtsp", "rtsp"),
-        };
-        format!("{scheme}://{}/live/load", address(ports, listener))
+        }
     }
 
     /// A configuration that Weft and MediaMTX read alike. Every listener is on the loopback.

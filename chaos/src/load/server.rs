@@ -101,8 +101,11 @@ impl LocalServers {
         };
         let mut processes = (0..count).map(start).collect::<io::Result<Vec<_>>>()?;
         for (process, ports) in processes.iter_mut().zip(&ports) {
-            let rtsp = cases::address(ports, "rtsp");
-            process.wait_until(|| TcpStream::connect(&rtsp).is_ok(), &format!("it does not listen on {rtsp}"))?;
+            // A server opens its ports one after another.
+            for listener in std::iter::once("rtsp").chain(setup.tcp_listener()) {
+                let port = cases::address(ports, listener);
+                process.wait_until(|| TcpStream::connect(&port).is_ok(), &format!("it does not listen on {port}"))?;
+            }
             if is_cluster {
                 let api = format!("http://{}", cases::address(ports, "api"));
                 let api = ApiClient::new(&api, &AccessArgs::default()).map_err(io::Error::other)?;
