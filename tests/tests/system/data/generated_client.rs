@@ -48,7 +48,7 @@ fn long_events_survive_the_loss_of_a_node() {
     });
     let detector = |cluster: &Cluster, node: usize, step: &str| {
         let mut python = Command::new(tools::python());
-        python.arg(rust_files::root().join("tests/kit/event_client.py")).current_dir(folder.path());
+        python.arg(rust_files::root().join("tests/kit/clients/event_client.py")).current_dir(folder.path());
         let node = &cluster.nodes[node];
         python.args([node.api_address(), playback, node.hls_address()].map(|address| format!("http://{address}")));
         tools::run(python.arg(step).env("PYTHONPATH", folder.path()).env("no_proxy", "*"))
