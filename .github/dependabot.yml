@@ -25,6 +25,12 @@ updates:
       - dependency-name: unsafe-libopus
       # It is finished, and defines the bytes between nodes.
       - dependency-name: bincode
+      # Media over QUIC, whose crates must move together.
+      - dependency-name: hang
+      - dependency-name: moq-loc
+      - dependency-name: moq-msf
+      - dependency-name: moq-net
+      - dependency-name: web-transport-quinn
 
   - package-ecosystem: github-actions
     directories: [/]
